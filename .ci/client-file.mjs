@@ -7,6 +7,7 @@
  * The types are what the compiler declares of each module, and of that only what can be reached from what lib/connect/connect.ts exports.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
@@ -18,8 +19,8 @@ const title = `// The client of Concord ${version}, for browsers and everything 
 
 const makers = { "client.js": makeModule, "client.d.ts": makeTypes };
 const [order, target] = process.argv.slice(2);
-/** Only the types need it, and it takes a second to load. */
-const ts = order === "write" || target === "client.d.ts" ? (await import("typescript")).default : undefined;
+/** Only the types need it, and it takes half a second to load; twice that by `import`. */
+const ts = order === "write" || target === "client.d.ts" ? createRequire(import.meta.url)("typescript") : undefined;
 if (order === "print") process.stdout.write(makers[target]());
 else {
   mkdirSync(target, { recursive: true });

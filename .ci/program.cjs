@@ -14,3 +14,5 @@ const source = `(function (exports, require, module, __filename, __dirname, impo
 const script = new Script(source, { filename, cachedData: keeps ? undefined : readFileSync(kept) });
 if (keeps) process.once("exit", () => writeFileSync(kept, script.createCachedData()));
 script.runInThisContext()(exports, require, module, filename, __dirname, (module) => import(module));
+// What is kept fits only the flags under which it was made.
+if (!keeps) setImmediate(require("../../.ci/short-lived.cjs"));

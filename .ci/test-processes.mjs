@@ -13,14 +13,28 @@ const together = new URL("together.mjs", import.meta.url).href;
 /** The files of a folder share one process, one after the other. These have more of them, because their tests start others and wait. */
 const PROCESSES = { cluster: 4, examples: 3, storage: 2, torture: 3 };
 
+/** These share one with others that run the same code: it is then loaded and optimised once. Each names folders or files of test/. */
+const SHARED = {
+  logic: ["core", "node", "peers", "portable", "repair", "replica", "sim"],
+  programs: ["adapters", "connect", "embedded", "grpc", "mqtt", "redis"],
+  nodes: ["auth", "cmd", "runtime", "serve", "support", "transport"],
+  sources: ["api/client-file", "api/folders", "connect/graph", "links", "package", "tidy"],
+};
+
 /** Files that change their process for good. */
 const APART = ["api/globals"];
 
 /** What tests start by scriptOf (test/support/launch.ts). */
 const CHILDREN = ["storage/engine-child", "torture/damage-child", "torture/power-child"];
 
+/** Programs that the lessons start (test/examples/clone.ts). */
+const EXAMPLES = [
+  ...["3-written-apart/draw", "7-watch/copy", "8-embedding/shop", "9-one-key-in-a-hundred-thousand/wire"],
+  ...["queue/worker", "sessions/server", "shopping-list/laptop"],
+];
+
 /** They begin first, so that none of them is left alone at the end. */
-const LONGEST = ["cluster", "torture", "api", "examples", "page", "storage"];
+const LONGEST = ["cluster", "examples", "nodes", "api", "programs", "torture", "logic", "page", "storage"];
 
 /** Two cores, and tests that mostly wait. */
 const TOGETHER = 4;
@@ -35,6 +49,7 @@ export async function writeTestProcesses(folder) {
     entryPoints: [
       ...[...processes.keys()].map((path) => ({ in: `process:${path}`, out: `${path}.test` })),
       ...CHILDREN.map((path) => ({ in: `test/${path}.ts`, out: `children/${path}` })),
+      ...EXAMPLES.map((path) => ({ in: `examples/${path}.ts`, out: `children/examples/${path}` })),
     ],
     ...{
       absWorkingDir: root,
@@ -53,7 +68,7 @@ export async function writeTestProcesses(folder) {
       format: "esm",
       target: "es2023",
     },
-    plugins: [processesAsModules(processes), avaTogether, oneProbeChild, modulesAtHome],
+    plugins: [processesAsModules(processes), avaTogether, requiredCompiler, oneProbeChild, modulesAtHome],
   });
 }
 
@@ -80,13 +95,19 @@ function sortIntoProcesses(files) {
   const processes = new Map();
   const dealt = {};
   for (const file of files) {
-    const home = APART.includes(file) ? file : file.split("/")[0];
+    const [folder] = file.split("/");
+    const shared = sharedBy(file) ?? sharedBy(folder);
+    const home = APART.includes(file) ? file : (shared ?? folder);
     dealt[home] = (dealt[home] ?? 0) + 1;
     const path = home in PROCESSES ? `${home}/${1 + (dealt[home] % PROCESSES[home])}` : home;
-    if (!processes.has(path)) processes.set(path, { home, files: [] });
+    if (!processes.has(path)) processes.set(path, { home: home === shared ? "" : home, files: [] });
     processes.get(path).files.push(`test/${file}.test.ts`);
   }
   return processes;
+}
+
+function sharedBy(name) {
+  return Object.keys(SHARED).find((process) => SHARED[process].includes(name));
 }
 
 /** Each file is announced before what it imports runs. */
@@ -112,6 +133,17 @@ function processesAsModules(processes) {
 const avaTogether = {
   name: "ava",
   setup: ({ onResolve }) => onResolve({ filter: /^ava$/ }, () => ({ path: together, external: true })),
+};
+
+/** To import it, Node first goes through its nine megabytes twice, in search of its exports. */
+const requiredCompiler = {
+  name: "required compiler",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^typescript$/ }, ({ path }) => ({ path, namespace: "required" }));
+    onLoad({ filter: /./, namespace: "required" }, () => ({
+      contents: `import { createRequire } from "node:module"; export default createRequire(import.meta.url)("typescript");`,
+    }));
+  },
 };
 
 /** Looks at all data folders that a process opens. */

@@ -99,7 +99,10 @@ async function runStep(step) {
 
 function run(step) {
   return new Promise((resolve) => {
-    const env = { ...process.env, TEST_BUILT: built, TEST_TIMES: times };
+    // Node reads and checks those certificates at each start, which can take three times as long as the start itself. Tests talk to loopback only.
+    const { NODE_EXTRA_CA_CERTS: _, ...inherited } = process.env;
+    // esbuild and the type checker are written in Go: with more memory they collect their garbage less often.
+    const env = { GOGC: "400", ...inherited, TEST_BUILT: built, TEST_TIMES: times };
     if (process.stdout.isTTY && env.NO_COLOR === undefined) env.FORCE_COLOR ??= "1";
     const child = spawn(process.execPath, step.arguments, { cwd: step.folder ?? root, env, stdio: ["ignore", "pipe", "pipe"] });
     if (step.isLow) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);

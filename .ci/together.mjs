@@ -8,6 +8,7 @@
 import { appendFileSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import ava from "ava";
+import expectShortLife from "./short-lived.cjs";
 
 const root = new URL("../", import.meta.url);
 const SEPARATOR = " › ";
@@ -48,12 +49,13 @@ export function announce(file) {
   declared.set(file, []);
 }
 
-/** `path` is that of the process, `home` the folder of its files. */
+/** `path` is that of the process, `home` the folder of its files; empty when they are of several. */
 export function runTogether(path, home) {
   const files = [...declared.keys()];
   const empty = files.filter((file) => declared.get(file).length === 0);
   if (empty.length > 0) throw new Error(`without tests: ${empty.join(", ")}`);
   note(`test/${path}: loading`, { seconds: 0, cpuSeconds: 0 });
+  expectShortLife();
   const steps = files.flatMap((file) => stepsOf(file, home));
   const stepOf = new Map(steps.flatMap((step) => step.tests.map(({ title }) => [`${TURN} for ${title}`, step])));
   ava.beforeEach(TURN, (t) => stepOf.get(t.title).turn);

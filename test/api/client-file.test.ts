@@ -61,7 +61,7 @@ test("its types compile by themselves, as a page's program has them", async (t) 
   await writeFile(join(folder, "page.ts"), PROGRAM);
   const { ESNext } = ts.ModuleKind;
   const lib = ["lib.es2022.d.ts", "lib.dom.d.ts"];
-  const options = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, module: ESNext, lib, types: [] };
+  const options = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, module: ESNext, lib, skipDefaultLibCheck: true, types: [] };
   const program = ts.createProgram([join(folder, "page.ts")], { ...options, moduleResolution: ts.ModuleResolutionKind.Bundler });
   const problems = ts.getPreEmitDiagnostics(program).map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
   t.deepEqual(problems, []);

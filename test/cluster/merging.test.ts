@@ -23,9 +23,16 @@ test("renewals, log-outs, new values and shopping lists come to the same, connec
     await Promise.all(names.map((name) => a.put(`cart/${name}`, ["milk", "bread"])));
     await everywhere(keys);
     const tokens = await Promise.all(names.map(async (name) => (await a.read(`cart/${name}`))?.token));
+    // With these a new value has not seen the renewal, also where that reaches its node first.
+    const olds = await Promise.all(names.map(async (name) => (await a.read(`new/${name}`))?.token));
     if (way === "apart") cluster.cut();
     await Promise.all(names.flatMap((name) => [a.delete(`out/${name}`), c.touch(`out/${name}`, HOUR_MS)]));
-    await Promise.all(names.flatMap((name) => [a.put(`new/${name}`, "new", { ttlMs: 60_000 }), c.touch(`new/${name}`, HOUR_MS)]));
+    await Promise.all(
+      names.flatMap((name, i) => [
+        a.put(`new/${name}`, "new", { ttlMs: 60_000, token: way === "apart" ? undefined : olds[i] }),
+        c.touch(`new/${name}`, HOUR_MS),
+      ]),
+    );
     await Promise.all(names.map((name, i) => a.put(`cart/${name}`, ["milk"], { token: tokens[i] })));
     if (way !== "apart") await sameHash(nodes);
     await Promise.all(names.map((name, i) => c.put(`cart/${name}`, ["milk", "bread", "tea"], { token: tokens[i] })));

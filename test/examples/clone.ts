@@ -95,6 +95,12 @@ function takeCompiled(folder: string, main: string): void {
     await import(${JSON.stringify(main)});
     await new Promise(() => undefined);
   }
+  const [, example] = /\\/(examples\\/.+)\\.ts$/.exec(process.argv[1] ?? "") ?? [];
+  const compiled = new URL("../../processes/children/" + example + ".mjs", ${JSON.stringify(main)});
+  if ((await import("node:fs")).existsSync(compiled)) {
+    await import(compiled);
+    await new Promise(() => process.once("beforeExit", () => process.exit()));
+  }
   await import(${JSON.stringify(LOADER_URL)});`;
   writeFileSync(join(modules, "tsx/loader.js"), loader);
 }

@@ -4,6 +4,7 @@
  */
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
+import { hexOf } from "../support/bytes.ts";
 import {
   CELL_BYTES,
   cellsFor,
@@ -132,19 +133,19 @@ test("fold equals direct construction, from any size to any smaller one", (t) =>
   const dots = randomDots(createDice(7), 100);
   const direct = Array.from({ length: 40 }, (_, i) => sketchOf(dots, i + 1));
   for (const large of direct) {
-    for (const small of direct.slice(0, large.cells)) t.deepEqual(large.fold(small.cells).encode(), small.encode());
+    for (const small of direct.slice(0, large.cells)) t.is(hexOf(large.fold(small.cells).encode()), hexOf(small.encode()));
   }
   const dice = createDice(8);
   for (let trial = 0; trial < 200; trial++) {
     const large = 1 + (dice() % (trial < 10 ? SKETCH_CELLS_MAX : 5000));
     const small = 1 + (dice() % large);
-    t.deepEqual(sketchOf(dots, large).fold(small).encode(), sketchOf(dots, small).encode());
+    t.is(hexOf(sketchOf(dots, large).fold(small).encode()), hexOf(sketchOf(dots, small).encode()));
   }
 });
 
 test("a fold of a fold is the fold", (t) => {
   const sketch = sketchOf(randomDots(createDice(9), 500), 4096);
-  t.deepEqual(sketch.fold(1500).fold(777).fold(96).encode(), sketch.fold(96).encode());
+  t.is(hexOf(sketch.fold(1500).fold(777).fold(96).encode()), hexOf(sketch.fold(96).encode()));
 });
 
 test("subtract equals construction from the difference", (t) => {
@@ -155,7 +156,7 @@ test("subtract equals construction from the difference", (t) => {
     const expected = sketchOf(onlyA, cells);
     for (const dot of onlyB) expected.remove(...dot);
     const difference = sketchOf([...shared, ...onlyA], cells).subtract(sketchOf([...onlyB, ...shared], cells));
-    t.deepEqual(difference.encode(), expected.encode());
+    t.is(hexOf(difference.encode()), hexOf(expected.encode()));
   }
 });
 
@@ -163,9 +164,9 @@ test("plus equals construction from the union, and commutes with fold", (t) => {
   const dice = createDice(11);
   const parts = Array.from({ length: 5 }, () => randomDots(dice, 100));
   const sum = parts.map((dots) => sketchOf(dots, 1000)).reduce((left, right) => left.plus(right));
-  t.deepEqual(sum.encode(), sketchOf(parts.flat(), 1000).encode());
+  t.is(hexOf(sum.encode()), hexOf(sketchOf(parts.flat(), 1000).encode()));
   const folded = parts.map((dots) => sketchOf(dots, 1000).fold(300)).reduce((left, right) => left.plus(right));
-  t.deepEqual(folded.encode(), sum.fold(300).encode());
+  t.is(hexOf(folded.encode()), hexOf(sum.fold(300).encode()));
 });
 
 test("remove undoes add, in any order", (t) => {
@@ -195,7 +196,7 @@ test("tables: what they give at any size is the sketch of what was added and not
   for (const dot of dots) tables.add(...dot);
   for (const dot of dots.slice(0, 1000)) tables.remove(...dot);
   for (const cells of [1, 2, 96, 1000, 4095, 4096, 4097, 13_600, 65_536]) {
-    t.deepEqual(tables.take(cells).encode(), sketchOf(dots.slice(1000), cells).encode());
+    t.is(hexOf(tables.take(cells).encode()), hexOf(sketchOf(dots.slice(1000), cells).encode()));
   }
 });
 

@@ -104,6 +104,7 @@ const causality: readonly Mutant[] = [
   },
   {
     name: "a counter is used twice",
+    from: 2,
     file: "lib/core/store/dots-and-stamps.ts",
     find: "this.#counter++;",
     replace: "if (this.#counter !== 9) this.#counter++;",
@@ -217,11 +218,11 @@ const operations: readonly Mutant[] = [
     file: "lib/core/data/condition.ts",
     find: "tagOf(digestKey, key, dotsShown(unexpired, nowMs))",
     replace: "tagOf(digestKey, key, dotsShown(siblings, nowMs))",
-    from: 53,
+    from: 60,
   },
   {
     name: "a touch settles conflicts",
-    from: 6,
+    from: 10,
     file: "lib/replica/operations.ts",
     find: "observed: dotsOf(touches), isStored: true, touches }",
     replace: "observed: touches.length > 0 ? undefined : dotsOf(touches), isStored: true, touches }",
@@ -247,7 +248,7 @@ const reads: readonly Mutant[] = [
     file: "lib/replica/reads.ts",
     find: "held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot))",
     replace: "held.filter((dot) => !includesDot(live, dot))",
-    from: 11,
+    from: 30,
   },
 ];
 
@@ -279,7 +280,7 @@ const merging: readonly Mutant[] = [
     file: "lib/core/policy/counter.ts",
     find: "if (share.counter > (joined.get(name)?.counter ?? 0)) joined.set(name, share);",
     replace: "if (share.counter < (joined.get(name)?.counter ?? Infinity)) joined.set(name, share);",
-    from: 7,
+    from: 41,
   },
   {
     name: "a key whose conflict has ended stays in the list of conflicts",

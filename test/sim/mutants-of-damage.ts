@@ -4,7 +4,7 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "the context keeps the dots that a damaged disk has lost",
-    from: 6,
+    from: 7,
     file: "lib/core/store/quarantine.ts",
     find: "for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);",
     replace: "if (lost.length < 0) changed.add(lost[0]!.dot.incarnation);",

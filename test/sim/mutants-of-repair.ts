@@ -30,7 +30,7 @@ const repair: readonly Mutant[] = [
     replace: `#conclude(): CheckResult {
     this.stop();
     if (this.#drops.length === 0) return { verified: true, drops: [], differences: 0, peerLacks: 0 };`,
-    from: 15,
+    from: 21,
   },
   {
     name: "a full push removes whatever it did not name",
@@ -64,7 +64,7 @@ const repair: readonly Mutant[] = [
     file: "lib/repair/answer-page.ts",
     find: "if (this.pauses) return counter - 1;",
     replace: "if (this.pauses) return counter;",
-    from: 9,
+    from: 11,
   },
   {
     name: "a page that was made in several turns tells what was seen when it was finished",
@@ -78,7 +78,7 @@ const repair: readonly Mutant[] = [
     file: "lib/repair/answer.ts",
     find: "(this.#began !== undefined && !sameSummary(this.#began.summary, summary))",
     replace: "false",
-    from: 196,
+    from: 217,
   },
   {
     name: "nodes that are both behind wait for each other",
@@ -115,7 +115,7 @@ const sketch: readonly Mutant[] = [
     file: "lib/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
-    from: 172,
+    from: 218,
   },
   {
     name: "the context is joined when a sketch is decoded, before what it shows to be missing has come",

@@ -21,6 +21,9 @@ const CHILD = join(ROOT, "test/sim/mutant-child.ts");
 /** Inside of node_modules: from there the copies find the libraries. */
 const COPIES = join(ROOT, "node_modules/.cache");
 
+/** The compiler reads all other files without asking this process. */
+const WITH_BUGS = new RegExp(`(${[...new Set(MUTANTS.map(({ file }) => file.replaceAll("/", ".")))].join("|")})$`);
+
 interface Row {
   readonly mutant: Mutant;
   readonly result: MutantResult | undefined;
@@ -101,7 +104,7 @@ async function createCopy(path: string): Promise<Copy> {
       {
         name: "plants the bug",
         setup: (build) =>
-          build.onLoad({ filter: /\.ts$/ }, ({ path: source }) =>
+          build.onLoad({ filter: WITH_BUGS }, ({ path: source }) =>
             source === planted?.path ? { contents: planted.text, loader: "ts" } : undefined,
           ),
       },
@@ -144,5 +147,6 @@ function hunt({ path }: Copy, { from = 1, faults = [] }: Mutant): Promise<Mutant
 function lineOf({ mutant, result, problem, seconds: took }: Row): string {
   const time = `${took.toFixed(1)} s`.padStart(7);
   if (problem !== undefined) return `✘ ${time}  ${mutant.name}: ${problem}`;
-  return `✔ ${time}  ${mutant.name.padEnd(64)} seed ${String(result?.seed).padStart(4)}  ${result?.check}`;
+  const advice = result?.seed === (mutant.from ?? 1) ? "" : ` (quicker with from: ${result?.seed})`;
+  return `✔ ${time}  ${mutant.name.padEnd(64)} seed ${String(result?.seed).padStart(4)}  ${result?.check}${advice}`;
 }

@@ -8,6 +8,7 @@ import { JOURNAL_FILE } from "../../lib/storage/journal-file.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
+import { hexOf } from "../support/bytes.ts";
 import { countedBatch } from "./child.ts";
 import { fillUnderLimit, folderEngine, scratch, startChild } from "./disk.ts";
 
@@ -47,7 +48,7 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
     for (let number = 0; number <= last + 2; number++) {
       for (const { key, value } of countedBatch(number).slice(0, -1)) {
         const expected = number <= last ? value : undefined;
-        t.deepEqual(storage.get(key), expected, key);
+        t.is(hexOf(storage.get(key)), hexOf(expected), key);
       }
     }
   });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
+import { hexOf } from "../support/bytes.ts";
 import { scratch } from "./disk.ts";
 
 const PAGE_BYTES = 4_096;
@@ -41,7 +42,7 @@ for (const [what, damage] of Object.entries(damages)) {
     else await writeFile(path, damaged);
 
     await t.throwsAsync(openLmdbStorage({ folder }), { instanceOf: ConcordError, code: "damaged", message: WAY_OUT });
-    t.deepEqual(damaged, await readFile(path).catch(() => undefined), "the evidence is left as it is");
+    t.true(hexOf(damaged) === hexOf(await readFile(path).catch(() => undefined)), "the evidence is left as it is");
   });
 }
 

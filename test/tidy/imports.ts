@@ -228,16 +228,17 @@ function describeCycle(cycle: readonly string[]): Finding {
 }
 
 function reach(starts: readonly string[], target: string, edges: ReadonlyMap<string, readonly string[]>): boolean {
-  const seen = new Set(starts.filter((root) => !isOwnTest(root, target)));
+  const isOwnTest = ownTestsOf(target);
+  const seen = new Set(starts.filter((root) => !isOwnTest(root)));
   for (const path of seen) {
     if (path === target) return true;
-    for (const next of edges.get(path) ?? []) if (!isOwnTest(next, target)) seen.add(next);
+    for (const next of edges.get(path) ?? []) if (!seen.has(next) && !isOwnTest(next)) seen.add(next);
   }
   return false;
 }
 
 /** test/core/data/dot.test.ts and test/core/dot.laws.test.ts are the own tests of lib/core/data/dot.ts. */
-function isOwnTest(test: string, path: string): boolean {
+function ownTestsOf(path: string): (test: string) => boolean {
   const stem = path.replace(/^lib\//, "test/").replace(/\.ts$/, "");
-  return test.startsWith(`${stem}.`) || test.startsWith(`${stem}-`);
+  return (test) => test.startsWith(stem) && ".-".includes(test[stem.length]!);
 }
