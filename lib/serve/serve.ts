@@ -314,7 +314,8 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const scrubs = options.scrub === undefined ? undefined : createCronSchedule(options.scrub, () => void node.scrub("scheduled"));
   tick();
   const timers = [ticker, pace, observer, ...(scrubs === undefined ? [] : [scrubs])];
-  const closing = { watching, node, access, server, timers, round, links, storage, metrics };
+  const keepMembers = () => options.folder !== undefined && writeMembersFile(options.folder, replica.members.remembered, log);
+  const closing = { watching, node, access, server, timers, round, links, storage, metrics, keepMembers };
   const ready = round.gate.opened;
   const { port, url } = server;
   const command = (line: string): Promise<string> => runTyped(commands.runner, line);
@@ -370,6 +371,8 @@ interface Closing {
   readonly links: Pick<Links, "isBusy" | "leave" | "close">;
   readonly storage: Storage;
   readonly metrics: { stop(): void };
+  /** Writes down what was heard of the members since the last tick. */
+  readonly keepMembers: () => void;
 }
 
 async function stop(closing: Closing): Promise<void> {
@@ -384,6 +387,7 @@ async function stop(closing: Closing): Promise<void> {
   for (const timer of timers) timer.stop();
   access.stop();
   await within(deadlineMs, node.stop());
+  closing.keepMembers();
   links.leave();
   metrics.stop();
   await closed;

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import test from "ava";
 import { forget, leave, members } from "../../cmd/members.ts";
+import { readMembersFile } from "../../lib/serve/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
@@ -66,4 +67,16 @@ test("NODE_ID, HOST, PORT and SEED_NODE_ADDR start nodes of one cluster; one lea
   t.is(await (await fetch(`${one.url}/v1/kv/only-here`)).text(), "1");
   t.true(await knows("one up")());
   t.like(await runCommand(leave, [`--node=${one.url}`]), { exitCode: 3 }, "the last one has nobody to leave its data to");
+});
+
+test("a node that stops remembers a member that it has met since its last tick", async (t) => {
+  const folder = join(await temporaryFolder(t), "first");
+  const first = await startTestNode(t, { folder });
+  const second = await startTestNode(t, { join: [first.url] });
+  await until(t, "they have met", () => [first, second].every(({ kv }) => kv.status().peers[0]?.status === "alive"), [second]);
+  await first.stop();
+  t.deepEqual(
+    readMembersFile(folder)?.members.map(({ name }) => name),
+    [second.name],
+  );
 });
