@@ -100,7 +100,8 @@ export function createKv(deps: KvDeps): NodeKv {
 
     plain(key) {
       const record = recordOf(checkKey(key));
-      return record === undefined ? undefined : plainValueIn(record);
+      if (record !== undefined) return plainValueIn(record);
+      return store.quarantine.isUsed ? undefined : null;
     },
 
     siblings(key) {
@@ -273,7 +274,8 @@ export function createKv(deps: KvDeps): NodeKv {
     const contentType = operation.contentType ?? "";
     checkBytes(operation.value, contentType === "", valueBytesMax, at);
     if (contentType === "" && operation.validated !== true) checkJson(operation.value);
-    if (Buffer.byteLength(contentType) > NAME_BYTES_MAX)
+    // A character takes three bytes at the most.
+    if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
       throw new ConcordError("invalid", `a content type has ${NAME_BYTES_MAX} bytes at most`);
     // What a peer of the base protocol holds is taken as it is; a client is told.
     const policy = operation.beside === true ? "latest" : policies.of(key);

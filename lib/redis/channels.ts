@@ -84,11 +84,10 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
 
   const open = (listener: Listener): Subscriptions => {
     const own = { channel: new Set<string>(), pattern: new Set<string>() };
-    const count = (): number => own.channel.size + own.pattern.size;
-    const subscriptions: Subscriptions = {
-      get count() {
-        return count();
-      },
+    // No getter: it is read before every command.
+    const count = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
+    const subscriptions: Subscriptions & { count: number } = {
+      count: 0,
       add(kind, name) {
         if (own[kind].has(name)) return count();
         if (count() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client listens to ${SUBSCRIPTIONS_MAX} channels and patterns at most`);

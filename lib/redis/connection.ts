@@ -10,11 +10,12 @@ import type { Log } from "../core/ports.ts";
 import type { Channels, Listener, Subscriptions } from "./channels.ts";
 import { checkCount, type Command, type Store } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
+import { createDirectWrite } from "./direct-socket.ts";
 import type { GatheredWrites, Run } from "./gathered.ts";
 import type { KeyEvents } from "./key-events.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { whyUnknown } from "./refusals.ts";
-import { encodeReplies, OK, Refused, refusedBy, type Protocol, type Reply } from "./reply.ts";
+import { encodeForNow, OK, Refused, refusedBy, type Protocol, type Reply } from "./reply.ts";
 import { SESSION_COMMANDS, type AboutNode, type Session, type SessionCommand } from "./session.ts";
 import { effectOf } from "./strings.ts";
 import { Transaction } from "./transaction.ts";
@@ -102,6 +103,7 @@ export class Connection implements Session, Listener {
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;
+  readonly #write: (bytes: Buffer) => void;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
   readonly #written: Written;
@@ -126,6 +128,7 @@ export class Connection implements Session, Listener {
   constructor(id: number, socket: Socket, deps: ConnectionDeps) {
     this.id = id;
     this.#socket = socket;
+    this.#write = createDirectWrite(socket);
     this.#deps = deps;
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
@@ -293,7 +296,8 @@ export class Connection implements Session, Listener {
       if (plain === "GET") {
         counts.read++;
         this.#checkRole("read");
-        this.#send(reads.plain(key) ?? valueOf(store, key));
+        const bytes = reads.plain(key);
+        this.#send(bytes === undefined ? valueOf(store, key) : bytes);
       } else {
         counts.write++;
         this.#checkRole("write");
@@ -461,10 +465,10 @@ export class Connection implements Session, Listener {
 
   #flush(): void {
     if (this.#replies.length === 0) return;
-    const bytes = encodeReplies(this.#replies, this.protocol);
+    const bytes = encodeForNow(this.#replies, this.protocol);
     this.#replies = [];
     this.#replyBytes = 0;
-    if (this.#socket.writable) this.#socket.write(bytes);
+    this.#write(bytes);
   }
 
   #refusal(error: unknown): Refused {

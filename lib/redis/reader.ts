@@ -4,6 +4,8 @@
  * Each byte is looked at once: of a command that has come in part, what was read is kept, and a long argument is put together when its last byte
  * is there. Arguments are views of the packets and are not to be changed.
  */
+import { partOf } from "../core/data/byte-views.ts";
+import { uint32At } from "../core/data/bytes.ts";
 import { Refused } from "./reply.ts";
 
 export interface ReaderLimits {
@@ -74,21 +76,22 @@ export class CommandReader {
    * `mayRead`: a GET may be carried out now.
    */
   nextPlain(mayRead: boolean): "GET" | "SET" | undefined {
-    if (this.#argumentsLeft > 0) return undefined;
     const buffer = this.#buffer;
+    if (this.#argumentsLeft > 0 || this.#at + BEGINNING_BYTES > buffer.length) return undefined;
     const plain = buffer[this.#at + 1] === 0x32 ? "GET" : "SET";
     if (plain === "GET" && !mayRead) return undefined;
     if (!begins(buffer, this.#at, plain === "GET" ? GET_BEGINS : SET_BEGINS)) return undefined;
-    let at = this.#at + GET_BEGINS.length;
+    let at = this.#at + BEGINNING_BYTES;
     let end = endOfPlain(buffer, at);
     if (end < 0 || end - plainStart > KEY_BYTES_MAX) return undefined;
     for (let i = plainStart; i < end; i++) if (buffer[i]! > 0x7f) return undefined;
-    const [keyStart, keyEnd] = [plainStart, end];
+    const keyStart = plainStart;
+    const keyEnd = end;
     if (plain === "SET") {
       at = end + 2;
       end = buffer[at] === DOLLAR ? endOfPlain(buffer, at + 1) : -1;
       if (end < 0 || end - keyStart > this.limits.bytesMax) return undefined;
-      this.value = buffer.subarray(plainStart, end);
+      this.value = partOf(buffer, plainStart, end);
     }
     this.key = buffer.toString("latin1", keyStart, keyEnd);
     this.#at = end + 2;
@@ -191,24 +194,31 @@ export class CommandReader {
   }
 }
 
-const GET_BEGINS = Buffer.from("*2\r\n$3\r\nget\r\n$");
-const SET_BEGINS = Buffer.from("*3\r\n$3\r\nset\r\n$");
+/** How both begin, as three words; a line feed and the `$` of the key follow. */
+const GET_BEGINS = wordsIn("*2\r\n$3\r\nget\r");
+const SET_BEGINS = wordsIn("*3\r\n$3\r\nset\r");
+const BEGINNING_BYTES = 14;
+
+function wordsIn(text: string): readonly number[] {
+  return [0, 4, 8].map((at) => uint32At(Buffer.from(text), at));
+}
 
 /** Longer ones are refused where all commands are. */
 const KEY_BYTES_MAX = 512;
 
 /** The name may be in any case of letters. */
-function begins(buffer: Buffer, at: number, beginning: Buffer): boolean {
-  if (at + beginning.length > buffer.length) return false;
-  for (let i = 0; i < beginning.length; i++) {
-    const byte = buffer[at + i]!;
-    if (byte !== beginning[i] && (i < NAME_AT || i >= NAME_AT + 3 || (byte | 0x20) !== beginning[i])) return false;
-  }
-  return true;
+function begins(buffer: Buffer, at: number, words: readonly number[]): boolean {
+  const isNamed = (uint32At(buffer, at + 8) | SMALL_LETTERS) === words[2];
+  return (
+    isNamed &&
+    uint32At(buffer, at) === words[0] &&
+    uint32At(buffer, at + 4) === words[1] &&
+    buffer[at + 12] === LF &&
+    buffer[at + 13] === DOLLAR
+  );
 }
 
-/** Where the name stands in both. */
-const NAME_AT = 8;
+const SMALL_LETTERS = 0x202020;
 
 /** Where the argument begins that `endOfPlain` has found. */
 let plainStart = 0;

@@ -2,6 +2,7 @@
  * What a command answers, and its bytes in both versions of the protocol: RESP2, which every client speaks, and RESP3, which a client asks for with
  * HELLO 3 and which has forms of its own for nothing, for maps and for sets.
  */
+import { Memory } from "../core/data/byte-views.ts";
 import { ConcordError, type ErrorCode } from "../core/errors.ts";
 
 /** Letters without a length, such as OK. */
@@ -77,19 +78,21 @@ export function refusedBy(error: unknown): Refused | undefined {
   return error instanceof ConcordError ? new Refused(`${WORDS[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }
 
-/** One for all connections: what it holds is copied out before anybody else writes. */
-let scratch = Buffer.allocUnsafeSlow(64 * 1024);
+/** One for all connections. What large answers make it grow to is given back. */
+const kept = new Memory(Buffer.allocUnsafeSlow(512 * 1024));
+let scratch = kept.bytes;
 let at = 0;
 
-/** What a large answer has made it grow to is given back. */
-const SCRATCH_BYTES_KEPT = 1024 * 1024;
-
 export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Buffer {
+  return Buffer.from(encodeForNow(replies, protocol));
+}
+
+/** The same in memory that the next call writes over. */
+export function encodeForNow(replies: readonly Reply[], protocol: Protocol): Buffer {
   at = 0;
   for (const reply of replies) write(reply, protocol);
-  const bytes = Buffer.allocUnsafe(at);
-  scratch.copy(bytes, 0, 0, at);
-  if (scratch.length > SCRATCH_BYTES_KEPT) scratch = Buffer.allocUnsafeSlow(64 * 1024);
+  const bytes = scratch === kept.bytes ? kept.view(0, at) : scratch.subarray(0, at);
+  scratch = kept.bytes;
   return bytes;
 }
 

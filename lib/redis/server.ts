@@ -7,6 +7,7 @@ import { takeFromHttp } from "../api/http/hand-over.ts";
 import type { PlainReads, SeparateWrites } from "../core/face/kv.ts";
 import { COMMANDS } from "./commands.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
+import { readDirectly } from "./direct-socket.ts";
 import { firstOfRedis } from "./door.ts";
 import { createGatheredWrites } from "./gathered.ts";
 import { SESSION_COMMANDS, type AboutCommand, type AboutNode } from "./session.ts";
@@ -106,7 +107,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       timer ??= setInterval(() => look(sockets), LOOK_EVERY_MS);
       socket.on("close", () => forget(socket));
       socket.on("end", () => connection.finish());
-      socket.on("data", (more: Buffer) => connection.take(more));
+      readDirectly(socket, (more) => connection.take(more));
       connection.take(packet);
       return true;
     },

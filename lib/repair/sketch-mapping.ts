@@ -119,8 +119,8 @@ export class Folding {
   constructor(cells: number) {
     const bits = 32 - Math.clz32(cells - 1);
     this.cells = cells;
-    this.#mask = 2 ** bits - 1;
-    this.#half = 2 ** bits / 2;
+    this.#mask = (1 << bits) - 1;
+    this.#half = (1 << bits) >> 1;
   }
 
   cellOf(position: number): number {

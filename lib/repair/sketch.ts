@@ -194,6 +194,9 @@ export interface SketchTables {
   take(cells: number): Sketch;
 }
 
+/** So many dots are put in together, in a millisecond. Between two single writes the processor's cache loses the tables, and each cell is waited for. */
+const WAITING_DOTS = 4_096;
+
 export function createSketchTables({ key }: { readonly key: SketchKey }): SketchTables {
   const mapping = new SketchMapping(key);
   const small = createSketch({ key, cells: SMALL_CELLS });
@@ -203,10 +206,25 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
     small.put(mapping, low, high, sign);
     large.put(mapping, low, high, sign);
   };
+  const waiting = new Int32Array(3 * WAITING_DOTS);
+  let end = 0;
+  const putWaiting = (): void => {
+    for (let at = 0; at < end; at += 3) put(waiting[at]!, waiting[at + 1]!, waiting[at + 2] as 1 | -1);
+    end = 0;
+  };
+  const note = (low: number, high: number, sign: 1 | -1): void => {
+    waiting[end] = low;
+    waiting[end + 1] = high;
+    waiting[end + 2] = sign;
+    if ((end += 3) === waiting.length) putWaiting();
+  };
   return {
-    add: (low, high) => put(low, high, 1),
-    remove: (low, high) => put(low, high, -1),
-    take: (cells) => (cells <= SMALL_CELLS ? small : large).fold(cells),
+    add: (low, high) => note(low, high, 1),
+    remove: (low, high) => note(low, high, -1),
+    take(cells) {
+      putWaiting();
+      return (cells <= SMALL_CELLS ? small : large).fold(cells);
+    },
   };
 }
 

@@ -14,7 +14,7 @@ import type { EntryKey } from "../core/data/layout.ts";
 import { addsToKey, checkWrite, isIncrement, type PlannedWrite } from "../core/store/local-write.ts";
 import { asMergeable } from "../core/policy/policy.ts";
 import { mergesByParts, dotsSeenIn } from "../core/policy/stored.ts";
-import { checkIdentityRoom, SIBLINGS_WRITE_MAX } from "../core/store/room.ts";
+import { checkIdentityRoom, hasIdentityRoom, SIBLINGS_WRITE_MAX } from "../core/store/room.ts";
 import { allSeenDots, heldDots, isRepeat, saysMoreThanHeld, seenList } from "../core/data/token.ts";
 import type { Store } from "../core/store/store.ts";
 import type { Operation } from "./input.ts";
@@ -91,6 +91,8 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 export function carryOutAlone(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
   let landing: PlannedWrite | undefined;
   try {
+    const plain = carryOutPlain(store, operation, nowMs);
+    if (plain !== undefined) return plain;
     landing = checkOperation(store, operation, 0, nowMs);
     if (landing !== undefined) checkWrite(landing);
   } catch (error) {
@@ -105,6 +107,12 @@ export function carryOutAlone(store: Store, operation: Operation, nowMs: number)
   }
 }
 
+/** A write that nothing can be wrong with goes the quick way. Returns undefined for any other operation, and has done nothing then. */
+function carryOutPlain(store: Store, { key, write, condition, touch }: Operation, nowMs: number): Applied | undefined {
+  if (write === undefined || condition !== undefined || touch !== undefined || !hasIdentityRoom(store)) return undefined;
+  return store.putPlain(key, write, nowMs);
+}
+
 /** Returns undefined if there was nothing to delete or to touch. */
 export function carryOutOperation(
   store: Store,
@@ -113,6 +121,9 @@ export function carryOutOperation(
   met: HeldBefore,
 ): Applied | undefined {
   if (touch !== undefined) return applyTouch(store, key, touch.expiresAtMs, nowMs);
+  // What the key holds is decoded already, unless it is nothing.
+  const plain = write !== undefined && met?.length === 0 ? store.putPlain(key, write, nowMs) : undefined;
+  if (plain !== undefined) return plain;
   const change =
     write !== undefined
       ? store.put(key, write, nowMs, met)

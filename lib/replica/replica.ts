@@ -308,7 +308,11 @@ export class Replica {
     const outputs: Output[] = [];
     try {
       for (const operation of operations) {
-        const applied = carryOutOperation(this.store, operation, now.wallMs, judged[dots.length]);
+        const applied =
+          operations.length === 1
+            ? carryOutAlone(this.store, operation, now.wallMs)
+            : carryOutOperation(this.store, operation, now.wallMs, judged[dots.length]);
+        if (applied instanceof ConcordError) return refuseClient(ticket, applied);
         dots.push(applied?.dots);
         if (applied === undefined) continue;
         if (!local) this.#pusher.add(applied.key, applied.gone, copies > 1 ? ticket : undefined, outputs);
@@ -366,6 +370,7 @@ export class Replica {
       const nodes = 1 + this.#placement.holdersOf(this.#placement.partitionOf(key), this.membership.members()).length;
       if (copies > nodes) return new ConcordError("invalid", `${copies} copies were asked for, and this node knows of ${nodes} nodes`);
     }
-    return checkOperations(this.store, operations, now.wallMs);
+    // A single one is checked as it is carried out.
+    return operations.length === 1 ? [] : checkOperations(this.store, operations, now.wallMs);
   }
 }

@@ -7,7 +7,7 @@
  *   seen        a dot that counts as seen and is not live was superseded: absence plus context reads as a deletion
  */
 import { STAMP_AHEAD_MAX_MS } from "../core/data/time.ts";
-import type { Change } from "../core/store/change.ts";
+import type { Change, LocalWrite } from "../core/store/change.ts";
 import type { Context } from "../core/data/context.ts";
 import { dotKey, sameDot, type Dot, type DotKey, type Incarnation } from "../core/data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../core/data/entry.ts";
@@ -149,21 +149,29 @@ export class View {
     if (durable && issued.length > 0) this.#world.lastChangeMs = events.nowMs;
   }
 
+  #onPut(change: Omit<Change, "entry">, input: LocalWrite): void {
+    const { key } = change;
+    if (this.#merging) return this.#issue(change, { key, observed: input.observed, records: [] }, input.observed);
+    const submitted = this.#take(key);
+    // A write that merges takes up all that its node holds.
+    const seen = isMerging(key) ? [...(submitted.observed ?? []), ...dotsOf(change.before)] : submitted.observed;
+    this.#issue(change, submitted, submitted.isTouch === true ? input.observed : seen);
+  }
+
   #intercept(store: Store): void {
     const put = store.put.bind(store);
+    const putPlain = store.putPlain.bind(store);
     const remove = store.remove.bind(store);
     const sweep = store.sweep.bind(store);
     const merge = store.merge.bind(store);
     store.put = (key, input, nowMs) => {
       const change = put(key, input, nowMs);
-      if (this.#merging) {
-        this.#issue(change, { key, observed: input.observed, records: [] }, input.observed);
-        return change;
-      }
-      const submitted = this.#take(key);
-      // A write that merges takes up all that its node holds.
-      const seen = isMerging(key) ? [...(submitted.observed ?? []), ...dotsOf(change.before)] : submitted.observed;
-      this.#issue(change, submitted, submitted.isTouch === true ? input.observed : seen);
+      this.#onPut(change, input);
+      return change;
+    };
+    store.putPlain = (key, input, nowMs) => {
+      const change = putPlain(key, input, nowMs);
+      if (change !== undefined) this.#onPut({ key, before: change.before, after: change.after, dot: change.dots }, input);
       return change;
     };
     store.remove = (key, observed, nowMs) => {
@@ -226,7 +234,7 @@ export class View {
   }
 
   /** `lost`: what a deletion names because a damaged disk has lost it. */
-  #issue(change: Change, submitted: Submitted, given: readonly Dot[] | undefined, lost: readonly Dot[] = []): void {
+  #issue(change: Omit<Change, "entry">, submitted: Submitted, given: readonly Dot[] | undefined, lost: readonly Dot[] = []): void {
     const { key, before, after: siblings, dot } = change;
     const { ledger, coverage } = this.#world;
     const sibling = siblings.find((other) => sameDot(other.dot, dot));

@@ -10,16 +10,14 @@
  * record. And a record that a crash has cut short fails its checksum.
  */
 import { crc32 } from "node:zlib";
-import { putChars } from "../core/data/bytes.ts";
 import type { StorageBatch, StorageChange } from "../core/ports.ts";
-import { RowPack } from "../core/rows/row-pack.ts";
+import { ROW_HEAD_BYTES, RowPack } from "../core/rows/row-pack.ts";
 
 /** What disks write at once, at least. */
 export const BLOCK_BYTES = 4_096;
 
 /** Checksum, bytes, salt, number (a double). */
 export const JOURNAL_HEAD_BYTES = 4 + 4 + 8 + 8;
-const ROW_HEAD_BYTES = 2 + 4;
 
 /** 64 bits. */
 export type Salt = readonly [number, number];
@@ -31,14 +29,6 @@ export interface JournalRecord {
 
 type Batches = readonly StorageBatch[];
 
-/** What the rows of a batch take of a record, besides JOURNAL_HEAD_BYTES. */
-export function journalRowsBytes(batch: StorageBatch): number {
-  let bytes = ROW_HEAD_BYTES * batch.length;
-  if (batch instanceof RowPack) return bytes + batch.contentBytes;
-  for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0);
-  return bytes;
-}
-
 /** Where the next block begins. */
 export function blockAfter(bytes: number): number {
   return Math.ceil(bytes / BLOCK_BYTES) * BLOCK_BYTES;
@@ -48,15 +38,8 @@ export function blockAfter(bytes: number): number {
 export function encodeJournalRecord(target: Buffer, number: number, salt: Salt, batches: Batches): Buffer {
   let at = JOURNAL_HEAD_BYTES;
   for (const batch of batches) {
-    for (const { key, value } of batch) {
-      target.writeUInt16LE(key.length, at);
-      target.writeUInt32LE(value === undefined ? 0 : value.length + 1, at + 2);
-      at += ROW_HEAD_BYTES;
-      at = putChars(target, key, at);
-      if (value === undefined) continue;
-      target.set(value, at);
-      at += value.length;
-    }
+    const { memory, end } = RowPack.of(batch);
+    at += memory.bytes.copy(target, at, 0, end);
   }
   const record = target.subarray(0, at);
   record.writeUInt32LE(at, 4);

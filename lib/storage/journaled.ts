@@ -16,17 +16,17 @@
  */
 import { ConcordError } from "../core/errors.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
-import type { Storage, StorageBatch, StorageChange, StorageCount, StorageKey, StoragePage } from "../core/ports.ts";
-import { RowPack } from "../core/rows/row-pack.ts";
+import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../core/ports.ts";
+import { packedBytes, RowPack } from "../core/rows/row-pack.ts";
 import { handOver, type Tree } from "./hand-over.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./journal-mark.ts";
-import { blockAfter, encodeJournalRecord, findJournalRecords, JOURNAL_HEAD_BYTES, journalRowsBytes, type Salt } from "./journal-record.ts";
+import { blockAfter, encodeJournalRecord, findJournalRecords, JOURNAL_HEAD_BYTES, type Salt } from "./journal-record.ts";
 import { Memtable, overlaidPage } from "./memtable.ts";
 import { overlaidCount } from "./memtable-count.ts";
 import { overlaidPageBack } from "./memtable-back.ts";
 import { nextRound } from "./next-round.ts";
 import { RecentValues } from "./recent-values.ts";
-import { checkKey, checkLimit, checkRow } from "./record.ts";
+import { checkKey, checkLimit, checkRows } from "./record.ts";
 
 /** Where the records are: a file, or what a test puts in its place. */
 export interface JournalMedium {
@@ -49,13 +49,10 @@ export interface JournalLimits {
 
 /**
  * While the tree is on its way to the disk, the journal waits for the disk too. A page costs the same whether one of its rows has changed or
- * twenty: when a hundred thousand keys are written in no order, three times as many rows change half as many pages for each. They take some 15 MB of memory, and
+ * twenty: when a hundred thousand keys are written in no order, three times as many rows change half as many pages for each. They take some 5 MB of memory, and
  * to put their keys in order, for whoever lists them, takes ten milliseconds. A half holds five hundred batches of up to two blocks.
  */
 export const JOURNAL_LIMITS: JournalLimits = { recordBytesMax: 256 * 1024, halfBytes: 4 * 1024 * 1024, rowsMax: 48_000 };
-
-/** Of the rows that are handed over, so many are gone through at once. */
-const SLICE_ROWS = 8_000;
 
 /** The first time it is a thousand, then twice as many each time: code that is not compiled yet takes five times as long. */
 const FIRST_ROWS = 1_000;
@@ -93,12 +90,12 @@ export async function openJournaled(options: JournaledOptions): Promise<Journale
       if (record.number <= before.number) continue;
       number += 1;
       if (record.number !== number) throw damaged(`lacks record ${number} and has record ${record.number}`);
-      rows.apply(record.changes);
+      rows.apply(RowPack.of(record.changes));
     }
   }
   const mark: Mark = { number, salt };
   await medium.open();
-  await handOver(options, [...rows.slices(SLICE_ROWS)].flat(), encodeMark(mark));
+  await handOver(options, rows.table, encodeMark(mark));
   return new JournaledStorage(options, mark);
 }
 
@@ -208,11 +205,11 @@ class JournaledStorage implements Journaled {
 
   async write(batch: StorageBatch): Promise<void> {
     this.#checkOpen();
-    const rowsBytes = journalRowsBytes(batch);
+    const rowsBytes = packedBytes(batch);
     const isSmall = rowsBytes <= this.#limits.recordBytesMax;
     // The tree takes a large one as it is, and checks it: a row that no storage takes is a bug, and ends the storage then.
-    const rows = isSmall && batch instanceof RowPack ? [...batch] : batch;
-    if (isSmall) for (const { key, value } of rows) checkRow(key, value);
+    if (isSmall) checkRows(batch);
+    const rows = isSmall ? RowPack.of(batch) : batch;
     if (this.#refusal !== undefined) throw this.#refusal;
     const written = new Promise<void>((resolve, reject) => this.#waiting.push({ batch: rows, rowsBytes, resolve, reject }));
     this.#waitingBytes += rowsBytes;
@@ -279,7 +276,7 @@ class JournaledStorage implements Journaled {
     // The disk is at work, and this thread has time.
     this.#fresh.orderSome();
     await written;
-    for (const batch of batches) this.#fresh.apply(batch);
+    for (const batch of batches) this.#fresh.apply(RowPack.of(batch));
     this.#noteChanges(batches);
     this.#number += 1;
     this.#position += blockAfter(record.length);
@@ -288,40 +285,25 @@ class JournaledStorage implements Journaled {
 
   /** These are durable. */
   #noteChanges(batches: readonly StorageBatch[]): void {
-    for (const batch of batches) {
-      // What fills a store is seldom read at once, and would take the place of everything else.
-      if (batch instanceof RowPack) this.#recent.clear();
-      else for (const { key, value } of batch) this.#recent.change(key, value);
-    }
+    for (const batch of batches) this.#recent.change(batch);
   }
 
   /** Begins to hand the newest rows to the tree, and turns to the other half, of which the tree has everything. */
   #settle(): void {
-    this.#settling = this.#fresh;
-    this.#fresh = new Memtable();
+    [this.#settling, this.#fresh] = [this.#fresh, this.#settling];
     this.#half = this.#half === 0 ? 1 : 0;
     this.#settlingBytes = this.#position;
     this.#position = 0;
     this.#rowsEnough = Math.min(this.#limits.rowsMax, 2 * this.#rowsEnough);
-    this.#settled = this.#handOver(this.#settling, encodeMark({ number: this.#number, salt: this.#salt })).then(
+    this.#settled = handOver(this.#tree, this.#settling.table, encodeMark({ number: this.#number, salt: this.#salt })).then(
       () => {
-        this.#settling = new Memtable();
+        this.#settling.clear();
         this.#settlingBytes = 0;
       },
       (error: unknown) => {
         this.#refusal ??= this.#toFailure(error);
       },
     );
-  }
-
-  /** In parts, between which clients are served. Nothing else is given to the tree meanwhile. */
-  async #handOver(rows: Memtable, mark: readonly StorageChange[]): Promise<void> {
-    const slices: StorageChange[][] = [];
-    for (const slice of rows.slices(SLICE_ROWS)) {
-      slices.push(slice);
-      await nextRound();
-    }
-    await handOver(this.#tree, slices.flat(), mark);
   }
 
   async #waitUntilSettled(): Promise<void> {

@@ -3,8 +3,8 @@
  * record lies.
  */
 import type { StorageBatch, StorageKey } from "../core/ports.ts";
-import { ROOM_BYTES, RowPack } from "../core/rows/row-pack.ts";
-import { checkKey, recordBytes, sealInPlace, sealInto } from "./record.ts";
+import { ROW_HEAD_BYTES, RowPack } from "../core/rows/row-pack.ts";
+import { checkKey, CHECKSUM_BYTES, recordBytes, sealInto, sealPack } from "./record.ts";
 
 /** A transaction under way. */
 export interface Puts {
@@ -32,7 +32,7 @@ export interface PackedKey {
 
 /** What the records take, of memory that may be larger. */
 export function recordsBytes({ batch, records }: SealedBatch): number {
-  return batch instanceof RowPack ? batch.contentBytes + ROOM_BYTES * batch.length : records.length;
+  return batch instanceof RowPack ? batch.contentBytes + CHECKSUM_BYTES * batch.length : records.length;
 }
 
 /** Of each record that may take pages of its own, its bytes. */
@@ -62,13 +62,6 @@ function sealAll(batch: StorageBatch): Buffer {
   return records;
 }
 
-/** Where the rows are: a pack leaves room for the checksums. */
-function sealPack(pack: RowPack): Buffer {
-  const { bytes } = pack;
-  pack.visit((keyAt, keyBytes, valueAt, end) => sealInPlace(bytes, keyAt, keyBytes, valueAt, end));
-  return bytes;
-}
-
 export function putAll(database: Puts, { batch, records }: SealedBatch): void {
   if (batch instanceof RowPack) return putPack(database, batch, records);
   records.end = 0;
@@ -84,12 +77,14 @@ export function putAll(database: Puts, { batch, records }: SealedBatch): void {
 }
 
 function putPack(database: Puts, pack: RowPack, records: Buffer & Piece): void {
-  const key: PackedKey = { bytes: records, at: 0, length: 0 };
-  pack.visit((keyAt, keyBytes, valueAt, end) => {
-    key.at = keyAt;
-    key.length = keyBytes;
-    records.start = valueAt - ROOM_BYTES;
-    records.end = end;
-    void database.put(key as unknown as StorageKey, records);
-  });
+  const packed: PackedKey = { bytes: pack.memory.bytes, at: 0, length: 0 };
+  const key = packed as unknown as StorageKey;
+  for (let row = 0; row < pack.end; row = pack.after(row)) {
+    packed.at = row + ROW_HEAD_BYTES;
+    packed.length = pack.keyBytes(row);
+    records.start = pack.valueAt(row) - CHECKSUM_BYTES;
+    records.end = pack.after(row);
+    if (pack.valueBytes(row) < 0) void database.remove(key);
+    else void database.put(key, records);
+  }
 }

@@ -13,7 +13,7 @@ import { DamagedRecordError } from "../core/rows/damaged.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { Storage, StorageBatch, StorageKey, StoragePage } from "../core/ports.ts";
 import { createKeyOrder, type KeyPage } from "./key-order.ts";
-import { checkKey, checkLimit, checkRow, seal, unseal } from "./record.ts";
+import { checkKey, checkLimit, checkRows, seal, unseal } from "./record.ts";
 import { ShardedMap } from "./sharded-map.ts";
 
 export interface MemoryStorageOptions {
@@ -88,7 +88,7 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
 
     async write(batch) {
       checkOpen();
-      for (const { key, value } of batch) checkRow(key, value);
+      checkRows(batch);
       await Promise.resolve();
       if (refusal !== undefined) throw refusal;
       if (bytesMax < Number.POSITIVE_INFINITY) {

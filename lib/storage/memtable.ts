@@ -7,76 +7,73 @@
  */
 import { firstAtOrAfter } from "../core/data/bytes.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
-import type { StorageBatch, StorageChange, StorageKey, StoragePage, StorageReader } from "../core/ports.ts";
+import type { StorageKey, StoragePage, StorageReader } from "../core/ports.ts";
+import type { RowPack } from "../core/rows/row-pack.ts";
+import { RowTable } from "../core/rows/row-table.ts";
 
 type Row = StoragePage["rows"][number];
 
-/** Rows that are put in order at once: that takes a millisecond or two. */
-const ORDERED_ROWS = 4_000;
+/** After so many rows of any kind the new keys are put in order: that takes a millisecond or two. */
+const ORDERED_ROWS = 8_000;
 
 const KINDS = 256;
 
+/** The keys of one kind in order, as far as the table had come: up to this place, and so many rows. */
+interface Order {
+  readonly keys: readonly StorageKey[];
+  readonly end: number;
+  readonly rows: number;
+}
+
 export class Memtable {
-  readonly #kinds = new Array<Kind | undefined>(KINDS).fill(undefined);
+  readonly table = new RowTable();
+  /** By the first byte of the keys: where in the table the last batch with a row of that kind ends; 0 when there is none. */
+  readonly #ends = new Int32Array(KINDS);
+  readonly #orders = new Map<number, Order>();
 
   get size(): number {
-    return this.#kinds.reduce((rows, kind) => rows + (kind?.rows.size ?? 0), 0);
+    return this.table.size;
   }
 
   /** Null when the key is removed, undefined when the table does not know of it. */
   get(key: StorageKey): Uint8Array | null | undefined {
-    return this.#kinds[key.charCodeAt(0)]?.rows.get(key);
+    return this.table.get(key);
   }
 
-  apply(batch: StorageBatch): void {
-    for (const { key, value } of batch) (this.#kinds[key.charCodeAt(0)] ??= new Kind()).set(key, value ?? null);
+  apply(batch: RowPack): void {
+    this.table.setAll(batch);
+    const { end } = this.table.rows;
+    for (let row = 0; row < batch.end; row = batch.after(row)) this.#ends[batch.kindOf(row)] = end;
   }
 
-  /** What makes another storage hold the same, kind by kind, so many rows at a time. The table is not to change meanwhile. */
-  *slices(rowsMax: number): Generator<StorageChange[], void> {
-    let slice: StorageChange[] = [];
-    for (const kind of this.#kinds) {
-      for (const [key, value] of kind?.rows ?? []) {
-        slice.push({ key, value: value ?? undefined });
-        if (slice.length < rowsMax) continue;
-        yield slice;
-        slice = [];
-      }
-    }
-    yield slice;
+  clear(): void {
+    this.table.clear();
+    this.#ends.fill(0);
+    this.#orders.clear();
   }
 
   /** So that not all of it is left for the moment when the order is needed again. */
   orderSome(): void {
-    for (const kind of this.#kinds) if (kind !== undefined && kind.added.length >= ORDERED_ROWS) kind.keys();
+    for (const [kind, { rows }] of this.#orders) if (this.table.rows.length - rows >= ORDERED_ROWS) this.#keysOf(kind);
   }
 
   /** All keys from `from` to before `to` in order, removed ones too, and perhaps others of their kinds. */
   keys(from: StorageKey, to: StorageKey): readonly StorageKey[] {
-    const kinds = this.#kinds.slice(from === "" ? 0 : from.charCodeAt(0), to === "" ? 0 : to.charCodeAt(0) + 1);
-    const lists = kinds.flatMap((kind) => (kind === undefined ? [] : [kind.keys()]));
+    const lists: (readonly StorageKey[])[] = [];
+    // A range mostly ends with the first letter of the next kind, of which it holds nothing then.
+    const end = to === "" ? 0 : Math.min(KINDS, to.charCodeAt(0) + (to.length > 1 ? 1 : 0));
+    for (let kind = from === "" ? 0 : from.charCodeAt(0); kind < end; kind++) if (this.#ends[kind] !== 0) lists.push(this.#keysOf(kind));
     return lists.length === 1 ? lists[0]! : lists.flat();
-  }
-}
-
-class Kind {
-  /** Null where the key is removed. */
-  readonly rows = new Map<StorageKey, Uint8Array | null>();
-  /** Keys that are not in the order yet, once there is one. */
-  added: StorageKey[] = [];
-  #ordered: StorageKey[] | undefined;
-
-  set(key: StorageKey, value: Uint8Array | null): void {
-    if (this.#ordered !== undefined && !this.rows.has(key)) this.added.push(key);
-    this.rows.set(key, value);
   }
 
   /** In order. What is in order already is only gone through. */
-  keys(): readonly StorageKey[] {
-    if (this.#ordered === undefined) this.#ordered = [...this.rows.keys()].sort();
-    else if (this.added.length > 0) this.#ordered = this.#ordered.concat(this.added.sort()).sort();
-    this.added = [];
-    return this.#ordered;
+  #keysOf(kind: number): readonly StorageKey[] {
+    const { keys: before = [], end = 0 } = this.#orders.get(kind) ?? {};
+    if (end >= this.#ends[kind]!) return before;
+    const added = this.table.keys(end, kind).sort();
+    const keys = added.length === 0 ? before : before.concat(added).sort();
+    this.#orders.set(kind, { keys, end: this.table.rows.end, rows: this.table.rows.length });
+    return keys;
   }
 }
 

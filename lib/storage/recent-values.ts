@@ -3,32 +3,23 @@
  * answering a read, and every write begins with a read.
  *
  * The memory is bounded. There are two halves: when the younger is full, the older is forgotten as a whole, and what was asked for meanwhile has moved to the
- * younger. Values lie one behind the other in large pieces, so that the garbage collector sees a few of these and not a hundred thousand values.
+ * younger.
  */
-import type { StorageKey } from "../core/ports.ts";
+import type { StorageBatch, StorageKey } from "../core/ports.ts";
+import { RowPack } from "../core/rows/row-pack.ts";
+import { NO_ROW, RowTable } from "../core/rows/row-table.ts";
 
-/** Of each half; a key counts with what the map takes for it. */
+/** Of each half; a row counts with what the table takes to find it. */
 const HALF_BYTES = 32 * 1024 * 1024;
-const KEY_BYTES = 64;
+const SLOT_BYTES = 32;
 
 /** A larger value costs more to copy than it saves. */
 const VALUE_BYTES_MAX = 16 * 1024;
 
-/** A place is the number of its piece, and where in it the value begins. */
-const PIECE_BITS = 20;
-const PIECE_BYTES = 1 << PIECE_BITS;
-const FIRST_PIECE_BYTES = 32 * 1024;
-
-/** Before each value stands its length. */
-const HEAD_BYTES = 2;
-
-/** The place of a key that is known to be missing. */
-const MISSING = -1;
-
 export class RecentValues {
   readonly #halfBytes: number;
-  #young = new Half();
-  #old = new Half();
+  #young = new RowTable();
+  #old = new RowTable();
   /** By the first character of a key: whether any like it was ever kept. Most rows that are written are of kinds that nobody looks up. */
   readonly #isAskedFor = new Uint8Array(256);
 
@@ -49,73 +40,37 @@ export class RecentValues {
   keep(key: StorageKey, value: Uint8Array | undefined): void {
     this.#isAskedFor[key.charCodeAt(0)] = 1;
     if (value !== undefined && value.length > VALUE_BYTES_MAX) return this.forget(key);
-    if (this.#young.bytes > this.#halfBytes) {
-      this.#old = this.#young;
-      this.#young = new Half();
-    }
     this.#young.set(key, value);
+    this.#turnWhenFull();
   }
 
-  /** The storage holds something else from now on. That is kept if what was there before is. */
-  change(key: StorageKey, value: Uint8Array | undefined): void {
-    if (this.#isAskedFor[key.charCodeAt(0)] === 0) return;
-    if (this.#young.has(key) || this.#old.has(key)) this.keep(key, value);
+  /** The storage holds these rows from now on. Those of a pack are kept if the younger half has what was there before. */
+  change(batch: StorageBatch): void {
+    if (!(batch instanceof RowPack)) {
+      for (const { key } of batch) this.forget(key);
+      return;
+    }
+    for (let row = 0; row < batch.end; row = batch.after(row)) {
+      if (this.#isAskedFor[batch.kindOf(row)] === 0) continue;
+      const held = this.#young.findRow(batch, row);
+      if (held !== NO_ROW && batch.valueBytes(row) <= VALUE_BYTES_MAX) {
+        this.#young.setRow(batch, row, held);
+        this.#turnWhenFull();
+      } else {
+        this.#young.forget(held);
+        this.#old.forget(this.#old.findRow(batch, row));
+      }
+    }
   }
 
   forget(key: StorageKey): void {
-    this.#young.delete(key);
-    this.#old.delete(key);
+    for (const half of [this.#young, this.#old]) half.forget(half.find(key));
   }
 
-  clear(): void {
-    this.#young = new Half();
-    this.#old = new Half();
-  }
-}
-
-class Half {
-  bytes = 0;
-  readonly #places = new Map<StorageKey, number>();
-  readonly #pieces: Buffer[] = [];
-  /** Where in the last piece the next value goes. */
-  #end = 0;
-
-  has(key: StorageKey): boolean {
-    return this.#places.has(key);
-  }
-
-  get(key: StorageKey): Uint8Array | null | undefined {
-    const place = this.#places.get(key);
-    if (place === undefined) return undefined;
-    if (place === MISSING) return null;
-    const piece = this.#pieces[place >>> PIECE_BITS]!;
-    const at = place & (PIECE_BYTES - 1);
-    const length = piece[at]! | (piece[at + 1]! << 8);
-    return piece.subarray(at + HEAD_BYTES, at + HEAD_BYTES + length);
-  }
-
-  set(key: StorageKey, value: Uint8Array | undefined): void {
-    this.bytes += KEY_BYTES + key.length + (value?.length ?? 0);
-    this.#places.set(key, value === undefined ? MISSING : this.#put(value));
-  }
-
-  delete(key: StorageKey): void {
-    this.#places.delete(key);
-  }
-
-  /** Returns the place. */
-  #put(value: Uint8Array): number {
-    let piece = this.#pieces[this.#pieces.length - 1];
-    if (piece === undefined || this.#end + HEAD_BYTES + value.length > piece.length) {
-      piece = Buffer.allocUnsafeSlow(piece === undefined ? FIRST_PIECE_BYTES : PIECE_BYTES);
-      this.#pieces.push(piece);
-      this.#end = 0;
-    }
-    const at = this.#end;
-    piece[at] = value.length;
-    piece[at + 1] = value.length >>> 8;
-    piece.set(value, at + HEAD_BYTES);
-    this.#end = at + HEAD_BYTES + value.length;
-    return ((this.#pieces.length - 1) << PIECE_BITS) | at;
+  #turnWhenFull(): void {
+    const { end, length } = this.#young.rows;
+    if (end + SLOT_BYTES * length <= this.#halfBytes) return;
+    [this.#young, this.#old] = [this.#old, this.#young];
+    this.#young.clear();
   }
 }

@@ -12,12 +12,14 @@
 import { crc32 } from "node:zlib";
 import { DamagedRecordError, printableKey } from "../core/rows/damaged.ts";
 import { assert } from "../core/errors.ts";
-import type { StorageKey } from "../core/ports.ts";
+import type { Memory } from "../core/data/byte-views.ts";
+import type { StorageBatch, StorageKey } from "../core/ports.ts";
+import { ROW_HEAD_BYTES, RowPack } from "../core/rows/row-pack.ts";
 
 /** The port's limit, and lmdb's on 4 KB pages, less what later formats may want of it. */
 export const STORAGE_KEY_BYTES_MAX = 1_900;
 
-const CHECKSUM_BYTES = 4;
+export const CHECKSUM_BYTES = 4;
 
 /** Twice what one key's siblings may hold, and below the 16 MiB from which lmdb hands out its own memory instead of a copy. */
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1 - CHECKSUM_BYTES;
@@ -48,13 +50,34 @@ export function sealInto(bytes: Buffer, start: number, key: StorageKey, value: U
   return at + value.length;
 }
 
-/** The same for a row that lies in `bytes` already, with room for the checksum between its key and its value. */
-export function sealInPlace(bytes: Buffer, keyAt: number, keyBytes: number, valueAt: number, end: number): void {
-  if (keyBytes === 0 || keyBytes > STORAGE_KEY_BYTES_MAX || end - valueAt > VALUE_BYTES_MAX)
-    refuse("a packed row has too long a key or value");
+/**
+ * The records of all rows of a pack, each value at the place that it has there. Its checksum stands before it, over the end of the key: so the keys are to be
+ * taken from the pack.
+ */
+export function sealPack(pack: RowPack): Buffer {
+  checkRows(pack);
+  const records = Buffer.allocUnsafeSlow(pack.end);
+  pack.memory.bytes.copy(records, 0, 0, pack.end);
+  for (let row = 0; row < pack.end; row = pack.after(row)) {
+    if (pack.valueBytes(row) < 0) continue;
+    putChecksum(records, pack.valueAt(row) - CHECKSUM_BYTES, checksumIn(pack.memory, row + ROW_HEAD_BYTES, pack.after(row)));
+  }
+  return records;
+}
+
+/** Four bytes at a time, which is quicker than a native call up to some hundreds of them. */
+function checksumIn(memory: Memory, from: number, end: number): number {
+  if (end - from >= 4 * NATIVE_FROM_BYTES) return crc32(memory.view(from, end - from)) | 0;
+  const { words } = memory;
+  const table = TABLE;
   let sum = -1;
-  for (let at = keyAt; at < keyAt + keyBytes; at++) sum = (sum >>> 8) ^ TABLE[(sum ^ bytes[at]!) & 255]!;
-  putChecksum(bytes, valueAt - CHECKSUM_BYTES, checksumWith(sum, bytes, valueAt, end));
+  let at = from;
+  for (; at + 4 <= end; at += 4) {
+    sum ^= words.getInt32(at, true);
+    sum = table[768 + (sum & 255)]! ^ table[512 + ((sum >>> 8) & 255)]! ^ table[256 + ((sum >>> 16) & 255)]! ^ table[sum >>> 24]!;
+  }
+  for (; at < end; at++) sum = (sum >>> 8) ^ table[(sum ^ words.getUint8(at)) & 255]!;
+  return ~sum;
 }
 
 /** The value inside a record: a view, not a copy. Throws DamagedRecordError. */
@@ -80,7 +103,19 @@ export function checkKey(key: StorageKey): void {
 }
 
 /** What `seal` checks, for an engine that does not seal. */
-export function checkRow(key: StorageKey, value: Uint8Array | undefined): void {
+export function checkRows(batch: StorageBatch): void {
+  if (!(batch instanceof RowPack)) {
+    for (const { key, value } of batch) checkRow(key, value);
+    return;
+  }
+  for (let row = 0; row < batch.end; row = batch.after(row)) {
+    const keyBytes = batch.keyBytes(row);
+    if (keyBytes === 0 || keyBytes > STORAGE_KEY_BYTES_MAX || batch.valueBytes(row) > VALUE_BYTES_MAX)
+      refuse("a packed row has too long a key or value");
+  }
+}
+
+function checkRow(key: StorageKey, value: Uint8Array | undefined): void {
   checkKey(key);
   if (!isBytes(key)) refuse(`the storage key ${printableKey(key)} is not one character a byte`);
   if (value !== undefined && value.length > VALUE_BYTES_MAX) refuse(`a stored value has ${value.length} bytes, at most ${VALUE_BYTES_MAX}`);
@@ -118,13 +153,8 @@ function checksum(key: StorageKey, value: Uint8Array): number {
     sum = (sum >>> 8) ^ (TABLE[(sum ^ code) & 255] ?? 0);
   }
   if (seen > 255) refuse(`the storage key ${printableKey(key)} is not one character a byte`);
-  return checksumWith(sum, value, 0, value.length);
-}
-
-/** The checksum of a key that has come to `sum`, and of a part of `bytes`. */
-function checksumWith(sum: number, bytes: Uint8Array, from: number, end: number): number {
-  if (end - from >= NATIVE_FROM_BYTES) return crc32(from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end), ~sum >>> 0) | 0;
-  for (let at = from; at < end; at++) sum = (sum >>> 8) ^ TABLE[(sum ^ bytes[at]!) & 255]!;
+  if (value.length >= NATIVE_FROM_BYTES) return crc32(value, ~sum >>> 0) | 0;
+  for (let at = 0; at < value.length; at++) sum = (sum >>> 8) ^ TABLE[(sum ^ value[at]!) & 255]!;
   return ~sum;
 }
 
@@ -133,13 +163,14 @@ function refuse(message: string): never {
   assert(false, message);
 }
 
-/** The remainders of all bytes under CRC-32's polynomial, reflected, as zlib and Ethernet use it. */
+/** The remainders of all bytes under CRC-32's polynomial, reflected, as zlib and Ethernet use it; then those of each with one, two and three zeros behind it. */
 function createTable(): Int32Array {
-  const table = new Int32Array(256);
+  const table = new Int32Array(4 * 256);
   for (let byte = 0; byte < 256; byte++) {
     let remainder = byte;
     for (let bit = 0; bit < 8; bit++) remainder = remainder & 1 ? (remainder >>> 1) ^ 0xedb88320 : remainder >>> 1;
     table[byte] = remainder;
   }
+  for (let at = 256; at < table.length; at++) table[at] = (table[at - 256]! >>> 8) ^ table[table[at - 256]! & 255]!;
   return table;
 }

@@ -74,6 +74,8 @@ function testBatches(engine: StorageEngine): void {
       const rows = Array.from({ length: count }, (_, i): [string, string] => [`k${i}\xff`, "v".repeat(i % 300)]);
       const pack = new RowPack();
       for (const [key, value] of rows) pack.add(key, Buffer.from(value));
+      pack.add("gone", "1");
+      pack.add("gone", undefined);
       pack.add("chars", "\x00\xff");
       await Promise.all([storage.write(pack), storage.write([put("beside", "1")])]);
       const expected = [["beside", "1"], ["chars", "\x00\xff"], ...rows].sort(([a = ""], [b = ""]) => (a < b ? -1 : 1));

@@ -70,7 +70,7 @@ test("the bytes alone are those of the value, and of what is shown otherwise tha
     t.not(kv.get(key), undefined, key);
     t.is(kv.plain(key), undefined, key);
   }
-  t.is(kv.plain("missing"), undefined);
+  t.is(kv.plain("missing"), null);
   t.throws(() => kv.plain(""), { code: "invalid" });
 });
 

@@ -206,3 +206,28 @@ test("a client that does not read its messages is cut off, and those who do hear
   t.regex(lines.join("\n"), /a client that listens to channels was cut off: it has \d+ bytes of messages to read/);
   await until(t, "the other has all", () => bytes > told * message.length);
 });
+
+test("answers that the line takes only in part arrive whole and in order, while others are answered", async (t) => {
+  const { port, kv } = await startTestNode(t);
+  const values = ["a", "b", "c"].map((letter) => letter.repeat(70_001));
+  await kv.write(values.map((value, i) => ({ key: String(i), value: Buffer.from(value), contentType: "text/plain" })));
+  const get = (i: number): string => `*2\r\n$3\r\nGET\r\n$1\r\n${i}\r\n`;
+  const answer = (i: number): string => `$70001\r\n${values[i]}\r\n`;
+  const [slow, other] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
+  await slow.say(PING);
+  slow.socket.pause();
+  const all = slow.say((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
+  for (let i = 0; i < 5; i++) t.true((await other.say(get(2), "c\r\n")) === answer(2));
+  slow.socket.resume();
+  t.true((await all) === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`);
+});
+
+test("half a command stays as it came while the packets of others are read", async (t) => {
+  const { port } = await startTestNode(t);
+  const [one, other] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
+  for (const { say } of [one, other]) await say(PING);
+  await one.say(`${PING}*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nabc`);
+  await other.say(`SET b ${"x".repeat(100)}\r\n`);
+  t.is(await one.say("def\r\n"), "+OK\r\n");
+  t.is(await other.say("GET a\r\n"), "$6\r\nabcdef\r\n");
+});

@@ -303,11 +303,22 @@ const merging: readonly Mutant[] = [
     replace: "this.#overlay.set(",
   },
   {
-    name: "a row that was appended is not seen in the turn in which it came",
-    from: 15,
-    file: "lib/core/rows/overlay.ts",
-    find: "return this.#pack.find(key);",
-    replace: "return undefined;",
+    name: "a row that has changed its length is written as it was before",
+    file: "lib/core/rows/row-table.ts",
+    find: "if (this.counts(row)) pack.addRow(rows, row);",
+    replace: "if (!this.counts(row)) pack.addRow(rows, row);",
+  },
+  {
+    name: "a plain write leaves the old value in digest and index",
+    file: "lib/core/store/live-set.ts",
+    find: "this.#setStoredLive(key, old, false);",
+    replace: "",
+  },
+  {
+    name: "a plain write takes several values for one",
+    file: "lib/core/data/codec.ts",
+    find: "record[0] !== 1 || ",
+    replace: "",
   },
 ];
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import { RowTable } from "../../lib/core/rows/row-table.ts";
 import { handOver } from "../../lib/storage/hand-over.ts";
 import { createMemoryStorage } from "../../lib/storage/memory.ts";
 import { put, rowsOf, type Row } from "../contract/storage-engine.ts";
@@ -24,6 +25,14 @@ function watched(storage: Storage): { readonly below: Storage; readonly states: 
   };
 }
 
+/** Each row has had another value before. */
+function tableOf(rows: readonly StorageChange[]): RowTable {
+  const table = new RowTable();
+  for (const { key } of rows) table.set(key, "outdated");
+  for (const { key, value } of rows) table.set(key, value);
+  return table;
+}
+
 const hasStone = (rows: readonly Row[]): boolean => rows.some(([key]) => key === KEYSTONE);
 
 test("in parts: the same rows as at once, and between two of them no keystone", async (t) => {
@@ -36,8 +45,8 @@ test("in parts: the same rows as at once, and between two of them no keystone", 
       const [parted, whole] = [createMemoryStorage(), createMemoryStorage()];
       for (const storage of [parted, whole]) await storage.write([put(KEYSTONE, "old"), put("b", "old")]);
       const { below, states } = watched(parted);
-      await handOver({ below, hasRoom: () => false, keystone: KEYSTONE, partRows }, rows, mark);
-      await handOver({ below: whole, keystone: KEYSTONE, partRows }, rows, mark);
+      await handOver({ below, hasRoom: () => false, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
+      await handOver({ below: whole, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
       assert.deepEqual(states.at(-1), rowsOf(whole, ...ALL));
       assert.equal(states.length, Math.max(1, Math.ceil(keys.length / partRows)));
       for (const state of states.slice(0, -1)) {
@@ -65,7 +74,7 @@ test("many rows go in parts of one range of keys each, so that no page of the tr
         const storage = createMemoryStorage();
         await storage.write([put(KEYSTONE, "old")]);
         const { below, states } = watched({ ...storage, write: (batch) => (batches.push([...batch]), storage.write(batch)) });
-        await handOver({ below, keystone: KEYSTONE, rangeRows }, rows, mark);
+        await handOver({ below, keystone: KEYSTONE, rangeRows }, tableOf(rows), mark);
         assert.deepEqual(new Map(states.at(-1)), new Map([...rows, ...mark].map(({ key }) => [key, key === "~" ? "mark" : "new"])));
         for (const state of states.slice(0, -1)) assert.equal(hasStone(state), false);
         const ranges = batches.map((batch) =>

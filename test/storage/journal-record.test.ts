@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { StorageChange } from "../../lib/core/ports.ts";
+import { packedBytes } from "../../lib/core/rows/row-pack.ts";
 import {
   BLOCK_BYTES,
   blockAfter,
   encodeJournalRecord,
   findJournalRecords,
   JOURNAL_HEAD_BYTES,
-  journalRowsBytes,
   type Salt,
 } from "../../lib/storage/journal-record.ts";
 import { holds } from "../support/property.ts";
@@ -23,7 +23,7 @@ const row = fc.record({
 const batches = fc.array(fc.array(row, { maxLength: 5 }), { minLength: 1, maxLength: 4 });
 
 function recordOf(number: number, rows: readonly (readonly StorageChange[])[], salt = SALT): Buffer {
-  const bytes = JOURNAL_HEAD_BYTES + journalRowsBytes(rows.flat());
+  const bytes = JOURNAL_HEAD_BYTES + packedBytes(rows.flat());
   const record = encodeJournalRecord(Buffer.alloc(bytes), number, salt, rows);
   assert.equal(record.length, bytes);
   return record;
@@ -105,7 +105,7 @@ test("noise is none, also with the right salt and a length of its own making", (
 
 test("a value that holds a record, at the beginning of a block, becomes one only under the salt that it knows", (t) => {
   const forged = recordOf(2, [[{ key: "a", value: Buffer.from("forged") }]], [1, 2]);
-  const padding = Buffer.alloc(BLOCK_BYTES - JOURNAL_HEAD_BYTES - journalRowsBytes([{ key: "k", value: Buffer.alloc(0) }]));
+  const padding = Buffer.alloc(BLOCK_BYTES - JOURNAL_HEAD_BYTES - packedBytes([{ key: "k", value: Buffer.alloc(0) }]));
   const journal = journalOf([recordOf(1, [[{ key: "k", value: Buffer.concat([padding, forged]) }]])], 0);
   t.is(journal.indexOf(forged) % BLOCK_BYTES, 0);
   t.deepEqual(

@@ -10,6 +10,7 @@ import test from "ava";
 import fc from "fast-check";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { openJournaled, type JournalLimits, type JournalMedium } from "../../lib/storage/journaled.ts";
 import { createMemoryStorage } from "../../lib/storage/memory.ts";
@@ -142,17 +143,18 @@ testStorage({
 test("what is kept of the tree is what the tree holds, or nothing", (t) => {
   const key = fc.constantFrom("a", "b", "c", "d", "e", "f");
   const value = fc.option(fc.uint8Array({ maxLength: 90 }), { nil: undefined });
-  const step = fc.tuple(fc.constantFrom("read", "change", "forget"), key, value);
+  const step = fc.tuple(fc.constantFrom("read", "change", "packed", "forget"), key, value);
   holds(
     t,
-    fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+    fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const recent = new RecentValues(300);
       const tree = new Map<string, Uint8Array>();
       for (const [what, at, next] of steps) {
-        if (what === "change") {
+        if (what === "change" || what === "packed") {
           if (next === undefined) tree.delete(at);
           else tree.set(at, next);
-          recent.change(at, next);
+          const batch = [{ key: at, value: next }];
+          recent.change(what === "change" ? batch : RowPack.of(batch));
         } else if (what === "forget") recent.forget(at);
         const kept = recent.get(at);
         if (kept === undefined) recent.keep(at, tree.get(at));

@@ -28,7 +28,7 @@ test("a key that a peer brings alone does not keep the memory of its batch", asy
   const pack = new RowPack();
   pack.add("k", Buffer.from("1"));
   await storage.write(pack);
-  t.not(storage.get("k")!.buffer, pack.bytes.buffer);
+  t.not(storage.get("k")!.buffer, pack.memory.bytes.buffer);
 });
 
 test("a value that is a small part of a page does not keep the page in memory", async (t) => {

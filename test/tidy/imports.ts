@@ -16,7 +16,14 @@ interface Layer {
 
 /** A layer is the first name below lib, file or folder ("lib/node/node.ts" and "lib/node/inbox.ts" are both `node`), or cmd. */
 const layers: Readonly<Record<string, Layer>> = {
-  core: { from: [], node: { "lib/core/data/digest.ts": ["node:crypto"], "lib/core/wire/frame.ts": ["node:zlib"] } },
+  core: {
+    from: [],
+    node: {
+      "lib/core/data/digest.ts": ["node:crypto"],
+      "lib/core/rows/row-table.ts": ["node:crypto"],
+      "lib/core/wire/frame.ts": ["node:zlib"],
+    },
+  },
   repair: { from: ["core"], node: false },
   peers: { from: ["core"], node: false },
   replica: { from: ["core", "repair", "peers"], node: false },

@@ -166,14 +166,10 @@ export class ByteReader {
     return this.#bytes.toString("latin1", this.#at - length, this.#at);
   }
 
-  /** For byte strings that come again and again, as incarnations do. */
   knownChars(length: number): string {
     this.#need(length);
     this.#at += length;
-    return (
-      known(knownStrings, this.#bytes, this.#at - length, length) ??
-      remember(knownStrings, this.#bytes.toString("latin1", this.#at - length, this.#at))
-    );
+    return knownChars(this.#bytes, this.#at - length, length);
   }
 
   text(bytesMax: number): string {
@@ -225,13 +221,27 @@ export function bytesOfChars(chars: string): Buffer {
   return bytes;
 }
 
+export function charsOfBytes(bytes: Uint8Array, from: number, to: number): string {
+  return (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)).toString("latin1", from, to);
+}
+
+/** Least significant byte first. */
+export function uint32At(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+}
+
 /** The few byte strings that nearly every record holds (incarnations, nodes' names, media types): one string for all of them. */
 const KNOWN_SLOTS = 256;
 const knownStrings = new Array<string>(KNOWN_SLOTS).fill("");
 /** The same of texts: of these each byte is a letter of ASCII. */
 const knownTexts = new Array<string>(KNOWN_SLOTS).fill("");
 
-function known(strings: readonly string[], bytes: Buffer, at: number, length: number): string | undefined {
+/** For byte strings that come again and again, as incarnations do. */
+export function knownChars(bytes: Uint8Array, at: number, length: number): string {
+  return known(knownStrings, bytes, at, length) ?? remember(knownStrings, charsOfBytes(bytes, at, at + length));
+}
+
+function known(strings: readonly string[], bytes: Uint8Array, at: number, length: number): string | undefined {
   const string = strings[(bytes[at]! * 7 + bytes[at + length - 1]! * 3 + length) % KNOWN_SLOTS]!;
   if (string.length !== length) return undefined;
   for (let i = 0; i < length; i++) if (string.charCodeAt(i) !== bytes[at + i]) return undefined;

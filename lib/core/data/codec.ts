@@ -6,7 +6,8 @@
  *
  * Numbers have as many bytes as they need (LEB128) unless a fixed size is stated; texts and byte strings begin with their length.
  */
-import { ByteReader, ByteWriter, malformed } from "./bytes.ts";
+import { partOf } from "./byte-views.ts";
+import { ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
 import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { NO_SIBLINGS, type Sibling, type Siblings } from "./entry.ts";
@@ -150,26 +151,57 @@ export function singleSibling(record: Uint8Array): SingleSibling | undefined {
  * which `decodeSiblings` reads. It passes over all that a reader who wants the bytes alone need not know: that is most of a record.
  */
 export function plainValueIn(record: Uint8Array): Uint8Array | undefined {
-  const reader = new ByteReader(record);
-  if (reader.uint8() !== 1) return undefined;
-  reader.passOver(DOT_BYTES + STAMP_MS_BYTES);
-  reader.varint(0xffff);
-  const expiresAtMs = reader.varint(Number.MAX_SAFE_INTEGER);
-  reader.passOver(reader.varint(NAME_BYTES_MAX));
-  const typeBytes = reader.varint(NAME_BYTES_MAX);
-  const isText = typeBytes > 0 && record[reader.passOver(typeBytes)] === TEXT_BEGINS;
-  reader.passOver(DIGEST_BYTES);
-  const value = reader.bytes(reader.left);
-  return expiresAtMs === 0 && (isText || (typeBytes === 0 && value[0] !== QUOTE)) ? value : undefined;
+  const typeAt = lastingTypeAt(record);
+  if (typeAt < 0) return undefined;
+  const valueAt = valueAfter(record, digestAfter(record, typeAt));
+  const isShown = record[typeAt] === 0 ? record[valueAt] !== QUOTE : record[typeAt + 1] === TEXT_BEGINS;
+  return isShown ? partOf(record, valueAt, record.length) : undefined;
+}
+
+/**
+ * Where the media type stands, with its length first, in a stored record that holds one value, which never expires and has short names; -1 for any other.
+ * It checks nothing: the record is one that this node has taken.
+ */
+export function lastingTypeAt(record: Uint8Array): number {
+  const expiryAt = afterVarint(record, TICK_AT);
+  if (record[0] !== 1 || record[expiryAt] !== 0 || record[expiryAt + 1]! >= 0x80) return -1;
+  const typeAt = expiryAt + 2 + record[expiryAt + 1]!;
+  return record[typeAt]! < 0x80 ? typeAt : -1;
+}
+
+/** Where the hash of such a record begins. */
+export function digestAfter(record: Uint8Array, typeAt: number): number {
+  return typeAt + 1 + record[typeAt]!;
+}
+
+/** Where its value begins. */
+export function valueAfter(record: Uint8Array, digestAt: number): number {
+  return afterVarint(record, digestAt + DIGEST_BYTES);
+}
+
+/** Its dot. */
+export function firstDotIn(record: Uint8Array): Dot {
+  return { incarnation: knownChars(record, 1, 8), counter: uint32At(record, STAMP_AT - 4) };
+}
+
+/** What it says before its hash. */
+export function firstHeadIn(record: Uint8Array): Head {
+  return readHead(new ByteReader(record.subarray(1)));
+}
+
+function afterVarint(record: Uint8Array, at: number): number {
+  while (record[at]! >= 0x80) at++;
+  return at + 1;
 }
 
 /** The first letter of `text/plain`, and of no media type that says how a value merges. */
 const TEXT_BEGINS = 0x74;
 const QUOTE = 0x22;
 
-const DOT_BYTES = 12;
-const STAMP_MS_BYTES = 6;
-const DIGEST_BYTES = 16;
+/** In a record with one value: behind the count and the dot stand the six bytes of the stamp's milliseconds, then its tick. */
+export const STAMP_AT = 1 + 12;
+export const TICK_AT = STAMP_AT + 6;
+export const DIGEST_BYTES = 16;
 
 type Head = Omit<Sibling, "digest" | "value">;
 

@@ -15,7 +15,7 @@
  */
 import { hash } from "node:crypto";
 import objectHash from "object-hash";
-import { putChars } from "./bytes.ts";
+import { putChars, uint32At } from "./bytes.ts";
 import { Chaskey } from "./chaskey.ts";
 import type { Incarnation } from "./dot.ts";
 import { ConcordError } from "../errors.ts";
@@ -46,6 +46,17 @@ export class Digest {
       const sum = this.#lanes[lane]! + laneOf(hash128, lane) + carry;
       this.#lanes[lane] = sum;
       carry = sum > 0xffff_ffff ? 1 : 0;
+    }
+  }
+
+  /** Adds the hash that stands in these bytes, or with -1 subtracts it. */
+  addAt(bytes: Uint8Array, at: number, sign: 1 | -1): void {
+    const lanes = this.#lanes;
+    let carry = 0;
+    for (let lane = 0; lane < 4; lane++) {
+      const sum = lanes[lane]! + sign * uint32At(bytes, at + 4 * lane) + carry;
+      lanes[lane] = sum;
+      carry = Math.floor(sum / 2 ** 32);
     }
   }
 
@@ -121,39 +132,42 @@ function hashOfContent(
   from: number,
   plain: boolean,
 ): string | undefined {
-  const valueBytes = bytes.length - from;
+  const value = from === 0 ? bytes : bytes.subarray(from);
+  if (plain && !isPlainJson(value)) return undefined;
+  const valueBytes = value.length;
   const size = 24 + key.length + 3 * contentType.length + valueBytes;
   const buffer = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
-  for (let i = 0; i < 16; i++) buffer[i] = digestKey[i]!;
+  buffer.set(digestKey, 0);
   buffer[16] = CONTENT_TAG;
   buffer[17] = key.length;
   buffer[18] = key.length >>> 8;
   const typeAt = putChars(buffer, key, 19);
-  const typeBytes = contentType === "" ? 0 : buffer.write(contentType, typeAt + 2, "utf8");
+  const typeBytes = contentType === "" ? 0 : putType(buffer, typeAt + 2, contentType);
   buffer[typeAt] = typeBytes;
   buffer[typeAt + 1] = typeBytes >>> 8;
   const valueAt = typeAt + 2 + typeBytes;
-  const isPlain = putValue(buffer, valueAt, bytes, from);
-  if (plain && !isPlain) return undefined;
+  buffer.set(value, valueAt);
   return hash("sha256", beginning(buffer, valueAt + valueBytes), "binary");
 }
 
+/** Most values have the media type of the one before. */
+let lastType = { text: "", bytes: Buffer.alloc(0) };
+
+/** Returns how many bytes it takes. */
+function putType(target: Buffer, at: number, text: string): number {
+  if (text !== lastType.text) lastType = { text, bytes: Buffer.from(text, "utf8") };
+  target.set(lastType.bytes, at);
+  return lastType.bytes.length;
+}
+
 /**
- * Copies a value, and tells whether it is plain: JSON text without an object and without an escape is its own canonical form, so that most values are
- * hashed as they are. Short ones are gone through here, because a native call costs as much as some hundred bytes.
+ * JSON text without an object and without an escape is its own canonical form, so that most values are hashed as they are. Short ones are gone through here,
+ * because two native calls cost as much as some hundred bytes.
  */
-function putValue(target: Buffer, at: number, bytes: Uint8Array, from: number): boolean {
-  if (bytes.length - from > 128) {
-    target.set(from === 0 ? bytes : bytes.subarray(from), at);
-    return !bytes.includes(OPENING_BRACE, from) && !bytes.includes(BACKSLASH, from);
-  }
-  let isPlain = true;
-  for (let i = from, to = at; i < bytes.length; i++, to++) {
-    const byte = bytes[i]!;
-    target[to] = byte;
-    if (byte === OPENING_BRACE || byte === BACKSLASH) isPlain = false;
-  }
-  return isPlain;
+function isPlainJson(value: Uint8Array): boolean {
+  if (value.length > 128) return !value.includes(OPENING_BRACE) && !value.includes(BACKSLASH);
+  for (let i = 0; i < value.length; i++) if (value[i] === OPENING_BRACE || value[i] === BACKSLASH) return false;
+  return true;
 }
 
 /** The hash of one dot. */
@@ -167,6 +181,9 @@ export function dotHash(digestKey: DigestKey, incarnation: Incarnation, counter:
 export class DotHasher {
   readonly digestKey: DigestKey;
   readonly #chaskey: Chaskey;
+  /** That of the last dot, and its two words. */
+  #incarnation = "";
+  readonly #halves = new Int32Array(2);
 
   constructor(digestKey: DigestKey) {
     this.digestKey = digestKey;
@@ -178,7 +195,13 @@ export class DotHasher {
   }
 
   hash(incarnation: Incarnation, counter: number): void {
-    this.#chaskey.hashWords(laneOf(incarnation, 0), laneOf(incarnation, 1), counter);
+    const halves = this.#halves;
+    if (incarnation !== this.#incarnation) {
+      this.#incarnation = incarnation;
+      halves[0] = laneOf(incarnation, 0);
+      halves[1] = laneOf(incarnation, 1);
+    }
+    this.#chaskey.hashWords(halves[0]!, halves[1]!, counter);
   }
 }
 

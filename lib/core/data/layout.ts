@@ -12,7 +12,7 @@
  *
  * All but d, e and q can be computed from e, which is done when they disagree (store/store-open.ts).
  */
-import { dotKey, type DotKey, type Incarnation } from "./dot.ts";
+import type { DotKey, Incarnation } from "./dot.ts";
 import type { StorageKey } from "../ports.ts";
 
 /** A user's key as a byte string: its UTF-8 bytes, one a character. */
@@ -60,8 +60,15 @@ export function markAt(key: EntryKey): StorageKey {
   return MARK + key;
 }
 
-export function indexAt(incarnation: Incarnation, counter: number): StorageKey {
-  return INDEX + dotKey(incarnation, counter);
+/** INDEX and the dot's key, made in one piece: a string that is joined with + is copied once more when it is first read. */
+export function indexAt(of: Incarnation, counter: number): StorageKey {
+  // prettier-ignore
+  return String.fromCharCode(
+    INDEX.charCodeAt(0),
+    of.charCodeAt(0), of.charCodeAt(1), of.charCodeAt(2), of.charCodeAt(3),
+    of.charCodeAt(4), of.charCodeAt(5), of.charCodeAt(6), of.charCodeAt(7),
+    counter >>> 24, (counter >>> 16) & 255, (counter >>> 8) & 255, counter & 255,
+  );
 }
 
 export function expiryAt(expiresAtMs: number, dot: DotKey): StorageKey {

@@ -65,6 +65,15 @@ export class Tally {
     this.count--;
   }
 
+  /** Adds a value whose hash stands at this place of its record, or with -1 subtracts it. */
+  addStored(dot: Dot, record: Uint8Array, digestAt: number, sign: 1 | -1): void {
+    this.root.addAt(record, digestAt, sign);
+    this.#hasher.hash(dot.incarnation, dot.counter);
+    if (sign === 1) this.dotRoot.addDot(this.#hasher);
+    else this.dotRoot.subtractDot(this.#hasher);
+    this.count += sign;
+  }
+
   /** Takes over the totals that a scrub has computed. */
   adopt(other: Tally): void {
     for (const [mine, theirs] of [

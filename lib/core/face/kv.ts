@@ -257,10 +257,10 @@ export interface SeparateWrites {
 
 export interface PlainReads {
   /**
-   * The bytes of a value for who wants nothing else of it, in half the time of `get`. Undefined when it takes more to tell what the key shows, also when it
-   * shows nothing: then `get` tells. Throws what `get` throws.
+   * The bytes of a value for who wants nothing else of it, in half the time of `get`. Null when the key is not there. Undefined when it takes more to
+   * tell what the key shows: then `get` tells. Throws what `get` throws.
    */
-  plain(key: string): Uint8Array | undefined;
+  plain(key: string): Uint8Array | null | undefined;
 }
 
 export interface Kv {

@@ -5,11 +5,12 @@
  * There are two layers: the changes that are being made, and those on their way to the disk. `take` turns the upper layer into a batch;
  * `markDurable` forgets the lower one when the storage shows it.
  */
-import { firstAtOrAfter, bytesOfChars } from "../data/bytes.ts";
+import { firstAtOrAfter } from "../data/bytes.ts";
 import { assert } from "../errors.ts";
 import { hasDiskRoom } from "./disk-room.ts";
-import type { StorageBatch, StorageKey, StoragePage, StorageReader, StorageChange } from "../ports.ts";
-import { RowPack } from "./row-pack.ts";
+import type { StorageBatch, StorageKey, StoragePage, StorageReader } from "../ports.ts";
+import type { RowValue } from "./row-pack.ts";
+import { RowTable } from "./row-table.ts";
 
 export class Overlay implements StorageReader {
   readonly #below: StorageReader;
@@ -39,18 +40,9 @@ export class Overlay implements StorageReader {
     return changed === undefined ? this.#below.get(key) : (changed ?? undefined);
   }
 
-  set(key: StorageKey, value: Uint8Array | undefined): void {
+  set(key: StorageKey, value: RowValue): void {
     if (this.#sorted !== undefined && this.#changed(key) === undefined) this.#added.push(key);
     this.#pending.set(key, value);
-  }
-
-  /**
-   * As `set`, for a key that has not changed since the last batch. Cheaper if many keys are added and none is read soon. A string stands for its
-   * bytes.
-   */
-  add(key: StorageKey, value: Uint8Array | string | undefined): void {
-    if (value !== undefined && this.#sorted === undefined) this.#pending.add(key, value);
-    else this.set(key, typeof value === "string" ? bytesOfChars(value) : value);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
@@ -79,13 +71,12 @@ export class Overlay implements StorageReader {
   /** Returns the changes as a batch. The batch before must be stored. */
   take(): StorageBatch {
     assert(this.#writing.size === 0, "one batch is on its way at a time");
-    this.#writing = this.#pending;
-    this.#pending = new Layer();
+    [this.#writing, this.#pending] = [this.#pending, this.#writing];
     return this.#writing.changes();
   }
 
   markDurable(): void {
-    this.#writing = new Layer();
+    this.#writing.clear();
     this.#sorted = undefined;
   }
 
@@ -109,75 +100,57 @@ export class Overlay implements StorageReader {
   }
 }
 
-/** After so many lookups the rows are sorted into a map. Before that, going through all of them is faster. */
-const LOOKS_MAX = 8;
+/** A value of so many bytes counts as one more row, and is not worth copying into a table. */
+const LARGE_BYTES = 8_192;
 
-/** A value of so many bytes counts as one more row. */
-const ROW_VALUE_BYTES = 8_192;
+/** A table that has grown beyond this is not used again. */
+const KEPT_BYTES = 2 * 1024 * 1024;
 
-/**
- * One layer of changes.
- *
- * A node that is being filled gets thousands of new keys at once, and reads none of them back before they are stored. So new rows are
- * first only put one behind the other, in the form in which the storage takes them. They are sorted into a map when somebody looks for
- * them several times.
- */
+/** One layer of changes. */
 class Layer {
-  /** Null for a removed key; undefined means that it has not changed. */
-  readonly #rows = new Map<StorageKey, Uint8Array | null>();
-  /** The rows one behind the other, as long as they are not sorted into the map. */
-  #pack: RowPack | undefined;
+  #table = new RowTable();
+  /** Large values, as they were given. The table has their keys as removed. */
+  readonly #large = new Map<StorageKey, Uint8Array>();
   /** How many rows large values count for. */
-  #largeValues = 0;
+  #largeRows = 0;
   /** The size of all keys and values. */
   bytes = 0;
-  /** How often a row was looked for in the pack. */
-  #looks = 0;
 
   /** How many rows there are. A large value counts as several. */
   get size(): number {
-    return this.#rows.size + (this.#pack?.length ?? 0) + this.#largeValues;
+    return this.#table.size + this.#largeRows;
   }
 
+  /** Null for a removed key; undefined means that it has not changed. */
   get(key: StorageKey): Uint8Array | null | undefined {
-    if (this.#pack === undefined) return this.#rows.get(key);
-    if (++this.#looks <= LOOKS_MAX) return this.#pack.find(key);
-    this.#unpack();
-    return this.#rows.get(key);
+    const value = this.#table.get(key);
+    return value === null ? (this.#large.get(key) ?? null) : value;
   }
 
-  set(key: StorageKey, value: Uint8Array | undefined): void {
-    this.#unpack();
+  set(key: StorageKey, value: RowValue): void {
     this.bytes += key.length + (value?.length ?? 0);
-    if (value !== undefined) this.#largeValues += Math.floor(value.length / ROW_VALUE_BYTES);
-    this.#rows.set(key, value ?? null);
+    const isLarge = typeof value === "object" && value.length >= LARGE_BYTES;
+    this.#table.set(key, isLarge ? undefined : value);
+    if (isLarge) {
+      this.#largeRows += Math.floor(value.length / LARGE_BYTES);
+      this.#large.set(key, value);
+    } else if (this.#largeRows > 0) this.#large.delete(key);
   }
 
-  /** As `set`, for a key that is not in this layer yet. A string stands for its bytes. */
-  add(key: StorageKey, value: Uint8Array | string): void {
-    this.bytes += key.length + value.length;
-    this.#largeValues += Math.floor(value.length / ROW_VALUE_BYTES);
-    if (this.#rows.size === 0) return (this.#pack ??= new RowPack()).add(key, value);
-    this.#rows.set(key, typeof value === "string" ? bytesOfChars(value) : value);
-  }
-
-  keys(): Iterable<StorageKey> {
-    this.#unpack();
-    return this.#rows.keys();
+  keys(): StorageKey[] {
+    return this.#table.keys();
   }
 
   /** Each key once. */
   changes(): StorageBatch {
-    if (this.#pack !== undefined) return this.#pack;
-    const changes = new Array<StorageChange>(this.#rows.size);
-    let at = 0;
-    for (const [key, value] of this.#rows) changes[at++] = { key, value: value ?? undefined };
-    return changes;
+    const pack = this.#table.toPack();
+    return this.#large.size === 0 ? pack : Array.from(pack, ({ key, value }) => ({ key, value: value ?? this.#large.get(key) }));
   }
 
-  #unpack(): void {
-    if (this.#pack === undefined) return;
-    for (const { key, value } of this.#pack) this.#rows.set(key, value ?? null);
-    this.#pack = undefined;
+  clear(): void {
+    if (this.#table.rows.end > KEPT_BYTES) this.#table = new RowTable();
+    else this.#table.clear();
+    if (this.#largeRows > 0) this.#large.clear();
+    this.#largeRows = this.bytes = 0;
   }
 }

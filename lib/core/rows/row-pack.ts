@@ -1,98 +1,158 @@
 /**
- * The rows of a batch in one piece of memory, one after the other.
+ * Rows in one piece of memory, one after the other. Of each row:
  *
- * As separate objects, thousands of rows would all be kept until the disk has written them, and the garbage collector would copy each of
- * them twice. The storage can write these bytes from where they are. Of each row:
+ *   length of the key (2 bytes), length of the value and one (4; 0 removes the key), key, value
  *
- *   length of the key (2 bytes), length of the value (4), key, room for a checksum (4), value
+ * As separate objects, thousands of rows would all be kept until the disk has written them, and the garbage collector would copy each of them twice.
+ * The journal has its rows in this very form, so a batch gets there by one copy. A row is named by its place: where it begins.
  */
+import { Memory } from "../data/byte-views.ts";
 import { putChars } from "../data/bytes.ts";
 import type { StorageBatch, StorageChange, StorageKey } from "../ports.ts";
 
-const FIRST_BYTES = 4_096;
+export const ROW_HEAD_BYTES = 2 + 4;
+
+/** No key is longer. The bits above are free for the flags of a table (row-table.ts), and are not copied with a row. */
+export const KEY_LENGTH_MASK = 0x0fff;
+
 /** The memory grows fourfold while it is small, and doubles later. */
+const FIRST_BYTES = 1_024;
 const SMALL_BYTES = 1024 * 1024;
-const HEAD_BYTES = 2 + 4;
 
-/** Room before each value, for the checksum of the storage. */
-export const ROOM_BYTES = 4;
-
-/** Called for each row with its place: the key begins at `keyAt`, the value lies from `valueAt` to before `end`. */
-export type RowVisitor = (keyAt: number, keyBytes: number, valueAt: number, end: number) => void;
+/** A string stands for its bytes; undefined removes the key. */
+export type RowValue = Uint8Array | string | undefined;
 
 export class RowPack implements StorageBatch {
   length = 0;
+  /** The place of the next row, and so the size of all. */
+  end = 0;
+  /** Another one after it has grown. */
+  memory: Memory;
+
+  constructor(bytes = FIRST_BYTES) {
+    this.memory = new Memory(Buffer.allocUnsafe(bytes));
+  }
+
+  /** The batch itself, if it is a pack. */
+  static of(batch: StorageBatch): RowPack {
+    if (batch instanceof RowPack) return batch;
+    const pack = new RowPack(packedBytes(batch));
+    for (const { key, value } of batch) pack.add(key, value);
+    return pack;
+  }
+
   /** The size of all keys and values together. */
-  contentBytes = 0;
-  // Not a part of a larger buffer, since a storage may write it from its beginning.
-  #bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  #end = 0;
-
-  /** The memory itself. `visit` tells where the rows are. */
-  get bytes(): Buffer {
-    return this.#bytes;
+  get contentBytes(): number {
+    return this.end - ROW_HEAD_BYTES * this.length;
   }
 
-  /** Adds a row. The key must not be in it yet. A string stands for its bytes. */
-  add(key: StorageKey, value: Uint8Array | string): void {
-    const keyAt = this.#end + HEAD_BYTES;
-    const valueAt = keyAt + key.length + ROOM_BYTES;
-    const end = valueAt + value.length;
-    if (end > this.#bytes.length) this.#grow(end);
-    const bytes = this.#bytes;
-    let at = this.#end;
-    bytes[at++] = key.length;
-    bytes[at++] = key.length >>> 8;
-    bytes[at++] = value.length;
-    bytes[at++] = value.length >>> 8;
-    bytes[at++] = value.length >>> 16;
-    bytes[at] = value.length >>> 24;
-    putChars(bytes, key, keyAt);
-    if (typeof value === "string") putChars(bytes, value, valueAt);
-    else bytes.set(value, valueAt);
-    this.#end = end;
+  add(key: StorageKey, value: RowValue): void {
+    const row = this.begin(key.length, value === undefined ? -1 : value.length);
+    putChars(this.memory.bytes, key, row + ROW_HEAD_BYTES);
+    this.putValue(row, value);
+  }
+
+  /** Adds a row of another pack. Returns its place here. */
+  addRow(source: RowPack, row: number): number {
+    const added = this.begin(source.keyBytes(row), source.valueBytes(row));
+    this.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, this.end - added - ROW_HEAD_BYTES);
+    return added;
+  }
+
+  /** Adds so many rows of another pack that follow one another and have no flags. */
+  addRows(source: RowPack, from: number, to: number, count: number): void {
+    this.#reserve(to - from);
+    this.memory.put(this.end, source.memory, from, to - from);
+    this.end += to - from;
+    this.length += count;
+  }
+
+  /** Adds a row whose key and value are still to be filled in. Returns its place. */
+  begin(keyBytes: number, valueBytes: number): number {
+    const row = this.end;
+    const bytes = ROW_HEAD_BYTES + keyBytes + Math.max(0, valueBytes);
+    this.#reserve(bytes);
+    const { words } = this.memory;
+    words.setUint16(row, keyBytes, true);
+    words.setInt32(row + 2, valueBytes + 1, true);
+    this.end = row + bytes;
     this.length++;
-    this.contentBytes += key.length + value.length;
+    return row;
   }
 
-  visit(visitor: RowVisitor): void {
-    const bytes = this.#bytes;
-    for (let at = 0; at < this.#end;) {
-      const keyAt = at + HEAD_BYTES;
-      const keyBytes = bytes[at]! + (bytes[at + 1]! << 8);
-      const valueAt = keyAt + keyBytes + ROOM_BYTES;
-      at = valueAt + bytes[at + 2]! + (bytes[at + 3]! << 8) + (bytes[at + 4]! << 16) + (bytes[at + 5]! << 24);
-      visitor(keyAt, keyBytes, valueAt, at);
+  /** The value is as long as the row says. */
+  putValue(row: number, value: RowValue): void {
+    if (typeof value === "string") putChars(this.memory.bytes, value, this.valueAt(row));
+    else if (value !== undefined) this.memory.bytes.set(value, this.valueAt(row));
+  }
+
+  keyBytes(row: number): number {
+    return this.memory.words.getUint16(row, true) & KEY_LENGTH_MASK;
+  }
+
+  /** -1 when the row removes its key. */
+  valueBytes(row: number): number {
+    return this.memory.words.getInt32(row + 2, true) - 1;
+  }
+
+  valueAt(row: number): number {
+    return row + ROW_HEAD_BYTES + this.keyBytes(row);
+  }
+
+  /** The place of the next row; `end` after the last. */
+  after(row: number): number {
+    return this.valueAt(row) + Math.max(0, this.valueBytes(row));
+  }
+
+  /** The first byte of its key (data/layout.ts). */
+  kindOf(row: number): number {
+    return this.memory.bytes[row + ROW_HEAD_BYTES]!;
+  }
+
+  keyOf(row: number): StorageKey {
+    return this.memory.bytes.toString("latin1", row + ROW_HEAD_BYTES, this.valueAt(row));
+  }
+
+  /** A copy; undefined when the row removes its key. */
+  valueIn(row: number): Buffer | undefined {
+    const bytes = this.valueBytes(row);
+    return bytes < 0 ? undefined : this.memory.copy(this.valueAt(row), bytes);
+  }
+
+  /** For sorting two rows by their keys. */
+  compare(one: number, other: number): number {
+    const { words } = this.memory;
+    const shorter = Math.min(this.keyBytes(one), this.keyBytes(other));
+    const end = ROW_HEAD_BYTES + shorter;
+    let at = ROW_HEAD_BYTES;
+    while (at + 4 <= end && words.getInt32(one + at, true) === words.getInt32(other + at, true)) at += 4;
+    for (; at < end; at++) {
+      const order = words.getUint8(one + at) - words.getUint8(other + at);
+      if (order !== 0) return order;
     }
+    return this.keyBytes(one) - this.keyBytes(other);
   }
 
-  /** Returns the value without copying it. Goes through all rows. */
-  find(key: StorageKey): Uint8Array | undefined {
-    let found: Uint8Array | undefined;
-    this.visit((keyAt, keyBytes, valueAt, end) => {
-      if (keyBytes === key.length && this.#isAt(key, keyAt)) found = this.#bytes.subarray(valueAt, end);
-    });
-    return found;
-  }
-
-  /** The rows in the order in which they were added. The values are not copied. */
+  /** The rows in the order in which they were added. */
   [Symbol.iterator](): Iterator<StorageChange> {
     const rows: StorageChange[] = [];
-    this.visit((keyAt, keyBytes, valueAt, end) => {
-      rows.push({ key: this.#bytes.toString("latin1", keyAt, keyAt + keyBytes), value: this.#bytes.subarray(valueAt, end) });
-    });
+    for (let row = 0; row < this.end; row = this.after(row)) rows.push({ key: this.keyOf(row), value: this.valueIn(row) });
     return rows[Symbol.iterator]();
   }
 
-  #isAt(key: StorageKey, at: number): boolean {
-    // From the end, since most keys begin alike.
-    for (let i = key.length - 1; i >= 0; i--) if (key.charCodeAt(i) !== this.#bytes[at + i]) return false;
-    return true;
+  #reserve(more: number): void {
+    const { length } = this.memory.bytes;
+    if (this.end + more <= length) return;
+    const larger = new Memory(Buffer.allocUnsafeSlow(Math.max((length < SMALL_BYTES ? 4 : 2) * length, this.end + more)));
+    larger.put(0, this.memory, 0, this.end);
+    this.memory = larger;
   }
+}
 
-  #grow(needed: number): void {
-    const larger = Buffer.allocUnsafeSlow(Math.max((this.#bytes.length < SMALL_BYTES ? 4 : 2) * this.#bytes.length, needed));
-    this.#bytes.copy(larger, 0, 0, this.#end);
-    this.#bytes = larger;
-  }
+/** What the rows take in a pack. */
+export function packedBytes(batch: StorageBatch): number {
+  if (batch instanceof RowPack) return batch.end;
+  let bytes = ROW_HEAD_BYTES * batch.length;
+  for (const { key, value } of batch) bytes += key.length + (value?.length ?? 0);
+  return bytes;
 }

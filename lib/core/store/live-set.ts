@@ -2,15 +2,15 @@
  * The values that a store holds now: their records, the indexes over them, and their totals. They are changed together, and only here.
  */
 import type { Arrival } from "./arrival.ts";
-import { bytesOfChars } from "../data/bytes.ts";
 import type { DotListener, SiblingListener } from "./change.ts";
-import { encodeSiblings, NO_RECORD } from "../data/codec.ts";
+import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
 import type { Hash128 } from "../data/digest.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
-import { ENTRY, entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { NewKeys } from "./new-keys.ts";
+import type { StoredValue } from "./plain-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./recent.ts";
 import type { Tally } from "../data/tally.ts";
@@ -64,7 +64,7 @@ export class LiveSet {
     const record = siblings.length === 0 ? NO_RECORD : (received ?? encodeSiblings(siblings));
     this.#newKeys?.note(key);
     this.#overlay.set(entryAt(key), siblings.length === 0 ? undefined : record);
-    if (siblings.length > 1 !== before.length > 1) this.#overlay.set(severalAt(key), siblings.length > 1 ? bytesOfChars(key) : undefined);
+    if (siblings.length > 1 !== before.length > 1) this.#overlay.set(severalAt(key), siblings.length > 1 ? key : undefined);
     this.#tally.keyCount += Math.sign(siblings.length) - Math.sign(before.length);
     this.#tally.gone += before.length - siblings.length;
     return record;
@@ -73,14 +73,39 @@ export class LiveSet {
   /** The same for a new key. */
   add(arrival: Arrival, digest: Hash128): void {
     const { key, record, arrived } = arrival;
-    this.#newKeys?.note(key);
-    this.#overlay.add(ENTRY + key, record);
-    this.#overlay.add(indexAt(arrived.incarnation, arrived.counter), key);
+    this.#overlay.set(entryAt(key), record);
+    this.#overlay.set(indexAt(arrived.incarnation, arrived.counter), key);
     this.#tally.add(arrived, digest);
     for (const listener of this.#dotListeners) listener(arrived, true, key);
     for (const listener of this.#siblingListeners) listener(arrived, true, key, arrival.after[0]);
+    this.#countNew(key);
+  }
+
+  /** The same for a plain write (plain-write.ts). */
+  replacePlain(key: EntryKey, old: StoredValue | undefined, written: StoredValue): void {
+    this.#overlay.set(entryAt(key), written.record);
+    if (old !== undefined) {
+      this.#setStoredLive(key, old, false);
+      this.recentRemovals.addStored(old, key, written.dot);
+    }
+    this.#setStoredLive(key, written, true);
+    if (old === undefined) this.#countNew(key);
+  }
+
+  /** To be called when the listeners have been told: a scrub goes by how the count changes after that. */
+  #countNew(key: EntryKey): void {
+    this.#newKeys?.note(key);
     this.#tally.keyCount++;
     this.#tally.gone--;
+  }
+
+  #setStoredLive(key: EntryKey, { dot, record, digestAt }: StoredValue, live: boolean): void {
+    this.#tally.addStored(dot, record, digestAt, live ? 1 : -1);
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), live ? key : undefined);
+    for (const listener of this.#dotListeners) listener(dot, live, key);
+    if (this.#siblingListeners.size === 0) return;
+    const [sibling] = decodeSiblings(record);
+    for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
   }
 
   /** The disk has lost this value. */
@@ -93,9 +118,9 @@ export class LiveSet {
     const { dot, digest, expiresAtMs } = sibling;
     if (live) this.#tally.add(dot, digest);
     else this.#tally.subtract(dot, digest);
-    const keyBytes = live ? bytesOfChars(key) : undefined;
-    this.#overlay.set(indexAt(dot.incarnation, dot.counter), keyBytes);
-    if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), keyBytes);
+    const row = live ? key : undefined;
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), row);
+    if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), row);
     for (const listener of this.#dotListeners) listener(dot, live, key);
     for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
   }

@@ -4,11 +4,14 @@
  *
  * RecentDeletions: the last deleted keys. A peer that was away for a while is simply told their names.
  */
+import { bytesOfChars, charsOfBytes } from "../data/bytes.ts";
+import { firstHeadIn, valueAfter } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, type Dot, type Incarnation } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { Ring } from "../data/ring.ts";
 import type { Stamp } from "../data/time.ts";
+import type { StoredValue } from "./plain-write.ts";
 
 /** Some 2 MB of keys. */
 export const RECENT_DELETIONS_MAX = 16_384;
@@ -142,12 +145,18 @@ export class RecentRemovals {
     this.#removals.add({ dot, key, by, written: written && rememberedOf(written) });
   }
 
+  /** The same for a value that was not decoded. */
+  addStored(old: StoredValue, key: EntryKey, by: Dot): void {
+    this.#removals.add(new StoredRemoval(old, key, by));
+  }
+
   /** The disk has lost these writes, so they must not be given as a reason any more. */
   forget(lost: readonly Dot[]): void {
     if (lost.length === 0) return;
     const removals = [...this.#removals];
     this.#removals = new Ring(this.#max);
-    for (const removal of removals) this.#removals.add({ ...removal, by: removal.by.filter((write) => !includesDot(lost, write)) });
+    for (const { dot, key, by, written } of removals)
+      this.#removals.add({ dot, key, written, by: by.filter((write) => !includesDot(lost, write)) });
   }
 
   /** What is remembered of one key, oldest first. It looks at all of them. */
@@ -176,4 +185,40 @@ export class RecentRemovals {
 function rememberedOf({ writer, stamp, contentType, value }: Written): Written {
   const isSmall = value !== undefined && value.length <= REMEMBERED_BYTES_MAX;
   return { writer, stamp, contentType, value: isSmall ? Buffer.from(value) : undefined };
+}
+
+/** Made with every write and hardly ever read: so it has few parts for the garbage collector to move, and is decoded when somebody asks. */
+class StoredRemoval implements Removal {
+  readonly key: EntryKey;
+  readonly #incarnation: Incarnation;
+  readonly #counter: number;
+  readonly #byIncarnation: Incarnation;
+  readonly #byCounter: number;
+  /** As a byte string. It ends before its hash when the value is too large to be remembered. */
+  readonly #record: string;
+  readonly #valueAt: number;
+
+  constructor({ dot, record, digestAt }: StoredValue, key: EntryKey, by: Dot) {
+    this.key = key;
+    this.#incarnation = dot.incarnation;
+    this.#counter = dot.counter;
+    this.#byIncarnation = by.incarnation;
+    this.#byCounter = by.counter;
+    this.#valueAt = valueAfter(record, digestAt);
+    this.#record = charsOfBytes(record, 0, record.length - this.#valueAt <= REMEMBERED_BYTES_MAX ? record.length : digestAt);
+  }
+
+  get dot(): Dot {
+    return { incarnation: this.#incarnation, counter: this.#counter };
+  }
+
+  get by(): readonly Dot[] {
+    return [{ incarnation: this.#byIncarnation, counter: this.#byCounter }];
+  }
+
+  get written(): Written {
+    const record = bytesOfChars(this.#record);
+    const { writer, stamp, contentType } = firstHeadIn(record);
+    return { writer, stamp, contentType, value: record.length < this.#valueAt ? undefined : record.subarray(this.#valueAt) };
+  }
 }

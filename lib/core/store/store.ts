@@ -9,7 +9,7 @@
  * needed, so a store may be larger than the memory.
  */
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
-import { NO_RECORD, siblingsIn } from "../data/codec.ts";
+import { digestAfter, firstDotIn, lastingTypeAt, NO_RECORD, siblingsIn } from "../data/codec.ts";
 import { withOriginals, TouchState, resolveTouches, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
@@ -17,10 +17,12 @@ import { checkEntry } from "./claims.ts";
 import { contextRecord, hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
+import { takesUpAll } from "../policy/policy.ts";
+import { isMergingType, isPlain, PlainChange, PlainRecords, type StoredValue } from "./plain-write.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RenounceGuard } from "./guards.ts";
 import { checkJoinRoom } from "./room.ts";
-import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
+import { contentHash, contentHashIn, type Digest, type DigestKey } from "../data/digest.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
@@ -53,6 +55,7 @@ export class Store {
   readonly #live: LiveSet;
   readonly #stamps: Stamps;
   readonly #dots: DotSource;
+  readonly #plainRecords: PlainRecords;
   #changed = false;
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
@@ -69,6 +72,7 @@ export class Store {
     this.context = context;
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
+    this.#plainRecords = new PlainRecords(options.name);
     this.tally = new Tally(options.digestKey, meta);
     this.durable = this.#written = this.tally.totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context);
@@ -148,6 +152,24 @@ export class Store {
     const siblings = write(before, observed, sibling);
     const record = this.#apply(key, before, siblings, [dot]);
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
+  }
+
+  /** The same by the quick way (plain-write.ts). Returns undefined if the write or what the key holds is not as simple as that; then nothing has changed. */
+  putPlain(key: EntryKey, input: LocalWrite, nowMs: number): PlainChange | undefined {
+    if (!isPlain(input) || takesUpAll(this.policies.of(key))) return undefined;
+    const record = this.#live.recordOf(key);
+    let old: StoredValue | undefined;
+    if (record !== undefined) {
+      const typeAt = lastingTypeAt(record);
+      if (typeAt < 0 || isMergingType(record, typeAt)) return undefined;
+      old = { dot: firstDotIn(record), record, digestAt: digestAfter(record, typeAt) };
+    }
+    const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
+    const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
+    const written = this.#plainRecords.encode(dot, this.#stamps.latest, input, digest);
+    this.#live.replacePlain(key, old, written);
+    this.quarantine.onChange(key, true);
+    return new PlainChange(key, old, written);
   }
 
   /** A client deletes a key. Returns undefined if there was nothing to delete; then nothing has changed. */
@@ -254,8 +276,8 @@ export class Store {
   /** Hands out all changes since the last call as one batch for the storage. */
   takeChanges(): StorageBatch {
     if (!this.#changed) return [];
-    for (const changed of this.#changedIncarnations) this.#overlay.add(contextAt(changed), contextRecord(this.context, changed));
-    this.#overlay.add(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.#stamps.latest, this.options.digestKey)));
+    for (const changed of this.#changedIncarnations) this.#overlay.set(contextAt(changed), contextRecord(this.context, changed));
+    this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.#stamps.latest, this.options.digestKey)));
     this.#changedIncarnations.clear();
     this.#changed = false;
     this.#written = this.tally.totals();

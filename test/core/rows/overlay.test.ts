@@ -128,9 +128,13 @@ test("while a batch is on its way the next one gathers above it", async (t) => {
   t.deepEqual(rows(), ["a 1", "b 2", "d 2"]);
 });
 
-test("rows that are appended are seen, and taken, like those that are set", (t) => {
+test("large values are seen, and taken, like small ones", (t) => {
+  const anySize = fc.oneof(
+    value,
+    value.map((text) => text.padEnd(9_000)),
+  );
   const step = fc.oneof(
-    fc.record({ do: fc.constant("change" as const), name: key, text: fc.option(value, { nil: undefined }) }),
+    fc.record({ do: fc.constant("change" as const), name: key, text: fc.option(anySize, { nil: undefined }) }),
     fc.record({ do: fc.constant("look" as const), name: key }),
     fc.record({ do: fc.constant("page" as const), name: key }),
     fc.record({ do: fc.constant("take" as const) }),
@@ -145,9 +149,7 @@ test("rows that are appended are seen, and taken, like those that are set", (t) 
       for (const each of steps) {
         if (each.do === "change") {
           const bytes = each.text === undefined ? undefined : Buffer.from(each.text);
-          // Whoever appends knows that the key did not change since the last batch was taken.
-          if (changed.has(each.name)) overlay.set(each.name, bytes);
-          else overlay.add(each.name, bytes);
+          overlay.set(each.name, bytes);
           changed.add(each.name);
           if (each.text === undefined) model.delete(each.name);
           else model.set(each.name, each.text);

@@ -7,10 +7,10 @@ import { holds } from "../../support/property.ts";
 const key = fc.string({ unit: fc.constantFrom("a", "b", "\xff", "\0"), minLength: 1, maxLength: 6 });
 const value = fc.oneof(fc.uint8Array({ maxLength: 20 }), fc.uint8Array({ minLength: 5_000, maxLength: 9_000 }));
 
-test("rows come out as they went in, in their order, and are found by their keys", (t) => {
+test("rows come out as they went in, in their order, and are sorted by their keys", (t) => {
   holds(
     t,
-    fc.property(fc.uniqueArray(fc.tuple(key, value, fc.boolean()), { selector: ([name]) => name, maxLength: 20 }), key, (rows, other) => {
+    fc.property(fc.uniqueArray(fc.tuple(key, value, fc.boolean()), { selector: ([name]) => name, maxLength: 20 }), (rows) => {
       const pack = new RowPack();
       for (const [name, bytes, asChars] of rows) pack.add(name, asChars ? Buffer.from(bytes).toString("latin1") : bytes);
       const expected = rows.map(([name, bytes]) => [name, Buffer.from(bytes).toString("hex")]);
@@ -23,10 +23,12 @@ test("rows come out as they went in, in their order, and are found by their keys
         pack.contentBytes,
         rows.reduce((sum, [name, bytes]) => sum + name.length + bytes.length, 0),
       );
-      for (const name of [...rows.map(([one]) => one), other]) {
-        const found = pack.find(name);
-        assert.equal(found && Buffer.from(found).toString("hex"), expected.find(([one]) => one === name)?.[1]);
-      }
+      const places: number[] = [];
+      for (let row = 0; row < pack.end; row = pack.after(row)) places.push(row);
+      assert.deepEqual(
+        places.sort((one, other) => pack.compare(one, other)).map((row) => pack.keyOf(row)),
+        rows.map(([name]) => name).sort(),
+      );
     }),
   );
 });

@@ -1,0 +1,120 @@
+/**
+ * The quick way for the most frequent write: a small value that does not expire takes the place of one like it, or of nothing.
+ *
+ * Nothing has to be merged or compared then. So the old record is not decoded, and the new one is put together from bytes that are the same for most writes.
+ * The rows are those of the general way (Store.put) to the byte, which test/core/store/plain-write.test.ts holds.
+ */
+import { Memory } from "../data/byte-views.ts";
+import { ByteWriter, putChars } from "../data/bytes.ts";
+import { DIGEST_BYTES, siblingsIn, STAMP_AT, TICK_AT } from "../data/codec.ts";
+import type { Dot, Incarnation } from "../data/dot.ts";
+import type { Siblings } from "../data/entry.ts";
+import type { EntryKey } from "../data/layout.ts";
+import type { Stamp } from "../data/time.ts";
+import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
+import type { Changed, LocalWrite } from "./change.ts";
+
+/** Beside a larger value the general way costs next to nothing. */
+const VALUE_BYTES_MAX = 2_048;
+
+/** Whether the write says nothing but its value. */
+export function isPlain(input: LocalWrite): boolean {
+  const more = input.observed ?? input.increment ?? input.increments ?? input.parts ?? input.writtenMs ?? input.touches;
+  return more === undefined && input.expiresAtMs === 0 && input.value.length <= VALUE_BYTES_MAX;
+}
+
+/** Whether the media type at this place of a record says how its value merges. */
+export function isMergingType(record: Uint8Array, typeAt: number): boolean {
+  if (record[typeAt]! < CONTENT_TYPE_PREFIX.length) return false;
+  for (let i = 0; i < CONTENT_TYPE_PREFIX.length; i++) if (record[typeAt + 1 + i] !== CONTENT_TYPE_PREFIX.charCodeAt(i)) return false;
+  return true;
+}
+
+/** One value as it is stored. */
+export interface StoredValue {
+  readonly dot: Dot;
+  readonly record: Uint8Array;
+  /** Where in the record the hash of its content is. */
+  readonly digestAt: number;
+}
+
+/** What a plain write has changed. The values are decoded for whoever watches. */
+export class PlainChange implements Changed {
+  readonly key: EntryKey;
+  readonly dots: Dot;
+  readonly #old: StoredValue | undefined;
+  readonly #record: Uint8Array;
+
+  constructor(key: EntryKey, old: StoredValue | undefined, { dot, record }: StoredValue) {
+    this.key = key;
+    this.dots = dot;
+    this.#old = old;
+    this.#record = record;
+  }
+
+  get before(): Siblings {
+    return siblingsIn(this.#old?.record);
+  }
+
+  get after(): Siblings {
+    return siblingsIn(this.#record);
+  }
+
+  /** The write that it has replaced. */
+  get gone(): readonly Dot[] {
+    return this.#old === undefined ? [] : [this.#old.dot];
+  }
+}
+
+/** Writes the records of one node's plain writes, as `encodeSiblings` would. */
+export class PlainRecords {
+  readonly #writer: string;
+  /** The last record. Its beginning stays for as long as the incarnation does. */
+  #memory = new Memory(Buffer.alloc(0));
+  #incarnation: Incarnation | undefined;
+  #contentType: string | undefined;
+  /** What stands between the stamp and the hash: no expiry, the writer, the media type. */
+  #middle: Uint8Array = new Uint8Array(0);
+
+  constructor(writer: string) {
+    this.#writer = writer;
+  }
+
+  /** Of `digest` the first sixteen characters count. */
+  encode(dot: Dot, { ms, tick }: Stamp, { contentType, value }: LocalWrite, digest: string): StoredValue {
+    if (contentType !== this.#contentType || dot.incarnation !== this.#incarnation) this.#prepare(dot.incarnation, contentType);
+    const { bytes, words } = this.#memory;
+    words.setUint32(STAMP_AT - 4, dot.counter, true);
+    words.setUint32(STAMP_AT, ms >>> 0, true);
+    words.setUint16(STAMP_AT + 4, Math.floor(ms / 2 ** 32), true);
+    const middleAt = putVarint(bytes, TICK_AT, tick);
+    bytes.set(this.#middle, middleAt);
+    const digestAt = middleAt + this.#middle.length;
+    for (let i = 0; i < DIGEST_BYTES; i++) bytes[digestAt + i] = digest.charCodeAt(i);
+    const valueAt = putVarint(bytes, digestAt + DIGEST_BYTES, value.length);
+    bytes.set(value, valueAt);
+    return { dot, record: this.#memory.copy(0, valueAt + value.length), digestAt };
+  }
+
+  #prepare(incarnation: Incarnation, contentType: string): void {
+    const middle = new ByteWriter();
+    middle.varint(0);
+    middle.text(this.#writer);
+    middle.text(contentType);
+    this.#middle = middle.view();
+    this.#contentType = contentType;
+    this.#incarnation = incarnation;
+    // The tick and the length of the value take three bytes each at the most.
+    const bytesMax = TICK_AT + 3 + middle.length + DIGEST_BYTES + 3 + VALUE_BYTES_MAX;
+    if (this.#memory.bytes.length < bytesMax) this.#memory = new Memory(Buffer.allocUnsafe(bytesMax));
+    this.#memory.bytes[0] = 1;
+    putChars(this.#memory.bytes, incarnation, 1);
+  }
+}
+
+/** Returns where it ends. */
+function putVarint(bytes: Buffer, at: number, number: number): number {
+  for (; number >= 0x80; number >>>= 7) bytes[at++] = number | 0x80;
+  bytes[at] = number;
+  return at + 1;
+}

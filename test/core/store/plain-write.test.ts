@@ -1,0 +1,84 @@
+/** The quick way of a write beside the general one: two stores are given the same, and nothing tells them apart. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { Policies } from "../../../lib/core/policy/names.ts";
+import type { LocalWrite } from "../../../lib/core/store/change.ts";
+import type { Store } from "../../../lib/core/store/store.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { contradictions, json, openTestStore } from "../../support/stores.ts";
+
+const KEYS = ["a", "b\xc3\xa4", "max:a", "sum:a"];
+const policies = new Policies([
+  { prefix: "max:", policy: "max" },
+  { prefix: "sum:", policy: "counter" },
+]);
+
+const bytes = fc.record({
+  contentType: fc.constantFrom("text/plain", "application/vnd.concorde+xml", "ä/ö", "t".repeat(200)),
+  value: fc.constantFrom(0, 64, 65, 127, 128, 2_048, 2_049).map((length) => Buffer.alloc(length, "xyz")),
+  expiresAtMs: fc.constant(0),
+});
+const others: Partial<LocalWrite>[] = [{ observed: [] }, { expiresAtMs: 2 ** 45 }, { parts: "fields" }, { writtenMs: 5 }];
+const step = fc.record({
+  key: fc.constantFrom(...KEYS),
+  input: fc.oneof(
+    bytes,
+    fc.constantFrom("1", '"a"', '{"b":1, "a":2}').map((text) => json(text)),
+    fc.constantFrom(...others).map((more) => json('{"c":3}', more)),
+  ),
+  before: fc.constantFrom("nothing", "nothing", "persist", "remove", "renounce", "touch"),
+  nowMs: fc.constantFrom(1_000, 2 ** 41 + 2 ** 31 + 5),
+});
+
+/** What listeners are told, and how many keys the store counts at that moment. */
+function listenTo(store: Store): unknown[] {
+  const heard: unknown[] = [];
+  store.listen((...told) => heard.push(told));
+  store.listenToSiblings((...told) => heard.push([...told, store.keyCount]));
+  return heard;
+}
+
+const removalsOf = (store: Store) => KEYS.flatMap((key) => store.recentRemovals.of(key).map(({ dot, by, written }) => [dot, by, written]));
+
+test("the rows are the same to the byte, and so is all that is told and remembered", async (t) => {
+  let [replaced, declined] = [0, 0];
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.constantFrom("n", "nöde", "n".repeat(60)), fc.array(step, { maxLength: 30, size: "max" }), async (name, steps) => {
+      const [quick, general] = [await openTestStore(name, { policies }), await openTestStore(name, { policies })];
+      const heard = [listenTo(quick.store), listenTo(general.store)];
+      for (const { key, input, before, nowMs } of steps) {
+        for (const { store, persist } of [quick, general]) {
+          const [held] = store.read(key);
+          if (before === "persist") await persist();
+          if (before === "remove") store.remove(key, undefined, nowMs);
+          if (before === "renounce") store.renounceIncarnation();
+          if (before === "touch" && held !== undefined)
+            store.put(key, { ...held, expiresAtMs: 0, observed: [held.dot], isStored: true, touches: [held] }, nowMs);
+        }
+        const expected = general.store.put(key, input, nowMs);
+        const got = quick.store.putPlain(key, input, nowMs);
+        if (got === undefined) {
+          declined++;
+          quick.store.put(key, input, nowMs);
+          continue;
+        }
+        replaced += got.gone.length;
+        assert.deepEqual([got.before, got.after, got.dots, got.gone], [expected.before, expected.after, expected.dot, expected.entry.gone]);
+      }
+      await Promise.all([quick.persist(), general.persist()]);
+      assert.deepEqual(quick.storage.range("", "\xff", 1_000), general.storage.range("", "\xff", 1_000));
+      assert.deepEqual(heard[0], heard[1]);
+      assert.deepEqual(removalsOf(quick.store), removalsOf(general.store));
+      assert.deepEqual(contradictions(quick.store), []);
+    }),
+  );
+  t.true(replaced > 20 && declined > 20, `${replaced} replaced, ${declined} declined`);
+});
+
+test("writes of one millisecond, whose ticks take up to three bytes", async (t) => {
+  const { store } = await openTestStore("n");
+  for (let i = 0; i <= 2 ** 14 + 1; i++) assert.equal(store.putPlain("a", json("1"), 1_000)?.after[0]?.stamp.tick, i);
+  t.deepEqual(contradictions(store), []);
+});
