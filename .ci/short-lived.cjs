@@ -9,7 +9,7 @@ const { setFlagsFromString } = require("node:v8");
 const FLAGS = [
   "--ticks-before-optimization=15",
   "--max-inlined-bytecode-size-cumulative=100",
-  // undici's parser is one large function, which takes a tenth of a second to optimise.
+  // undici's parser is one large function, which takes long to optimise.
   "--wasm-tiering-budget=2000000000",
 ];
 

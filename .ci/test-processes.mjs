@@ -34,10 +34,10 @@ const EXAMPLES = [
 ];
 
 /** They begin first, so that none of them is left alone at the end. */
-const LONGEST = ["cluster", "examples", "nodes", "api", "programs", "torture", "logic", "page", "storage"];
+const LONGEST = ["logic", "cluster", "nodes", "api", "examples", "torture", "programs", "page", "storage", "released"];
 
 /** Two cores, and tests that mostly wait. */
-const TOGETHER = 4;
+const TOGETHER = 5;
 
 export async function writeTestProcesses(folder) {
   rmSync(folder, { recursive: true, force: true });

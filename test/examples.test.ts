@@ -4,6 +4,7 @@ import test from "ava";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
 import { cloneFor, readText, testPage } from "./examples/test-lesson.ts";
+import { MAIN } from "./support/launch.ts";
 
 testPage("README.md", { section: "A session", compiles: true });
 
@@ -46,7 +47,7 @@ test.serial("the pages: the programs that run a node, connect to one, embed one,
   t.deepEqual(await run("node"), ["world"]);
   const shown = "\nconst { kv } = node; await node.ready; kv.hash(); console.log(kv.status().address); process.exit();\n";
   t.is((await run("embedded", shown)).at(-1), `http://localhost:${clone.firstPort + 3}/kv`);
-  const serving = clone.open(`node --import=tsx cmd/main.ts serve --port=${clone.firstPort} --peers= --memory`);
+  const serving = clone.open(`node ${MAIN.join(" ")} serve --port=${clone.firstPort} --peers= --memory`);
   while (!serving.lines.some((line) => line.includes("listens on"))) await pause(50);
   t.deepEqual(await run("client"), ["Ada", "user/ada { name: 'Ada' }"]);
   const used = "\nawait cache.set('a', 1); await storage.setItem('b', 2); console.log(await cache.get('a'), await storage.getItem('b'));\n";

@@ -199,18 +199,23 @@ const WAITING_DOTS = 4_096;
 
 export function createSketchTables({ key }: { readonly key: SketchKey }): SketchTables {
   const mapping = new SketchMapping(key);
-  const small = createSketch({ key, cells: SMALL_CELLS });
-  const large = createSketch({ key, cells: SKETCH_CELLS_MAX });
-  const put = (low: number, high: number, sign: 1 | -1): void => {
-    mapping.place(low, high);
-    small.put(mapping, low, high, sign);
-    large.put(mapping, low, high, sign);
-  };
   const waiting = new Int32Array(3 * WAITING_DOTS);
   let end = 0;
-  const putWaiting = (): void => {
-    for (let at = 0; at < end; at += 3) put(waiting[at]!, waiting[at + 1]!, waiting[at + 2] as 1 | -1);
+  /** Nearly a megabyte, made when it is first needed. */
+  let tables: { readonly small: Sketch; readonly large: Sketch } | undefined;
+  const putWaiting = (): NonNullable<typeof tables> => {
+    tables ??= { small: createSketch({ key, cells: SMALL_CELLS }), large: createSketch({ key, cells: SKETCH_CELLS_MAX }) };
+    const { small, large } = tables;
+    for (let at = 0; at < end; at += 3) {
+      const low = waiting[at]!;
+      const high = waiting[at + 1]!;
+      const sign = waiting[at + 2] as 1 | -1;
+      mapping.place(low, high);
+      small.put(mapping, low, high, sign);
+      large.put(mapping, low, high, sign);
+    }
     end = 0;
+    return tables;
   };
   const note = (low: number, high: number, sign: 1 | -1): void => {
     waiting[end] = low;
@@ -222,7 +227,7 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
     add: (low, high) => note(low, high, 1),
     remove: (low, high) => note(low, high, -1),
     take(cells) {
-      putWaiting();
+      const { small, large } = putWaiting();
       return (cells <= SMALL_CELLS ? small : large).fold(cells);
     },
   };

@@ -298,12 +298,14 @@ const merging: readonly Mutant[] = [
   },
   {
     name: "a key that a client has written counts as new when a peer brings it",
+    from: 2,
     file: "lib/core/store/live-set.ts",
     find: "this.#newKeys?.note(key);\n    this.#overlay.set(",
     replace: "this.#overlay.set(",
   },
   {
     name: "a row that has changed its length is written as it was before",
+    from: 2,
     file: "lib/core/rows/row-table.ts",
     find: "if (this.counts(row)) pack.addRow(rows, row);",
     replace: "if (!this.counts(row)) pack.addRow(rows, row);",
@@ -315,7 +317,14 @@ const merging: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "a key that a plain write has made counts as new when a peer brings it",
+    file: "lib/core/store/live-set.ts",
+    find: "this.#newKeys?.note(key);\n    this.#tally.keyCount++;",
+    replace: "this.#tally.keyCount++;",
+  },
+  {
     name: "a plain write takes several values for one",
+    from: 3,
     file: "lib/core/data/codec.ts",
     find: "record[0] !== 1 || ",
     replace: "",
