@@ -78,7 +78,7 @@ const smallUndici = {
   },
 };
 
-/** A node that takes a write has compiled most of what others will need. */
+/** A node that takes writes, and fills a peer, has compiled most of what others will need. */
 async function keepCompiled(program) {
   const folder = mkdtempSync(join(tmpdir(), "concord-compile-"));
   const node = spawn(process.execPath, [program, "serve", "--port=0", "--peers=", `--data=${folder}`], {
@@ -92,10 +92,28 @@ async function keepCompiled(program) {
     const [url] = /http:\S+(?=,)/.exec(output) ?? [];
     if (url === undefined) continue;
     await fetch(`${url}/store`, { method: "POST", body: '{"key":"a","value":1}' });
-    node.kill("SIGTERM");
+    await exercise(program, url).finally(() => node.kill("SIGTERM"));
     break;
   }
   const [code] = await ended;
   rmSync(folder, { recursive: true, force: true });
   if (code !== 0) throw new Error(`the compiled program does not run: ${output}`);
+}
+
+async function exercise(program, url) {
+  const peer = spawn(process.execPath, [program.replace(/program\.cjs$/, "main.cjs"), "serve", "--port=0", `--peers=${url}`, "--memory"], {
+    stdio: ["ignore", "pipe", "inherit"],
+    timeout: 10_000,
+  });
+  try {
+    let output = "";
+    for await (const chunk of peer.stdout) if ((output += chunk).includes("All peers are up")) break;
+    const [other] = /http:\S+(?=,)/.exec(output) ?? [url];
+    for (const at of [other, url]) await fetch(`${at}/v1/kv/b`, { method: "PUT", body: "2" });
+    await fetch(`${url}/repair`, { method: "POST" });
+    for (const path of ["v1/kv/b", "v1/kv", "store/key?key=a", "store/hash", "status"]) await (await fetch(`${url}/${path}`)).text();
+    await fetch(`${url}/v1/kv/b`, { method: "DELETE" });
+  } finally {
+    peer.kill("SIGKILL");
+  }
 }

@@ -34,7 +34,7 @@ const EXAMPLES = [
 ];
 
 /** They begin first, so that none of them is left alone at the end. */
-const LONGEST = ["logic", "cluster", "nodes", "api", "examples", "torture", "programs", "page", "storage", "released"];
+const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "examples", "torture", "page", "storage", "released"];
 
 /** Two cores, and tests that mostly wait. */
 const TOGETHER = 5;

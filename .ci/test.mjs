@@ -8,7 +8,7 @@
  */
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { constants, setPriority } from "node:os";
+import { setPriority } from "node:os";
 import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { ensureInstalled } from "./ensure.mjs";
@@ -50,10 +50,15 @@ const simulations = [
   { name: "mutants", onlyIf: "test/sim/mutants.ts", arguments: ["--import=./.ci/typescript.mjs", "test/sim/mutants.ts"], tell: true },
 ];
 
+/** A nice value. With a higher one the simulation is left over at the end, alone on one core. */
+const LOW_PRIORITY = 6;
+
 const total = { passed: 0, failed: 0 };
+let textsChecked;
 try {
   if (!ensureInstalled()) total.failed += 1;
   else {
+    textsChecked = inTurn(texts);
     // These need packages, which a fresh clone has not had until now.
     const { compile } = await import("./compile.mjs");
     const { writeTestProcesses } = await import("./test-processes.mjs");
@@ -61,13 +66,15 @@ try {
     rmSync(times, { force: true });
     await writeTestProcesses(processes);
     await runStep(page);
-    await Promise.all([runStep(tests), inTurn([...texts, ...simulations])]);
+    await Promise.all([runStep(tests), textsChecked, ...simulations.map((step) => inTurn([step]))]);
     tellSlowest();
   }
 } catch (error) {
   console.error(error);
   total.failed += 1;
 }
+// Also when compiling has failed: the sum is the last line.
+await textsChecked;
 console.log(`\n${total.passed} passed, ${total.failed} failed`);
 process.exitCode = total.failed === 0 ? 0 : 1;
 
@@ -105,7 +112,7 @@ function run(step) {
     const env = { GOGC: "400", ...inherited, TEST_BUILT: built, TEST_TIMES: times };
     if (process.stdout.isTTY && env.NO_COLOR === undefined) env.FORCE_COLOR ??= "1";
     const child = spawn(process.execPath, step.arguments, { cwd: step.folder ?? root, env, stdio: ["ignore", "pipe", "pipe"] });
-    if (step.isLow) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
+    if (step.isLow) setPriority(child.pid, LOW_PRIORITY);
     const chunks = [];
     for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (chunk) => {

@@ -6,9 +6,6 @@
  * their sources, so that import.meta.url, and what ava reports, are the same either way.
  */
 import { register } from "node:module";
-import expectShortLife from "./short-lived.cjs";
-
-const LOADED_AFTER_MS = 500;
 
 const built = process.env.TEST_BUILT;
 if (built === undefined) await import("tsx");
@@ -16,5 +13,5 @@ else {
   const root = new URL("../", import.meta.url);
   register("./typescript-hooks.mjs", import.meta.url, { data: { root: root.href, built: new URL(`${built}/`, root).href } });
   process.setSourceMapsEnabled(true);
-  setTimeout(expectShortLife, LOADED_AFTER_MS).unref();
+  await import("./short-lived-soon.cjs");
 }

@@ -6,7 +6,8 @@
  * as in a plain file, the forms "timed" and "json" do. journald and docker stamp each line themselves, and in a terminal it would
  * only push the text to the right.
  */
-import { createConsola, type ConsolaOptions, type LogObject } from "consola";
+// Without its own reporters, which take a tenth of a node's start.
+import { createConsola, type ConsolaOptions, type LogObject } from "consola/core";
 import { getColor, type ColorName } from "consola/utils";
 import type { Log, LogLevel } from "../core/ports.ts";
 

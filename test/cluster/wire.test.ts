@@ -23,7 +23,8 @@ test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 4 kB with everything",
   async (t) => {
     t.timeout(240_000);
-    const wire = await Wire.create(t, KEYS);
+    // Each start reads all that is stored, so the store is filled up only for the last outage.
+    const wire = await Wire.create(t, KEYS / 4);
     let few = await wire.outage(() => wire.write(100, 10));
     // On a machine that is busy otherwise it takes so long that another ping comes in between.
     for (let tries = 1; tries < TRIES_MAX && few.allBytes > 4096; tries++) few = await wire.outage(() => wire.write(100, 10));
@@ -34,7 +35,7 @@ test.serial(
     t.true(few.repair.protocolBytes <= most, `${few.repair.protocolBytes} bytes`);
 
     const more = await wire.outage(async () => {
-      await wire.write(5_000, 600);
+      await wire.write(1_000, 600);
       await wire.remove(40, (i) => 2_000 + i);
     });
     t.like(more.receipt, { kind: "delta", result: "joined", requests: 1 });

@@ -52,6 +52,14 @@ const valueOf = (node: TestNode, key: string): unknown => {
 const item = (page: Page, name: string) => page.getByRole("treeitem", { name, exact: true });
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 
+// First and alone: on a busy machine a node refuses the requests that come while the page is made, and would tell of that in the tests below.
+test.serial("the page is made when it is first asked for", async (t) => {
+  const { url } = await startTestNode(t);
+  const load = async (): Promise<string> => (await fetch(url, { headers: { accept: "text/html" } })).text();
+  await until(t, "the page is made", async () => (await load()).includes('<script type="module">'));
+  t.regex(await load(), /^<!doctype html>/i);
+});
+
 test("a key is found, changed, counted, made to expire and deleted, and the commands do the same", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
@@ -275,7 +283,7 @@ test("an operator reads how the cluster is, what is worth a look, and what repai
   const peersAre = (is: string): Promise<void> => until(t, `a peer is ${is}`, async () => (await peersOf(node1)).includes(is), nodes);
   await until(t, "they agree", async () => (await peersOf(node1)).every((is) => is === "alive, same"), nodes);
   await verdict.getByText("All three nodes are up. They hold the same data.").waitFor();
-  t.is(await page.getByText("✓ Nothing.").count(), 1);
+  await page.getByText("✓ Nothing.").waitFor();
   t.deepEqual(await faultsOfLook(page), []);
 
   await node3.stop();

@@ -69,12 +69,17 @@ function findBrowser(): string {
   const named = process.env["TEST_BROWSER"];
   if (named !== undefined) return named;
   const find = (): string | undefined => {
-    const names = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
+    // The first is Chromium without its windows and menus, and takes less time to install and to run.
+    const names = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
     const found = spawnSync("sh", ["-c", names.map((name) => `command -v ${name}`).join(" || ")], { encoding: "utf8" });
     return found.status === 0 ? found.stdout.trim() : undefined;
   };
   const here = find();
   if (here !== undefined) return here;
-  needTool("chromium");
+  try {
+    needTool("chromium-headless-shell");
+  } catch {
+    needTool("chromium");
+  }
   return find()!;
 }

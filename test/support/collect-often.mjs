@@ -7,4 +7,21 @@ import { runInNewContext } from "node:vm";
 
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc");
-setInterval(collect, 300).unref();
+
+/** Less than this is not worth a collection, which takes a node that only waits a tenth of a processor. */
+const GROWN_BYTES = 1024 * 1024;
+let collectedTo = 0;
+let hasGrown = false;
+
+setInterval(() => {
+  // Once more after the last growth: what was in use then may be garbage now.
+  const hadGrown = hasGrown;
+  hasGrown = usedBytes() > collectedTo + GROWN_BYTES;
+  if (hasGrown || hadGrown) collect();
+  collectedTo = hasGrown ? usedBytes() : Math.min(collectedTo, usedBytes());
+}, 300).unref();
+
+function usedBytes() {
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}

@@ -12,6 +12,9 @@ export const LOADER_URL = new URL("../../.ci/typescript.mjs", import.meta.url).h
 /** What node needs before a TypeScript file of the tests. */
 export const LOADER = `--import=${LOADER_URL}`;
 
+/** Before a program that runs for some seconds only. */
+export const SHORT_LIVED = `--require=${join(ROOT, ".ci/short-lived-soon.cjs")}`;
+
 const built = process.env.TEST_BUILT;
 
 /** Where `npm test` has put the program. */
@@ -23,5 +26,5 @@ export const MAIN: readonly string[] = BUILT_MAIN === undefined ? ["--import=tsx
 /** What node is given to run a file of the tests. `npm test` has compiled, as one, each that .ci/test-processes.mjs lists. */
 export function scriptOf(path: string): string[] {
   if (built === undefined) return [LOADER, path];
-  return [join(ROOT, built, "processes/children", relative(join(ROOT, "test"), path).replace(/\.ts$/, ".mjs"))];
+  return [SHORT_LIVED, join(ROOT, built, "processes/children", relative(join(ROOT, "test"), path).replace(/\.ts$/, ".mjs"))];
 }
