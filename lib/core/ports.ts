@@ -3,7 +3,7 @@
  * They are handed in, and there is no other way out.
  *
  * The simulator hands in its own, made from one number, so that a run can be repeated exactly. That works only if nothing uses Date,
- * Math.random, a timer or a socket directly; test/tidy.test.ts refuses those names.
+ * Math.random, a timer or a socket directly; test/tidy.test.ts refuses those names. (A hash table draws its own seed, on which no result depends.)
  */
 /** One reading of the clock. */
 export interface Now {
