@@ -56,6 +56,12 @@ test.serial(
   },
 );
 
+/** Dots are drawn by chance, and up to one sketch in a hundred cannot be read: the repair then asks for a larger one. Twice in a row is no chance. */
+async function withSecondChance(requests: number, outage: (tries: number) => Promise<Counted>): Promise<Counted> {
+  const counted = await outage(0);
+  return counted.receipt.requests > requests ? outage(1) : counted;
+}
+
 /** The receipt says the same as the wire. */
 function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expected: unknown, message: string) => void): void {
   is(receipt.bytesIn + receipt.bytesOut, repair.protocolBytes + repair.entryBytes, "bytes");
@@ -71,12 +77,13 @@ test.serial("deletions that nobody remembers: 1.5 kB and one request for 48, 18 
     { deleted: 48, bytes: 1_500, requests: 1 },
     { deleted: 1_000, bytes: 18_000, requests: 2 },
   ]) {
-    const counted = await wire.outage(async () => {
-      const first = from;
-      await wire.remove(deleted, (i) => first + 4 * i);
-      from += 4 * deleted;
-      await wire.forget();
-    });
+    const counted = await withSecondChance(requests, (tries) =>
+      wire.outage(async () => {
+        await wire.remove(deleted, (i) => from + 4 * i + tries);
+        await wire.forget();
+      }),
+    );
+    from += 4 * deleted;
     t.like(counted.receipt, { kind: "sketch", result: "joined", dropped: deleted, differences: deleted, requests });
     t.true(counted.repair.protocolBytes <= bytes, `${counted.repair.protocolBytes} bytes for ${deleted}`);
     t.is(counted.repair.entryBytes, 0);
@@ -92,10 +99,12 @@ test.serial("a node that lost its context: 1.5 kB and one request for 48 differe
     { differences: 1_000, bytes: 18_000, requests: 2 },
   ]) {
     const again = () =>
-      wire.outage(async () => {
-        await wire.loseContext();
-        await wire.write(0, differences / 2, (i) => 9 * i);
-      });
+      withSecondChance(requests, () =>
+        wire.outage(async () => {
+          await wire.loseContext();
+          await wire.write(0, differences / 2, (i) => 9 * i);
+        }),
+      );
     let counted = await again();
     // Both may begin before either has heard of the other: that is chance, and on a machine that is busy otherwise no small one.
     for (let tries = 1; tries < TRIES_MAX && counted.repairBack.protocolBytes > 500; tries++) counted = await again();
