@@ -36,8 +36,8 @@ const EXAMPLES = [
 /** They begin first, so that none of them is left alone at the end. */
 const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "examples", "torture", "page", "storage", "released"];
 
-/** Two cores, and tests that mostly wait. */
-const TOGETHER = 5;
+/** Two cores, and tests that mostly wait. With the other steps beside them, four keep both cores busy. */
+const TOGETHER = 4;
 
 export async function writeTestProcesses(folder) {
   rmSync(folder, { recursive: true, force: true });

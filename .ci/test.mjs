@@ -51,7 +51,7 @@ const simulations = [
 ];
 
 /** A nice value. With a higher one the simulation is left over at the end, alone on one core. */
-const LOW_PRIORITY = 6;
+const LOW_PRIORITY = 8;
 
 const total = { passed: 0, failed: 0 };
 let textsChecked;

@@ -1,6 +1,6 @@
 /** Several real nodes, each behind a counting proxy, of which some come back at once: how often is each entry sent? */
 import { join } from "node:path";
-import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, type Teardown } from "../cluster/support.ts";
+import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
 import { openReadingProxy, sumOf, type ReadingProxy } from "./reading-proxy.ts";
 
 export interface ManyOptions {
@@ -46,6 +46,12 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
   const share = Math.ceil(changed / kept.length);
   for (const [i, node] of kept.entries()) await putAll(node, pairs(Math.min(share, changed - i * share), i * share, "changed"));
   await sameHash(kept);
+  // A repair among those that stay may have crossed a push. What it still brings is not for those that come back.
+  const isQuiet = async (node: TestNode): Promise<boolean> => {
+    const { repairingWith, peers } = await node.client.status();
+    return repairingWith === undefined && peers.every(({ status, inSync }) => status === "dead" || inSync === true);
+  };
+  await waitFor("those that stay to be quiet", async () => (await Promise.all(kept.map(isQuiet))).every(Boolean), { nodes: kept });
   for (const proxy of proxies) proxy.reset();
   await Promise.all(gone.map((node) => node.launch()));
   await sameHash(nodes);
