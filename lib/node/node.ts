@@ -229,7 +229,8 @@ export class Node {
       if (this.#writing !== undefined || this.#failed) break;
       if (goesOn && mayTakeNextSlice(this.#open, this.#deps.storage, rowsBefore, store.pendingRows)) break;
       if (this.#letsOthersFirst) this.#batchWaits = true;
-      else if (this.#waitsForReturning()) break;
+      // A batch that has waited takes no more inputs, so nobody who returns could join it.
+      else if (!this.#batchWaits && this.#waitsForReturning()) break;
       else this.#handOver();
     }
     this.#isWorking = false;

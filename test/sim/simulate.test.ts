@@ -39,6 +39,10 @@ test("a handful of seeds keep all promises, and most things happen in them", asy
   t.true(coverage.missing().length < 12, `never happened: ${coverage.missing().join(", ")}`);
 });
 
+test("a long step while a batch waits for returning clients: the node does not spin, so time goes on", async (t) => {
+  for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
+});
+
 test("limits of a plan are kept", (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const plan = generatePlan(seed, { nodes: 5, operations: 12, faults: ["loss", "pause"] });
