@@ -84,26 +84,26 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
 
   const open = (listener: Listener): Subscriptions => {
     const own = { channel: new Set<string>(), pattern: new Set<string>() };
-    // No getter: it is read before every command.
-    const count = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
+    // `count` is kept, and no getter: it is read before every command.
+    const recount = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
     const subscriptions: Subscriptions & { count: number } = {
       count: 0,
       add(kind, name) {
-        if (own[kind].has(name)) return count();
-        if (count() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client listens to ${SUBSCRIPTIONS_MAX} channels and patterns at most`);
+        if (own[kind].has(name)) return recount();
+        if (recount() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client listens to ${SUBSCRIPTIONS_MAX} channels and patterns at most`);
         own[kind].add(name);
         const there = listenersAt(kind, name);
         (there ?? begin(kind, name)).add(listener);
         if (there === undefined) for (const told of changed) told();
-        return count();
+        return recount();
       },
       remove(kind, name) {
         const listeners = own[kind].delete(name) ? listenersAt(kind, name) : undefined;
         listeners?.delete(listener);
-        if (listeners?.size !== 0) return count();
+        if (listeners?.size !== 0) return recount();
         (kind === "channel" ? channels : patterns).delete(name);
         for (const told of changed) told();
-        return count();
+        return recount();
       },
       names: (kind) => [...own[kind]],
       close() {

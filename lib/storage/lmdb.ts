@@ -15,6 +15,7 @@
  */
 import { join } from "node:path";
 import { open, type RootDatabase } from "lmdb";
+import { charsOfBytes } from "../core/data/bytes.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../core/ports.ts";
 import { createCompactable, type CompactableStorage, type Tree } from "./compaction.ts";
@@ -50,7 +51,7 @@ const KEY_ENCODER = {
     return end;
   },
   readKey(source: Uint8Array, start: number, end: number): StorageKey {
-    return asBuffer(source).toString("latin1", start, end);
+    return charsOfBytes(source, start, end);
   },
 };
 

@@ -17,7 +17,7 @@ export function overlaidPageBack(
   limit: number,
 ): StoragePage {
   const above = rowsAbove(tables, hidden, from, to);
-  const isAbove = (key: StorageKey): boolean => hidden.includes(key) || tables.some((table) => table.get(key) !== undefined);
+  const isAbove = (key: StorageKey): boolean => hidden.includes(key) || tables.some((table) => table.knows(key));
   const under = rowsBelow(below, isAbove, from, to, Math.max(1, limit));
   const rows: Row[] = [];
   let [high, low] = [above.next().value, limit === 0 ? undefined : under.next().value];

@@ -9,7 +9,7 @@ import { firstAtOrAfter } from "../core/data/bytes.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
 import type { StorageKey, StoragePage, StorageReader } from "../core/ports.ts";
 import type { RowPack } from "../core/rows/row-pack.ts";
-import { RowTable } from "../core/rows/row-table.ts";
+import { NO_ROW, RowTable } from "../core/rows/row-table.ts";
 
 type Row = StoragePage["rows"][number];
 
@@ -38,6 +38,11 @@ export class Memtable {
   /** Null when the key is removed, undefined when the table does not know of it. */
   get(key: StorageKey): Uint8Array | null | undefined {
     return this.table.get(key);
+  }
+
+  /** Whether it holds the key or removes it. No value is copied for that. */
+  knows(key: StorageKey): boolean {
+    return this.table.find(key) !== NO_ROW;
   }
 
   apply(batch: RowPack): void {
@@ -88,7 +93,7 @@ export function overlaidPage(
 ): StoragePage {
   const above = new KeysInOrder([...tables.map((table) => table.keys(from, to)), hidden], from, to);
   if (above.next === undefined) return below.range(from, to, limit);
-  const isAbove = (key: StorageKey): boolean => hidden.includes(key) || tables.some((table) => table.get(key) !== undefined);
+  const isAbove = (key: StorageKey): boolean => hidden.includes(key) || tables.some((table) => table.knows(key));
   const valueAbove = (key: StorageKey): Uint8Array | undefined => {
     for (const table of tables) {
       const value = table.get(key);

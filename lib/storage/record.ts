@@ -13,6 +13,7 @@ import { crc32 } from "node:zlib";
 import { DamagedRecordError, printableKey } from "../core/rows/damaged.ts";
 import { assert } from "../core/errors.ts";
 import type { Memory } from "../core/data/byte-views.ts";
+import { uint32At } from "../core/data/bytes.ts";
 import type { StorageBatch, StorageKey } from "../core/ports.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../core/rows/row-pack.ts";
 
@@ -141,7 +142,7 @@ function putChecksum(bytes: Buffer, at: number, sum: number): void {
 }
 
 function storedChecksum(record: Uint8Array): number {
-  return (record[0] ?? 0) | ((record[1] ?? 0) << 8) | ((record[2] ?? 0) << 16) | ((record[3] ?? 0) << 24);
+  return uint32At(record, 0) | 0;
 }
 
 function checksum(key: StorageKey, value: Uint8Array): number {

@@ -12,6 +12,7 @@
  *
  * All but d, e and q can be computed from e, which is done when they disagree (store/store-open.ts).
  */
+import { charsOfBytes } from "./bytes.ts";
 import type { DotKey, Incarnation } from "./dot.ts";
 import type { StorageKey } from "../ports.ts";
 
@@ -87,7 +88,7 @@ export function dotAtEnd(storageKey: StorageKey): DotKey {
 
 /** The entry's key in the value of an index or expiry row. */
 export function keyOfRow(value: Uint8Array): EntryKey {
-  return (Buffer.isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.byteLength)).toString("latin1");
+  return charsOfBytes(value, 0, value.length);
 }
 
 export function keyToBytes(key: string): EntryKey {

@@ -22,18 +22,12 @@ export const NO_ROW = -1;
 
 export class RowTable {
   /** With those that are outdated. */
-  readonly rows: RowPack;
+  readonly rows = new RowPack();
   /** How many rows count. */
   size = 0;
   /** Two numbers a slot: the hash of a key, and the place of its last row and one; 0 in a free slot. Half of them are used at the most. */
-  #slots: Int32Array;
+  #slots: Int32Array = new Int32Array(2 * FIRST_SLOTS);
   #usedSlots = 0;
-
-  /** With room for so many bytes and rows at first. */
-  constructor(bytes?: number, rows = 0) {
-    this.rows = new RowPack(bytes);
-    this.#slots = new Int32Array(2 * slotsFor(rows));
-  }
 
   /** Null when the key is removed, undefined when the table does not know of it. */
   get(key: StorageKey): Uint8Array | null | undefined {
