@@ -278,7 +278,8 @@ export class MemberExchange implements Outlook {
     const { hash, ids } = this.#roll;
     if (known === hash) return { hash, hearsay: this.#hearsay.tell(ids, this.#deps.self.id, now.monotonicMs) };
     // Two that meet ping each other at once. If the message with the list is lost, the one after this has it again.
-    if (this.#sent.get(receiver) === hash) {
+    // Who does not know this node yet gets it with each: by whichever comes first it takes this node for up, and has to remember it.
+    if (this.#sent.get(receiver) === hash && this.#told.get(receiver)?.cluster?.knowsYou !== false) {
       this.#sent.delete(receiver);
       return { hash };
     }

@@ -1,5 +1,7 @@
 /** Members come and go: nodes on one network, with a clock that is driven by hand. */
 import test from "ava";
+import type { Output } from "../../lib/core/face/output.ts";
+import { withoutExtras } from "../../lib/core/wire/message.ts";
 import type { Remembered } from "../../lib/core/wire/told-members.ts";
 import { createMemoryNetwork, type MemoryNetwork } from "../../lib/transport/memory.ts";
 import { createClock, type ManualClock } from "../support/chance.ts";
@@ -139,4 +141,24 @@ test("a joined member is missed however long it is away; others are forgotten af
   site.stop("brief");
   await site.run(700);
   t.deepEqual(site.all("a"), ["long"]);
+});
+
+test("a node that is not known yet tells its list with each message, since any of them may be the first to arrive", async (t) => {
+  const site = new Site();
+  const a = (await site.start("a", { peers: [] })).node.replica;
+  const b = (await site.start("b", { peers: ["a"], joins: true })).node.replica;
+  const said = (outputs: Output[], kind: string) =>
+    outputs.flatMap((output) => ("message" in output ? output.message : [])).find((message) => message.kind === kind)!;
+  const tick = () => (site.clock.advance(10_000), b.step({ type: "tick" }, site.clock.now()));
+  // Over HTTP the first ping in each direction has no extras.
+  const ofA = a.step({ type: "message", from: "b", message: withoutExtras(said(tick(), "ping")) }, site.clock.now());
+  b.step({ type: "message", from: "a", message: said(ofA, "pong") }, site.clock.now());
+  t.truthy(said(tick(), "ping").extras?.members?.list, "this one is slow");
+  const ofB = b.step({ type: "message", from: "a", message: withoutExtras(said(ofA, "ping")) }, site.clock.now());
+  a.step({ type: "message", from: "b", message: said(ofB, "pong") }, site.clock.now());
+  t.deepEqual(site.up("a"), ["b"]);
+  t.deepEqual(
+    a.members.remembered.members.map(({ name }) => name),
+    ["b"],
+  );
 });
