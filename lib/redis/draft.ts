@@ -6,7 +6,7 @@ import type { Condition } from "../core/data/condition.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { Kv, KvOperation, KvReceipt, KvValue } from "../core/face/kv.ts";
 import { membersOf } from "../core/json/json-parts.ts";
-import { addDecimals, decimalOf, textOfDecimal, ZERO, type Decimal } from "../core/policy/decimal.ts";
+import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "../core/policy/decimal.ts";
 import { lettersOf, textOf } from "./values.ts";
 
 type Increments = NonNullable<KvOperation["increments"]>;
@@ -121,7 +121,7 @@ function fieldsAfter(now: KvValue | undefined, increments: Increments): string {
 
 function sumOf(held: Decimal, by: number | string): string {
   const sum = addDecimals(held, decimalOf(String(by))!);
-  if (!Number.isSafeInteger(Math.trunc(Number(textOfDecimal(sum))))) throw new ConcordError("invalid", "the sum would be over 2^53 - 1");
+  if (!isCountable(sum)) throw new ConcordError("invalid", "the sum would be over 2^53 - 1");
   return textOfDecimal(sum);
 }
 

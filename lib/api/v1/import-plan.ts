@@ -9,7 +9,7 @@ import type { Kv, KvOperation, KvValue } from "../../core/face/kv.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { canonicalJson, validateJson } from "../../core/json/json.ts";
-import { addDecimals, decimalOf, negative, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
+import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
 import { isMerge } from "./export.ts";
 import type { WantedKey, WantedValue } from "./import-line.ts";
 
@@ -103,7 +103,8 @@ function fieldTimesOf({ value, fieldTtlsMs }: WantedValue, held: KvValue | undef
 
 /** What can be added to. A text or a picture is no number, whatever it says, and one of several values is none that all of them show. */
 function numberIn({ value, contentType, siblings, rule }: KvValue): Decimal | undefined {
-  return contentType === "" && (siblings === 1 || isMerge(rule)) ? decimalOf(textOf(value)) : undefined;
+  const number = contentType === "" && (siblings === 1 || isMerge(rule)) ? decimalOf(textOf(value)) : undefined;
+  return number !== undefined && isCountable(number) ? number : undefined;
 }
 
 /** A counter is brought to its number by what is lacking, so that increments which come meanwhile count as well. */

@@ -33,6 +33,11 @@ export function addDecimals(a: Decimal, b: Decimal): Decimal {
   return shortest(unitsOf(a) + unitsOf(b), places);
 }
 
+/** A counter goes to 2^53 - 1, on both sides of zero. */
+export function isCountable({ units, places }: Decimal): boolean {
+  return Number.isSafeInteger(Number(units / 10n ** BigInt(places)));
+}
+
 export function negative({ units, places }: Decimal): Decimal {
   return { units: -units, places };
 }

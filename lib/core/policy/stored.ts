@@ -8,7 +8,7 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import type { Stamp } from "../data/time.ts";
 import { addShare, decodeShares, encodeShares, foundNumber, integerOf, joinShares, totalOf, type Shares } from "./counter.ts";
-import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
+import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { heldDots, saysMoreThanHeld, seenList } from "../data/token.ts";
 import {
@@ -120,10 +120,6 @@ function sumProblem(total: Decimal, by: number | string): string | undefined {
   const added = typeof by === "number" && !Number.isSafeInteger(by) ? undefined : decimalOf(String(by));
   const fits = added !== undefined && isCountable(total) && isCountable(addDecimals(total, added));
   return fits ? undefined : "the sum would be over 2^53 - 1";
-}
-
-function isCountable({ units, places }: Decimal): boolean {
-  return Number.isSafeInteger(Number(units / 10n ** BigInt(places)));
 }
 
 /** What is stored when a client adds to properties of the object that is held. */

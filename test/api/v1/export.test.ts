@@ -106,6 +106,15 @@ test("a counter takes the place of bytes that read like a number, and of several
   for (const key of ["n", "m"]) t.like(node.kv.get(key), { value: Buffer.from("5"), contentType: "", rule: "counter" });
 });
 
+test("a counter takes the place of any number, also of one that is too large to count with", async (t) => {
+  const node = await startTestNode(t);
+  const numbers = ["9007199254740992", "-9007199254740992", "-9007199254740991", "1e30", "1e300", "1e-30", "-0", "1.0"];
+  await node.kv.write(numbers.map((key) => ({ key, value: Buffer.from(key) })));
+  const lines = numbers.map((key) => `{"key":"${key}","value":7.1,"merge":"counter"}`);
+  t.like(await taken(node, lines.join("\n")), { changed: numbers.length, refused: [] });
+  for (const key of numbers) t.like(node.kv.get(key), { value: Buffer.from("7.1"), rule: "counter" }, key);
+});
+
 test("the lines: by prefix, from a key on, in as many pages as it takes; what they say", async (t) => {
   const node = await startTestNode(t);
   await node.kv.write([
