@@ -92,20 +92,11 @@ async function playFailing(t: Teardown, fault: DiskFault, desk: Desk): Promise<s
   return (await judgeEnd(node, acknowledged, desk.figures)) ?? (await lookFor(node, acknowledged, desk));
 }
 
-/**
- * lmdb 3.5 writes this message into 100 bytes, with numbers that it finds on its stack. When they happen to be long, the C library may abort the process as it
- * ends. The node has to have said why it stops all the same, and to have lost nothing.
- */
-function overrunsLmdb(line: string): boolean {
-  return (/Attempting to write page [^)]*/.exec(line)?.[0].length ?? 0) >= 100;
-}
-
 /** The node has to be gone by itself, soon. */
 async function judgeEnd(node: TestNode, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
   const exit = await Promise.race([node.exited, sleep(STOP_WITHIN_MS)]);
   if (exit === undefined) return `the node goes on; its last line: ${node.lines.at(-1) ?? "none"}`;
-  const isAborted = exit.signal === "SIGABRT" && node.lines.some(overrunsLmdb);
-  if (exit.code !== 4 && !isAborted) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
+  if (exit.code !== 4) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
   if (!node.lastWords.some((line) => LAST_LINE.test(line))) return `its last line says not what to do: ${node.lastWords.join(" / ")}`;
   if (acknowledged.length > 0 || node.lines.some((line) => line.includes("listens on"))) figures.stopped++;
   else figures.refused++;
