@@ -266,7 +266,11 @@ export class MemberExchange implements Outlook {
   #tellCluster(address: string, peer: Member | undefined, id: string): ToldCluster {
     const { name, kept } = this.#belonging;
     return {
-      ...{ ids: kept.ids, name, isWaiting: this.#isWaiting, isAlone: kept.isAlone, isNew: this.#deps.isNew() },
+      ids: kept.ids,
+      name,
+      isWaiting: this.#isWaiting,
+      isAlone: kept.isAlone,
+      isNew: this.#deps.isNew(),
       listsYou: peer?.listed === true,
       knowsYou: this.#isOnRoll(id),
       knowsYourAddress: this.#knowsAddress(address, peer),
@@ -432,7 +436,11 @@ export class MemberExchange implements Outlook {
 
   #sayWhenChanged(): Output[] {
     const { cluster, members } = this.remembered;
-    const said = [...cluster.ids, String(cluster.isAlone), ...members.flatMap(({ id, version, belongs }) => [id, version, belongs])].join();
+    const said = [
+      ...cluster.ids,
+      String(cluster.isAlone),
+      ...members.map(({ id, version, belongs }) => `${id},${version},${belongs}`),
+    ].join();
     if (said === this.#said) return [];
     this.#said = said;
     return [eventOf({ kind: "members-changed" })];

@@ -11,7 +11,8 @@ export function withPingExtras(outputs: Output[], extrasOf: (output: PingOutput)
   if (!outputs.some(isOfPing)) return outputs;
   return outputs.map((output): Output => {
     if (!isOfPing(output)) return output;
-    return { ...output, message: { ...output.message, extras: { ...output.message.extras, ...extrasOf(output) } } };
+    const extras = Object.assign({}, output.message.extras, extrasOf(output));
+    return { ...output, message: { ...output.message, extras } };
   });
 }
 

@@ -8,13 +8,22 @@ interface Planned {
   readonly happen: () => void;
 }
 
+const AT_ONCE_MAX = 100_000;
+
 export class Events {
   readonly #heap: Planned[] = [];
   #order = 0;
   #nowMs = 0;
+  /** How many things have happened at `#nowMs`. */
+  #atOnce = 0;
 
   get nowMs(): number {
     return this.#nowMs;
+  }
+
+  /** Something plans itself again and again without any delay: a real node would spin. */
+  get standsStill(): boolean {
+    return this.#atOnce > AT_ONCE_MAX;
   }
 
   at(atMs: number, happen: () => void): void {
@@ -38,6 +47,7 @@ export class Events {
       this.#heap[0] = last;
       this.#sink();
     }
+    this.#atOnce = first.atMs === this.#nowMs ? this.#atOnce + 1 : 1;
     this.#nowMs = first.atMs;
     first.happen();
     return true;

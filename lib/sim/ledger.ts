@@ -53,7 +53,7 @@ export class Ledger {
   issue(input: Pick<WriteRecord, "dot" | "key" | "node" | "life" | "sibling" | "observed" | "isClients">): WriteRecord | undefined {
     const id = dotKey(input.dot.incarnation, input.dot.counter);
     if (this.#byId.has(id)) return undefined;
-    const record: WriteRecord = { ...input, id, state: "volatile", fate: "unknown", uncertain: false, acknowledged: false };
+    const record: WriteRecord = { id, state: "volatile", fate: "unknown", uncertain: false, acknowledged: false, ...input };
     this.records.push(record);
     this.#byId.set(id, record);
     for (const dot of input.observed) {

@@ -74,6 +74,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
 async function run(world: World, untilMs: number): Promise<void> {
   if (world.isUnsettled) await drain();
   while (world.failure === undefined && world.events.next(untilMs)) {
+    if (world.events.standsStill) world.fail("spins", "something happens again and again, and no time passes");
     if (!world.isUnsettled) continue;
     world.isUnsettled = false;
     await drain();

@@ -40,6 +40,13 @@ const durability: readonly Mutant[] = [
     for (const [output] of this.#open.outputs) if (output.type === "answer-client") this.#waiting.answer(output.ticket, output.result);`,
   },
   {
+    name: "a batch that takes no more inputs waits for returning clients",
+    from: 772,
+    file: "lib/node/node.ts",
+    find: "!this.#batchWaits && this.#waitsForReturning()",
+    replace: "this.#waitsForReturning()",
+  },
+  {
     name: "goes on after a failed batch",
     file: "lib/node/node.ts",
     find: "(error: unknown) => this.#fail(error),",

@@ -60,7 +60,7 @@ export class HeardTimes {
   }
 
   votes(shiftMs: number, monotonicMs: number): HeardVote[] {
-    return Array.from(this.#heard.values(), (heard) => {
+    return [...this.#heard.values()].map((heard) => {
       const { told, atMs, hasAgreed } = heard;
       const ahead = (ms: number): number => ms - atMs - shiftMs;
       return {
