@@ -5,12 +5,14 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, transformSync } from "esbuild";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
+const LMDB = createRequire(import.meta.url).resolve("lmdb");
 const target = "es2023";
 const tsconfigRaw = { compilerOptions: { target, verbatimModuleSyntax: true } };
 
@@ -44,11 +46,11 @@ function compileFile(path, folder) {
 /** One file, because V8 can keep what it has compiled of a script, and then need not compile it in each process (program.cjs). */
 async function buildProgram(outdir) {
   const { peerDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  // One has a binary beside it, some may be missing, and the last is the package itself.
-  const external = ["lmdb", ...Object.keys(peerDependencies), "concord/package.json"];
+  // Some may be missing, and the last is the package itself.
+  const external = [...Object.keys(peerDependencies), "concord/package.json"];
   const common = { absWorkingDir: root, outdir, entryNames: "[name]", logLevel: "error", bundle: true, platform: "node", target, external };
   await build({
-    ...{ ...common, entryPoints: ["cmd/main.ts"], format: "cjs", outExtension: { ".js": ".cjs" }, plugins: [smallUndici] },
+    ...{ ...common, entryPoints: ["cmd/main.ts"], format: "cjs", outExtension: { ".js": ".cjs" }, plugins: [smallUndici, lmdbAtHome] },
     // It looks for other files beside a module of its own.
     define: { "import.meta.url": "moduleUrl" },
     banner: { js: 'const moduleUrl = require("node:url").pathToFileURL(`${__dirname}/main.js`).href;' },
@@ -57,6 +59,8 @@ async function buildProgram(outdir) {
   const main = join(outdir, "main.cjs");
   writeFileSync(main, readFileSync(main, "utf8").replaceAll(/(?<=await |=> )import\(/g, "importModule("));
   await build({ ...common, entryPoints: ["cmd/up/wire-cutter.ts"], format: "esm" });
+  // The child that looks at a data file finds it there (lib/storage/probe-child.ts).
+  await build({ ...common, entryPoints: [LMDB], outdir: join(outdir, "node_modules/lmdb"), format: "cjs", plugins: [lmdbAtHome] });
   copyFileSync(new URL("program.cjs", import.meta.url), join(outdir, "program.cjs"));
   await keepCompiled(join(outdir, "program.cjs"));
 }
@@ -74,6 +78,18 @@ const smallUndici = {
         Object.assign(Dispatcher.prototype, methods);
         export { default as buildConnector } from "undici/lib/core/connect.js";
         export { default as Pool } from "undici/lib/dispatcher/pool.js";`,
+    }));
+  },
+};
+
+/** lmdb looks for its binary beside its own file. The binary of msgpackr it never needs here, where all is bytes. */
+const lmdbAtHome = {
+  name: "lmdb at home",
+  setup({ onResolve, onLoad, initialOptions }) {
+    initialOptions.define = { ...initialOptions.define, "process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED": '"true"' };
+    onResolve({ filter: /^lmdb$/ }, () => ({ path: LMDB }));
+    onLoad({ filter: /lmdb.dist.index\.cjs$/ }, () => ({
+      contents: readFileSync(LMDB, "utf8").replaceAll("__filename", JSON.stringify(LMDB)),
     }));
   },
 };

@@ -11,9 +11,14 @@ const FLAGS = [
   "--max-inlined-bytecode-size-cumulative=100",
   // undici's parser is one large function, which takes long to optimise.
   "--wasm-tiering-budget=2000000000",
+  // Both cores are busy anyway, and helpers add to the work.
+  "--no-parallel-scavenge",
 ];
 
 module.exports = function expectShortLife() {
   // The names are those of Node.js 20; a V8 that does not know one would complain on standard error.
   if (process.versions.v8.startsWith("11.3.")) for (const flag of FLAGS) setFlagsFromString(flag);
 };
+
+/** For `node`, before a program that makes much garbage: it is collected less often, and by one thread. */
+module.exports.ROOMY = ["--single-threaded-gc", "--min-semi-space-size=16", "--max-semi-space-size=32", "--initial-old-space-size=256"];

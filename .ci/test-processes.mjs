@@ -6,6 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, transform } from "esbuild";
+import shortLived from "./short-lived.cjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const together = new URL("together.mjs", import.meta.url).href;
@@ -36,8 +37,11 @@ const EXAMPLES = [
 /** They begin first, so that none of them is left alone at the end. */
 const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "examples", "torture", "page", "storage", "released"];
 
-/** Two cores, and tests that mostly wait. With the other steps beside them, four keep both cores busy. */
-const TOGETHER = 4;
+/** Two cores, and tests that mostly wait. Four of those keep both cores nearly busy; the fifth is one that gives way. */
+const TOGETHER = 5;
+
+/** These only compute, and no clock runs for them: they give way to tests whose nodes wait for each other. */
+const GIVING_WAY = ["logic", "sources"];
 
 export async function writeTestProcesses(folder) {
   rmSync(folder, { recursive: true, force: true });
@@ -75,7 +79,7 @@ export async function writeTestProcesses(folder) {
 function configuration() {
   const settings = {
     files: ["**/*.test.mjs"],
-    nodeArguments: ["--enable-source-maps"],
+    nodeArguments: ["--enable-source-maps", ...shortLived.ROOMY],
     workerThreads: false,
     concurrency: TOGETHER,
     timeout: "3m",
@@ -119,6 +123,7 @@ function processesAsModules(processes) {
       onLoad({ filter: /./, namespace: "process" }, ({ path }) => {
         const { home, files } = processes.get(path);
         const imports = files.flatMap((file) => [`import "announce:${file}";`, `import "./${file}";`]);
+        if (GIVING_WAY.includes(path)) imports.push(`import { setPriority } from "node:os"; setPriority(6);`);
         const run = `runTogether(${JSON.stringify(path)}, ${JSON.stringify(home)});`;
         return { resolveDir: root, contents: [`import { runTogether } from "ava";`, ...imports, run].join("\n") };
       });

@@ -12,6 +12,7 @@ import { setPriority } from "node:os";
 import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { ensureInstalled } from "./ensure.mjs";
+import shortLived from "./short-lived.cjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const cache = "node_modules/.cache";
@@ -44,7 +45,7 @@ const simulations = [
   {
     name: "simulation",
     onlyIf: "cmd/simulate.ts",
-    arguments: [`${built}/program/main/program.cjs`, "simulate", "--seeds", "500"],
+    arguments: [...shortLived.ROOMY, `${built}/program/main/program.cjs`, "simulate", "--seeds", "500"],
     tell: true,
   },
   { name: "mutants", onlyIf: "test/sim/mutants.ts", arguments: ["--import=./.ci/typescript.mjs", "test/sim/mutants.ts"], tell: true },
@@ -52,6 +53,11 @@ const simulations = [
 
 /** A nice value. With a higher one the simulation is left over at the end, alone on one core. */
 const LOW_PRIORITY = 8;
+
+/** glibc takes memory in large pages and keeps it: to get it page by page was a twentieth of all processor time. */
+const GLIBC_TUNABLES = ["hugetlb=1", "arena_max=1", "top_pad=16777216", "mmap_threshold=33554432"]
+  .map((setting) => `glibc.malloc.${setting}`)
+  .join(":");
 
 const total = { passed: 0, failed: 0 };
 let textsChecked;
@@ -109,7 +115,7 @@ function run(step) {
     // Node reads and checks those certificates at each start, which can take three times as long as the start itself. Tests talk to loopback only.
     const { NODE_EXTRA_CA_CERTS: _, ...inherited } = process.env;
     // esbuild and the type checker are written in Go: with more memory they collect their garbage less often.
-    const env = { GOGC: "400", ...inherited, TEST_BUILT: built, TEST_TIMES: times };
+    const env = { GOGC: "400", GLIBC_TUNABLES, ...inherited, TEST_BUILT: built, TEST_TIMES: times };
     if (process.stdout.isTTY && env.NO_COLOR === undefined) env.FORCE_COLOR ??= "1";
     const child = spawn(process.execPath, step.arguments, { cwd: step.folder ?? root, env, stdio: ["ignore", "pipe", "pipe"] });
     if (step.isLow) setPriority(child.pid, LOW_PRIORITY);

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
+import { SHORT_LIVED } from "./support/launch.ts";
 
 interface Manifest {
   readonly exports: Readonly<Record<string, { readonly require?: { readonly types: string; readonly default: string } }>>;
@@ -18,7 +19,7 @@ test("the client and the adapters are there for require(), with their types", as
   const folder = mkdtempSync(join(tmpdir(), "concord-"));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const built = join(folder, "dist/commonjs");
-  await run(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.commonjs.json", "--outDir", built]);
+  await run(process.execPath, [SHORT_LIVED, "node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.commonjs.json", "--outDir", built]);
   writeFileSync(join(built, "package.json"), '{"type":"commonjs"}');
   writeFileSync(join(folder, "package.json"), readFileSync("package.json"));
   const program = `

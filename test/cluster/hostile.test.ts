@@ -25,7 +25,12 @@ const TRIES_MAX = 3;
 const LARGE_BYTES = 4 * 1024 * 1024;
 
 /** Before the command: what is measured is what the node holds, not what nobody has collected yet. */
-const COLLECTING_OFTEN = ["env", `NODE_OPTIONS=--import=${new URL("test/support/collect-often.mjs", pathToFileURL(ROOT)).href}`];
+const COLLECTING_OFTEN = [
+  "env",
+  "-u",
+  "GLIBC_TUNABLES",
+  `NODE_OPTIONS=--import=${new URL("test/support/collect-often.mjs", pathToFileURL(ROOT)).href}`,
+];
 
 interface Siege {
   readonly node: TestNode;
