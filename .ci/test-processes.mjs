@@ -35,7 +35,7 @@ const EXAMPLES = [
 ];
 
 /** They begin first, so that none of them is left alone at the end. */
-const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "examples", "torture", "page", "storage", "released"];
+const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "sources", "examples", "torture", "page", "storage", "released"];
 
 /** Two cores, and tests that mostly wait. Four of those keep both cores nearly busy; the fifth is one that gives way. */
 const TOGETHER = 5;

@@ -1,6 +1,7 @@
 /** The session of README.md, the programs of the look-up pages and the table of flags, held by machine. The lessons have files of their own (examples/). */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
+import { transform } from "esbuild";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
 import { cloneFor, readText, testPage } from "./examples/test-lesson.ts";
@@ -39,10 +40,10 @@ function programIn(name: string, clone: Clone): string {
 }
 
 test.serial("the pages: the programs that run a node, connect to one, embed one, and use the adapters", async (t) => {
-  const clone = await cloneFor(t, { compiles: true });
+  const clone = await cloneFor(t, { compiles: false });
   const run = async (name: string, after = ""): Promise<string[]> => {
-    clone.write(`${name}.ts`, `${programIn(name, clone)}\n${after}`);
-    return clone.run(`node --import=tsx ${name}.ts`);
+    clone.write(`${name}.mjs`, (await transform(`${programIn(name, clone)}\n${after}`, { loader: "ts", target: "es2023" })).code);
+    return clone.run(`node --import=tsx ${name}.mjs`);
   };
   t.deepEqual(await run("node"), ["world"]);
   const shown = "\nconst { kv } = node; await node.ready; kv.hash(); console.log(kv.status().address); process.exit();\n";

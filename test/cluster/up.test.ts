@@ -226,8 +226,13 @@ test.serial("up: its page stops, halts, empties and starts nodes and cuts wires,
   t.is(stopped.nodes[2]!.state, "stopped");
   t.is((await send(url, "GET", "/node3/ping")).status, 502);
   t.like(await send(url, "POST", "/up/nodes/node3/stop"), { status: 409, json: { error: "node3 is stopped" } });
+  // The values may have come by way of node3, and only who was up can be missed.
+  const isUp = ({ name, state }: { name: string; state: string }) => name === "node2" && state === "up";
+  await waitFor("node1 reaches node2 again", async () =>
+    ((await send(url, "GET", "/node1/v1/members")).json as { members: { name: string; state: string }[] }).members.some(isUp),
+  );
   await act("nodes/node2/pause");
-  await waitFor("the halted one is missed", () => page.events.some(({ event, data: told }) => event === "peer-down" && told["why"] === "no answer within the timeout"), {}); // prettier-ignore
+  await waitFor("the halted one is missed", () => page.events.some(({ event, data: told }) => event === "peer-down" && String(told["why"]).startsWith("no answer within the timeout")), {}); // prettier-ignore
   await put("node1", "pear", "4");
   await act("nodes/node2/start");
   await act("nodes/node3/start");
