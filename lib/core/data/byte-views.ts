@@ -2,6 +2,7 @@
  * Cheap ways to copy and to point at some bytes. For the hundred bytes of a usual record, `subarray` and `copy` cost several times the work itself: each
  * first asks the engine for the memory behind the buffer.
  */
+import { markAsUntransferable } from "node:worker_threads";
 
 /** What `subarray` makes its result with, without its checks. */
 const View = (Buffer as unknown as Record<symbol, new (memory: ArrayBufferLike, at: number, length: number) => Buffer>)[Symbol.species]!;
@@ -32,7 +33,7 @@ export class Memory {
   copy(at: number, length: number): Buffer {
     if (length > SHARED_BYTES / 2) return Buffer.from(this.view(at, length));
     if (shared.used + length > SHARED_BYTES) {
-      shared.memory = new Memory(Buffer.allocUnsafeSlow(SHARED_BYTES));
+      shared.memory = newShared();
       shared.used = 0;
     }
     const { memory, used } = shared;
@@ -55,7 +56,14 @@ export class Memory {
 
 /** Small copies lie together, as Node's own small buffers do. */
 const SHARED_BYTES = Buffer.poolSize;
-const shared = { memory: new Memory(Buffer.allocUnsafeSlow(SHARED_BYTES)), used: 0, lastCopy: Buffer.alloc(0) as Buffer, lastAt: 0 };
+const shared = { memory: newShared(), used: 0, lastCopy: Buffer.alloc(0) as Buffer, lastAt: 0 };
+
+/** Programs get values that lie in it. One that gave a value's buffer to a worker would take all the others along. */
+function newShared(): Memory {
+  const bytes = Buffer.allocUnsafeSlow(SHARED_BYTES);
+  markAsUntransferable(bytes.buffer);
+  return new Memory(bytes);
+}
 
 /** As `subarray`. What was copied a moment ago lies in a memory that is known here. */
 export function partOf(bytes: Uint8Array, from: number, to: number): Buffer {
