@@ -13,7 +13,7 @@ import { join } from "node:path";
 import { line, median, perSecondText } from "./measure.ts";
 import { build, keep, killAll, startNode, stop, takePort, until, type Server } from "./servers.ts";
 
-const ROUNDS = 7;
+const ROUNDS = 15;
 const KEYS = 100_000;
 
 interface Measured {
@@ -52,9 +52,13 @@ export async function run(): Promise<void> {
   try {
     const redis = await startRedis(join(folder, "redis"));
     const node = await startNode([], [`--data=${join(folder, "node")}`]);
-    // All keys are there, and the code of both has run.
+    // Most keys are there.
     for (const server of [redis, node]) await load(server, { ...MEASURED[3]!, requests: 2 * KEYS });
-    for (const measured of MEASURED) report(measured, await rounds(measured, redis, node));
+    for (const measured of MEASURED) {
+      // The code for just this has run too.
+      for (const server of [node, redis]) await load(server, { ...measured, requests: 3 * measured.requests });
+      report(measured, await rounds(measured, redis, node));
+    }
     await stop(node, redis);
   } finally {
     killAll();
