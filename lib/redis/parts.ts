@@ -5,6 +5,7 @@
  *
  * One that is empty stays as `{}` or `[]` and counts as not there: a deletion would not tell the other nodes which parts went.
  */
+import { parsedLately } from "../core/data/parsed-lately.ts";
 import type { KvValue } from "../core/face/kv.ts";
 import { elementsOf, membersOf } from "../core/json/json-parts.ts";
 import { validateJson } from "../core/json/json.ts";
@@ -27,6 +28,7 @@ import { keyOf, lettersOf, partOf, textOf, textOfPart, type Kind } from "./value
 
 /** Field → value, or element → element; both values as JSON text. */
 export type Parts = Map<string, string>;
+type ReadParts = ReadonlyMap<string, string>;
 type PartsKind = Exclude<Kind, "string">;
 
 const POLICIES = { hash: "fields", set: "union" } as const;
@@ -129,7 +131,7 @@ export const SET_COMMANDS: readonly Command[] = [
         throw syntaxError("SINTERCARD takes LIMIT");
       const limit = most === undefined ? 0 : wholeNumber(most);
       if (limit < 0) throw new Refused("ERR LIMIT can't be negative");
-      const [first, ...rest] = keys.map((key) => partsIn(values, "set", keyOf(key), values.get(key)));
+      const [first, ...rest] = keys.map((key) => readParts(values, "set", keyOf(key), values.get(key)));
       const shared = [...first!.keys()].filter((one) => rest.every((set) => set.has(one))).length;
       return limit === 0 ? shared : Math.min(limit, shared);
     },
@@ -143,10 +145,10 @@ function reading(
   takes: string,
   count: Command["count"],
   about: string,
-  read: (parts: Parts, given: readonly Buffer[]) => Reply,
+  read: (parts: ReadParts, given: readonly Buffer[]) => Reply,
 ): Command {
   const run = ({ values }: Store, [key, ...given]: readonly Buffer[]): Reply =>
-    read(partsIn(values, kind, keyOf(key!), values.get(key!)), given);
+    read(readParts(values, kind, keyOf(key!), values.get(key!)), given);
   return { name, takes, count, effect: "read", keys: ONE_KEY, about, run };
 }
 
@@ -162,19 +164,21 @@ function changing(
   const effect: Effect = "change";
   const run = ({ values, changes }: Store, [first, ...given]: readonly Buffer[]): Promise<Reply> =>
     changes.change(first!, (held, key) => {
-      const parts = partsIn(values, kind, key, held);
-      const before = textFor(kind, parts);
+      const before = readParts(values, kind, key, held);
+      const parts = new Map(before);
       const reply = change(parts, given);
-      const after = textFor(kind, parts);
-      if (after === before) return { reply };
-      return { write: { value: Buffer.from(after, "utf8"), contentType: "", parts: POLICIES[kind], ...keepTime(held) }, reply };
+      if (parts.size === before.size && [...parts].every(([part, json]) => before.get(part) === json)) return { reply };
+      return {
+        write: { value: Buffer.from(textFor(kind, parts), "utf8"), contentType: "", parts: POLICIES[kind], ...keepTime(held) },
+        reply,
+      };
     });
   return { name, takes, count, effect, keys: ONE_KEY, about, run };
 }
 
 function combining(name: string, about: string, combine: (sets: readonly ReadonlySet<string>[]) => readonly string[]): Command {
   const run = ({ values }: Store, keys: readonly Buffer[]): Reply =>
-    new Set(combine(keys.map((key) => new Set(partsIn(values, "set", keyOf(key), values.get(key)).keys()))));
+    new Set(combine(keys.map((key) => new Set(readParts(values, "set", keyOf(key), values.get(key)).keys()))));
   return { name, takes: "key [key ...]", count: [1, MANY], effect: "read", keys: ALL_KEYS, about, run };
 }
 
@@ -199,21 +203,31 @@ function scanning(kind: PartsKind, name: string, tell: (part: readonly [name: st
   );
 }
 
-/** Throws Refused when the key holds something else. */
+/** A copy, to be changed. Throws Refused when the key holds something else. */
 export function partsIn(values: Store["values"], kind: PartsKind, key: string, held: KvValue | undefined): Parts {
-  if (held === undefined) return new Map();
-  const checked = values.kindOf(key, held) === kind ? validateJson(textOf(held.value)) : undefined;
-  if (checked?.ok !== true) throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
-  if (kind === "hash") return membersOf(checked.text)!;
-  return new Map(elementsOf(checked.text)!.map((json) => [lettersOf(json), json]));
+  return new Map(readParts(values, kind, key, held));
 }
+
+function readParts(values: Store["values"], kind: PartsKind, key: string, held: KvValue | undefined): ReadParts {
+  if (held === undefined) return new Map();
+  const parts = values.kindOf(key, held) === kind ? parseParts(held.value) : undefined;
+  if (parts === undefined) throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
+  return parts;
+}
+
+/** Of a JSON object or array. */
+const parseParts = parsedLately((value): ReadParts | undefined => {
+  const checked = validateJson(textOf(value));
+  if (!checked.ok) return undefined;
+  return membersOf(checked.text) ?? new Map(elementsOf(checked.text)!.map((json) => [lettersOf(json), json]));
+});
 
 export function textFor(kind: PartsKind, parts: Parts): string {
   if (kind === "set") return `[${[...parts.values()].join(",")}]`;
   return `{${[...parts].map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }
 
-function lettersAt(parts: Parts, name: Buffer): string | null {
+function lettersAt(parts: ReadParts, name: Buffer): string | null {
   const json = parts.get(textOfPart(name));
   return json === undefined ? null : lettersOf(json);
 }
@@ -223,7 +237,7 @@ function deleteParts(parts: Parts, given: readonly Buffer[]): number {
 }
 
 /** One, or so many different ones; of a negative count so many that may be the same. */
-function pick(parts: Parts, count: Buffer | undefined): string[] {
+function pick(parts: ReadParts, count: Buffer | undefined): string[] {
   const names = [...parts.keys()];
   const wanted = count === undefined ? 1 : wholeNumber(count);
   const anyOf = (from: number): number => from + Math.floor(Math.random() * (names.length - from));

@@ -89,7 +89,8 @@ export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
 
 /** A JSON string as its letters, other JSON as its text. */
 export function lettersOf(json: string): string {
-  return json.startsWith('"') ? (JSON.parse(json) as string) : json;
+  if (!json.startsWith('"')) return json;
+  return json.endsWith('"') && !json.includes("\\") ? json.slice(1, -1) : (JSON.parse(json) as string);
 }
 
 /** The text as a part of a hash or a set: a number, if it is one that comes out again as it went in, or a string. Throws Refused. */

@@ -50,3 +50,19 @@ test("a script sees the times that it has set, and one write makes them all", as
   clock.advance(5_100);
   t.deepEqual(await runner.run("HGETALL", ["h"]), new Map([["a", "2"], ["b", "3"]])); // prettier-ignore
 });
+
+test("a large hash, which is parsed once: a field expires in it, and a change of its twin or a refused one is not seen", async (t) => {
+  const clock = createClock();
+  const { kv } = await createTestNode("a", { clock });
+  const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
+  const say = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1));
+  const fields = Array.from({ length: 300 }, (_, i) => `f${i} v${i}`).join(" ");
+  for (const key of ["h", "twin"]) await say(`HSET ${key} ${fields}`);
+  t.is(await say("HDEL twin f1"), 1);
+  await t.throwsAsync(say(`HSET h f2 ${"x".repeat(9 * 1024 * 1024)}`));
+  t.deepEqual(await say("HMGET h f1 f2"), ["v1", "v2"]);
+  await say("HEXPIRE h 5 FIELDS 1 f1");
+  t.is(await say("HLEN h"), 300);
+  clock.advance(5_100);
+  t.deepEqual([await say("HLEN h"), await say("HGET h f1")], [299, null]);
+});

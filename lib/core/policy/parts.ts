@@ -314,9 +314,12 @@ function readWrite(text: string, form: PartsForm): { named: readonly Named[]; do
 
 /** An incarnation and a counter as the texts above hold them. */
 export function readDot(name: string, counter: string): Dot | undefined {
-  if (!INCARNATION.test(name) || !COUNT.test(counter)) return undefined;
-  return { incarnation: incarnationIn(name.slice(1, -1)), counter: Number(counter) };
+  if (name !== lastRead?.name) lastRead = INCARNATION.test(name) ? { name, incarnation: incarnationIn(name.slice(1, -1)) } : undefined;
+  return lastRead !== undefined && COUNT.test(counter) ? { incarnation: lastRead.incarnation, counter: Number(counter) } : undefined;
 }
+
+/** Most writes of a value are by the same one. */
+let lastRead: { readonly name: string; readonly incarnation: Incarnation } | undefined;
 
 const INCARNATION = /^"[0-9a-f]{16}"$/;
 const COUNT = /^(0|[1-9][0-9]{0,14})$/;

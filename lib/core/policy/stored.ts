@@ -6,6 +6,7 @@
  */
 import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
+import { parsedLately } from "../data/parsed-lately.ts";
 import type { Stamp } from "../data/time.ts";
 import { addShare, decodeShares, encodeShares, foundNumber, integerOf, joinShares, totalOf, type Shares } from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
@@ -161,7 +162,7 @@ export function endedIn(siblings: Siblings, nowMs: number): readonly Dot[] {
 
 /** Told by the text alone, which is quicker than to read it, and never wrong when it says no (parts.ts). */
 function mayExpireInPart(sibling: Sibling): boolean {
-  return sibling.contentType === FIELDS.contentType && /\d{6},\{/.test(textOf(sibling));
+  return sibling.contentType === FIELDS.contentType && /,\{(?<=\d{6},\{)/.test(textOf(sibling));
 }
 
 function propertyNamed(name: string): string {
@@ -197,12 +198,19 @@ interface StoredPartsForm extends StoredForm {
   store(parts: Parts): Stored;
 }
 
+interface Decoded {
+  readonly state: Parts | undefined;
+  /** What it shows alone, once that is known and if none of its parts expires. */
+  shown: string | undefined;
+}
+
 function storedParts(name: string, needs: string, form: PartsForm): StoredPartsForm {
   const contentType = CONTENT_TYPE_PREFIX + name;
+  const decode = parsedLately((value): Decoded => ({ state: decodeParts(textOf({ value }), form), shown: undefined }));
 
   /** A value that was written plainly is one write's parts. */
   const read = (sibling: Sibling): Parts | undefined => {
-    if (sibling.contentType === contentType) return decodeParts(textOf(sibling), form);
+    if (sibling.contentType === contentType) return decode(sibling.value).state;
     const named = sibling.contentType === "" ? form.read(textOf(sibling)) : undefined;
     const { dot, stamp } = sibling;
     return named && { seen: new Map([[dot.incarnation, dot.counter]]), parts: named.map((part) => ({ ...part, dot, stamp })), taken: [] };
@@ -217,9 +225,14 @@ function storedParts(name: string, needs: string, form: PartsForm): StoredPartsF
     store,
     takes: (json) => form.read(json) !== undefined,
     show(siblings, nowMs) {
-      const states = siblings.map(read);
+      const only = siblings.length === 1 && siblings[0]!.contentType === contentType ? decode(siblings[0]!.value) : undefined;
+      if (only?.shown !== undefined) return only.shown;
+      const states = only === undefined ? siblings.map(read) : [only.state];
       if (states.includes(undefined)) return undefined;
-      return form.write([...latestParts(unexpiredParts(joinParts(states as Parts[]), nowMs)).values()]);
+      const parts = joinParts(states as Parts[]);
+      const shown = form.write([...latestParts(unexpiredParts(parts, nowMs)).values()]);
+      if (only !== undefined && parts.every(({ expiresAtMs }) => expiresAtMs === undefined)) only.shown = shown;
+      return shown;
     },
     convert(sibling) {
       const parts = read(sibling);
