@@ -9,7 +9,7 @@ import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { build, transformSync } from "esbuild";
+import { build, transform } from "esbuild";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const LMDB = createRequire(import.meta.url).resolve("lmdb");
@@ -19,24 +19,28 @@ const tsconfigRaw = { compilerOptions: { target, verbatimModuleSyntax: true } };
 /** `program`: a folder of `folder`, as deep as those of the sources: the program finds .ci from there, as in a clone. */
 export async function compile(folder, program) {
   rmSync(folder, { recursive: true, force: true });
-  for (const part of ["cmd", "lib", "test", "examples"]) {
-    for (const name of readdirSync(join(root, part), { recursive: true })) if (name.endsWith(".ts")) compileFile(join(part, name), folder);
-  }
+  mkdirSync(folder, { recursive: true });
   // From it the program learns its version, and that its files are modules.
   copyFileSync(join(root, "package.json"), join(folder, "package.json"));
   symlinkSync(join(root, ".ci"), join(folder, ".ci"), "junction");
-  await buildProgram(join(folder, program));
+  const sources = ["cmd", "lib", "test", "examples"].flatMap((part) =>
+    readdirSync(join(root, part), { recursive: true }).map((name) => join(part, name)),
+  );
+  // The tests themselves are compiled with their processes (test-processes.mjs).
+  const needed = sources.filter((path) => /(?<!\.test)\.ts$/.test(path));
+  await Promise.all([buildProgram(join(folder, program)), ...needed.map((path) => compileFile(path, folder))]);
 }
 
 /** The map leads to the source by its whole path, because modules bear the names of their sources. */
-function compileFile(path, folder) {
+async function compileFile(path, folder) {
   const sourcefile = pathToFileURL(join(root, path)).href;
-  const { code } = transformSync(readFileSync(join(root, path), "utf8"), {
+  const { code } = await transform(readFileSync(join(root, path), "utf8"), {
     loader: "ts",
     target,
     tsconfigRaw,
     sourcefile,
     sourcemap: "inline",
+    sourcesContent: false,
   });
   const compiled = join(folder, path.replace(/\.ts$/, ".js"));
   mkdirSync(dirname(compiled), { recursive: true });

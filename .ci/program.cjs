@@ -15,4 +15,7 @@ const script = new Script(source, { filename, cachedData: keeps ? undefined : re
 if (keeps) process.once("exit", () => writeFileSync(kept, script.createCachedData()));
 script.runInThisContext()(exports, require, module, filename, __dirname, (module) => import(module));
 // What is kept fits only the flags under which it was made.
-if (!keeps) setImmediate(require("../../.ci/short-lived.cjs"));
+const expectShortLife = require("../../.ci/short-lived.cjs");
+// The simulator lets nothing come in between.
+if (process.argv[2] === "simulate") expectShortLife();
+else if (!keeps) setImmediate(expectShortLife.mostlyIdle);

@@ -22,3 +22,16 @@ module.exports = function expectShortLife() {
 
 /** For `node`, before a program that makes much garbage: it is collected less often, and by one thread. */
 module.exports.ROOMY = ["--single-threaded-gc", "--min-semi-space-size=16", "--max-semi-space-size=32", "--initial-old-space-size=256"];
+
+const BUSY_FROM_US = 800_000;
+
+/** The same for a node or a command, of which most do next to nothing: it optimises only once it has had work. */
+module.exports.mostlyIdle = () => {
+  module.exports();
+  setFlagsFromString("--no-opt");
+  const timer = setInterval(() => {
+    if (process.cpuUsage().user < BUSY_FROM_US) return;
+    setFlagsFromString("--opt");
+    clearInterval(timer);
+  }, 500).unref();
+};

@@ -35,7 +35,7 @@ const EXAMPLES = [
 ];
 
 /** They begin first, so that none of them is left alone at the end. */
-const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "sources", "examples", "torture", "page", "storage", "released"];
+const LONGEST = ["logic", "cluster", "nodes", "api", "programs", "sources", "torture", "examples", "page", "released", "storage"];
 
 /** Two cores, and tests that mostly wait. Four of those keep both cores nearly busy; the fifth is one that gives way. */
 const TOGETHER = 5;
@@ -53,6 +53,7 @@ export async function writeTestProcesses(folder) {
     entryPoints: [
       ...[...processes.keys()].map((path) => ({ in: `process:${path}`, out: `${path}.test` })),
       ...CHILDREN.map((path) => ({ in: `test/${path}.ts`, out: `children/${path}` })),
+      { in: "lib/index.ts", out: "children/package" },
       ...EXAMPLES.map((path) => ({ in: `examples/${path}.ts`, out: `children/examples/${path}` })),
     ],
     ...{

@@ -5,7 +5,7 @@ import { transform } from "esbuild";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
 import { cloneFor, readText, testPage } from "./examples/test-lesson.ts";
-import { MAIN } from "./support/launch.ts";
+import { MAIN, PACKAGE_URL } from "./support/launch.ts";
 
 testPage("README.md", { section: "A session", compiles: true });
 
@@ -30,13 +30,13 @@ const programs = ["lib/README.md", "lib/connect/README.md"].map(readText).join("
 /** Their block of that name, to be run in a clone. */
 function programIn(name: string, clone: Clone): string {
   const program = new RegExp(`\`\`\`ts ${name}\n([^]*?)\`\`\``).exec(programs)?.[1] ?? "";
-  const local = program
-    .replace('from "concord"', 'from "./lib/index.ts"')
-    .replace(
-      /from "concord\/(client|keyv|unstorage)"/g,
-      (_, part: string) => `from "./lib/${part === "client" ? "connect/connect" : `adapters/${part}`}.ts"`,
-    );
-  return [8001, 8002, 8003, 3000].reduce((text, port, i) => text.replaceAll(String(port), String(clone.firstPort + i)), local);
+  const local = program.replace(
+    /from "concord\/(client|keyv|unstorage)"/g,
+    (_, part: string) => `from "./lib/${part === "client" ? "connect/connect" : `adapters/${part}`}.ts"`,
+  );
+  return [8001, 8002, 8003, 3000]
+    .reduce((text, port, i) => text.replaceAll(String(port), String(clone.firstPort + i)), local)
+    .replace('from "concord"', `from "${PACKAGE_URL}"`);
 }
 
 test.serial("the pages: the programs that run a node, connect to one, embed one, and use the adapters", async (t) => {

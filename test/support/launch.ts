@@ -3,7 +3,7 @@
  * from the sources in `npx ava FILE`.
  */
 import { join, relative } from "node:path";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -22,6 +22,9 @@ export const BUILT_MAIN: string | undefined = built === undefined ? undefined : 
 
 /** The program, for a process whose folder is ROOT. */
 export const MAIN: readonly string[] = BUILT_MAIN === undefined ? ["--import=tsx", "cmd/main.ts"] : [BUILT_MAIN];
+
+/** What a program imports in place of "concord". */
+export const PACKAGE_URL = pathToFileURL(join(ROOT, built === undefined ? "lib/index.ts" : `${built}/processes/children/package.mjs`)).href;
 
 /** What node is given to run a file of the tests. `npm test` has compiled, as one, each that .ci/test-processes.mjs lists. */
 export function scriptOf(path: string): string[] {
