@@ -218,6 +218,7 @@ export class Machine implements Receiver {
 
   /** At once, or in turn when the machine wakes up. */
   whenAwake(happen: () => void): void {
+    this.#noteWhoWasMet();
     if (this.#world.events.nowMs >= this.#pausedUntilMs) happen();
     else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(happen));
     this.#world.isUnsettled = true;
@@ -226,9 +227,16 @@ export class Machine implements Receiver {
   tick(): void {
     if (this.#world.events.nowMs < this.#pausedUntilMs || this.#life === undefined) return;
     const { node, clock } = this.#life;
-    this.#world.lifetimes.meet(this.name, clock.time.isGuessed, node.replica.membership.members());
+    this.#noteWhoWasMet();
     node.tick();
     this.clock.keep(clock.time);
+  }
+
+  /** Before each message as well as each tick: a peer that is met a moment after the node has settled on a time had no say in it. */
+  #noteWhoWasMet(): void {
+    if (this.#life === undefined) return;
+    const { node, clock } = this.#life;
+    this.#world.lifetimes.meet(this.name, clock.time.isGuessed, node.replica.membership.members());
   }
 
   /** Nothing is damaged, and nobody is looking whether something is. */
