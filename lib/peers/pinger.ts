@@ -108,7 +108,8 @@ export class Pinger {
       else if (isPinged) outputs.push(...this.#repeatPing(member, summary, now));
     }
     outputs.push(...this.#learnStrangers(summary, now));
-    return [...outputs, ...this.#membership.onTick(now)];
+    // All are also up when the last one that was down has been removed.
+    return [...outputs, ...this.#membership.onTick(now), ...this.#sayWhenAllUp()];
   }
 
   /** They are to hear the news at once, whenever the next round is. */

@@ -130,6 +130,17 @@ test("the first answer makes a peer up; the last of them makes all up", (t) => {
   t.deepEqual({ name, roundTripMs, sinceMs, status }, { name: "node-c", roundTripMs: 9, sinceMs: at(9).wallMs, status: "alive" });
 });
 
+test("when the last peer that is down is removed, all are up, and that is said once", (t) => {
+  const bench = createBench("b", "c");
+  bench.tick(0);
+  bench.pong("b", 7);
+  bench.unreachable("c", 9);
+  t.deepEqual(bench.tick(10), []);
+  bench.membership.remove(bench.membership.find("c")!);
+  t.deepEqual(bench.tick(11), ["all-peers-up"]);
+  t.deepEqual(bench.tick(12), []);
+});
+
 test("answers that are late, doubled, of strangers or to nothing change nothing", (t) => {
   const bench = createBench("b");
   t.deepEqual(bench.pong("b", 0), []);
