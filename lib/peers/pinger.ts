@@ -10,6 +10,7 @@
 import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../core/wire/message.ts";
 import type { Output } from "../core/face/output.ts";
 import { everywhere, WHOLE, type Placement } from "../core/data/placement.ts";
+import { HALF_A_TICK_MS, isDueAtTick } from "../core/data/ticks.ts";
 import type { Now } from "../core/ports.ts";
 import type { Member } from "./member.ts";
 import type { Membership, NodeIds } from "./membership.ts";
@@ -28,12 +29,6 @@ export interface PingerOptions {
   readonly pingEveryMs: number;
   readonly timeoutMs: number;
 }
-
-/**
- * Ticks come every second, some milliseconds early or late. A ping that is due within half of that goes with the tick that is here: with the next
- * it would be a whole second late.
- */
-const HALF_A_TICK_MS = 500;
 
 /** How often in a row a peer must turn out to hold something else before a repair begins. */
 const DIFFERENCES_BEFORE_REPAIR = 2;
@@ -135,7 +130,7 @@ export class Pinger {
     }
     // One that has waited for so long was lost, also where a peer is kept alive by answers that are on their way.
     if (member.ping !== undefined && member.status !== "dead" && waitsMs < timeoutMs) return false;
-    return monotonicMs - member.lastPingMs >= pingEveryMs - Math.min(HALF_A_TICK_MS, pingEveryMs / 2);
+    return isDueAtTick(monotonicMs - member.lastPingMs, pingEveryMs);
   }
 
   /** A peer has pinged this node. It is answered, and pinged back if it counts as down here. */

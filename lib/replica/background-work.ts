@@ -2,6 +2,7 @@
  * Long work that is done in short slices, so that clients never wait for more than a few milliseconds: the removal of expired values, and
  * the building of the table that repairs use to compare stores.
  */
+import { isDueAtTick } from "../core/data/ticks.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
 import type { Output } from "../core/face/output.ts";
 import type { Now } from "../core/ports.ts";
@@ -45,7 +46,7 @@ export class Sweeping {
   }
 
   onTick(now: Now): Output[] {
-    if (now.monotonicMs - this.#sweptMs < this.#options.sweepEveryMs) return [];
+    if (!isDueAtTick(now.monotonicMs - this.#sweptMs, this.#options.sweepEveryMs)) return [];
     this.#sweptMs = now.monotonicMs;
     return this.#slice(now, this.#options.sweepMax);
   }

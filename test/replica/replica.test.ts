@@ -236,8 +236,8 @@ test("expired values are swept on a tick, every so often, as deletions that are 
   replica.endTurn(at(0));
   const tick = (elapsedMs: number): string[] =>
     shownOutputs(replica.step({ type: "tick" }, at(elapsedMs))).filter((one) => !one.startsWith("send ping"));
-  t.deepEqual(tick(sweepEveryMs - 1), [], "the last sweep was at 0");
-  t.deepEqual(tick(sweepEveryMs), ["changed k", "swept"]);
+  t.deepEqual(tick(sweepEveryMs / 2 - 1), [], "the last sweep was at 0");
+  t.deepEqual(tick(sweepEveryMs - 1), ["changed k", "swept"], "a tick that comes a little early is not passed over");
   t.deepEqual([replica.store.keyCount, replica.store.counter], [1, 3]);
   t.deepEqual(tick(sweepEveryMs + 1), []);
 });
