@@ -269,7 +269,7 @@ export class Replica {
   #onContinue(now: Now): Output[] {
     const { activePeer } = this.#puller;
     const isRepairing = activePeer !== undefined;
-    const swept = this.#comparer.step(now) ?? this.#sweeping.step(now, isRepairing || this.#table.isWanted);
+    const swept = this.#comparer.step(now) ?? this.#sweeping.step(this.time.forRemoving(now), isRepairing || this.#table.isWanted);
     const other = swept ?? this.#table.step(isRepairing);
     return other ?? this.#repairs.afterPull(activePeer ?? "", this.#puller.onContinue(now), now);
   }
@@ -294,9 +294,9 @@ export class Replica {
       ...this.#comparer.onTick(now),
     );
     outputs.push(...this.#scrubSome(now), ...this.scrubber.onTick());
+    const sweep = () => (this.time.mayRemove(now) ? this.#sweeping.onTick(this.time.forRemoving(now)) : []);
     // If one of these meets a damaged record, the pings above must go out all the same.
-    for (const work of [() => this.#reads.onTick(now), () => (this.time.mayRemove(now) ? this.#sweeping.onTick(now) : [])])
-      outputs.push(...this.#catchDamage(now, work));
+    for (const work of [() => this.#reads.onTick(now), sweep]) outputs.push(...this.#catchDamage(now, work));
     return outputs;
   }
 

@@ -46,6 +46,15 @@ export class TimeExchange {
     return this.#time?.mayRemove(now.monotonicMs) !== false;
   }
 
+  /**
+   * The time by which values are removed. `now` was read when the turn began; since then a peer's answer may have shown that it was ahead,
+   * and by that same answer removing is allowed.
+   */
+  forRemoving(now: Now): Now {
+    const wallMs = Math.floor(this.#time?.tell(now.monotonicMs).ms ?? now.wallMs);
+    return wallMs < now.wallMs ? { ...now, wallMs } : now;
+  }
+
   /** By how much this machine's clock is ahead of the time that all share. */
   get ownClockAheadMs(): number | undefined {
     return this.#time?.clockAheadMs;

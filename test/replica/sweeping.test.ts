@@ -1,12 +1,15 @@
 /** What has expired goes as fast as it comes, once in a cluster, in steps between which others are served, and no faster than the peers take it. */
 import test from "ava";
+import { REPLICA_DEFAULTS } from "../../lib/config.ts";
+import { ClusterTime } from "../../lib/core/shared-time/cluster-time.ts";
+import { TRUST } from "../../lib/core/shared-time/time-votes.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../lib/core/store/expiry.ts";
 import type { Output } from "../../lib/core/face/output.ts";
-import type { Replica } from "../../lib/replica/replica.ts";
+import { Replica } from "../../lib/replica/replica.ts";
 import { createMemoryNetwork } from "../../lib/transport/memory.ts";
-import { at, createClock } from "../support/chance.ts";
+import { at, createClock, createRandom } from "../support/chance.ts";
 import { createCluster, createTestNode, createTestReplica, meet, quiet, type TestNode } from "../support/driven-nodes.ts";
-import { json } from "../support/stores.ts";
+import { json, openTestStore } from "../support/stores.ts";
 
 const TTL_MS = 2_000;
 const COUNT = 1_000;
@@ -90,6 +93,20 @@ test("a value whose writer is gone is removed an hour later, by the one that loo
   await untilAll([b, c], 0);
   c.node.tick();
   t.deepEqual([removedBy(b), removedBy(c)], [COUNT, 0]);
+});
+
+test("a machine that starts with its clock ahead removes nothing by it, also in the turn in which a peer tells the time", async (t) => {
+  const { store } = await openTestStore("a");
+  store.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);
+  const ahead = { wallMs: at(3_600_000).wallMs, monotonicMs: 0 };
+  const boot = () => ({ id: "boot", uptimeMs: 0, countedMs: 0 });
+  const time = new ClusterTime({ now: ahead, boot, kept: undefined, stampMs: 0, isEmpty: false });
+  const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
+  const turnBegan = time.read(ahead);
+  const ms = at(0).wallMs;
+  time.hear("b", "b", { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
+  t.is(sweptIn(replica.step({ type: "tick" }, turnBegan)), 0);
+  t.is(sweptIn(replica.step({ type: "tick" }, at(61_000))), 1);
 });
 
 const removedBy = ({ events }: TestNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));

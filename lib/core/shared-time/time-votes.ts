@@ -108,5 +108,7 @@ function areOne(a: Pick<Vote, "aheadMs" | "errorMs">, b: Pick<Vote, "aheadMs" | 
 function verdictOf(winners: readonly Vote[], trust: Trust, ours: Vote): Verdict {
   const isOurs = winners.some((vote) => areOne(vote, { aheadMs: 0, errorMs: ours.errorMs }));
   const errorMs = Math.min(...winners.map((vote) => vote.errorMs));
-  return { aheadMs: middleOf(winners), errorMs, ageMs: Math.max(...winners.map(({ ageMs }) => ageMs)), trust, isOurs };
+  // An answer that took seconds agrees with much, and must not move a time that is known better.
+  const exact = winners.filter((vote) => vote.errorMs <= errorMs + AGREE_MS);
+  return { aheadMs: middleOf(exact), errorMs, ageMs: Math.max(...winners.map(({ ageMs }) => ageMs)), trust, isOurs };
 }
