@@ -7,6 +7,7 @@
 import { wordsOf } from "../core/data/chaskey.ts";
 import { dotKey, dotOfKey, incarnationLow32 } from "../core/data/dot.ts";
 import { prefixEnd, dotAtEnd, INDEX } from "../core/data/layout.ts";
+import { DamagedRecordError } from "../core/rows/damaged.ts";
 import type { Store } from "../core/store/store.ts";
 import { createSketch, createSketchTables, TABLE_CELLS, type Sketch, type SketchKey, type SketchTables } from "./sketch.ts";
 
@@ -40,7 +41,16 @@ export class Sketches {
       if (live) this.#tables.add(incarnationLow32(dot.incarnation), dot.counter);
       else this.#tables.remove(incarnationLow32(dot.incarnation), dot.counter);
     });
-    if (store.count <= atOnceMax) while (!this.isReady) this.step();
+    if (store.count <= atOnceMax) this.#walkAll();
+  }
+
+  /** A damaged row must not keep the node from starting. The slices go on from there, and report it. */
+  #walkAll(): void {
+    try {
+      while (!this.isReady) this.step();
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+    }
   }
 
   get isReady(): boolean {

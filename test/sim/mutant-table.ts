@@ -196,13 +196,11 @@ const expiry: readonly Mutant[] = [
     name: "what has expired is removed without a dot",
     from: 2,
     file: "lib/core/store/store.ts",
-    find: "return due.flatMap(({ key, dot }) => this.remove(key, [dot], nowMs) ?? []);",
-    replace: `for (const { key, dot } of due) {
-      const before = this.read(key);
-      const after = remove(before, [dot]);
-      if (after.length !== before.length) this.#apply(key, before, after, []);
-    }
-    return nowMs < 0 ? [this.put("", undefined!, 0)] : [];`,
+    find: "const change = this.remove(key, [dot], nowMs);",
+    replace: `const before = this.read(key);
+        const after = remove(before, [dot]);
+        if (after.length !== before.length) this.#apply(key, before, after, []);
+        const change = undefined as Change | undefined;`,
   },
   {
     name: "others' values are swept by this node's clock at once",

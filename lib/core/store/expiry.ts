@@ -36,16 +36,20 @@ export class DueSiblings {
     this.#overlay = overlay;
   }
 
-  /** Returns the next ones, and removes their rows from this index, also if the value is gone already. */
-  take(beforeMs: number, limit: number): readonly Due[] {
+  /**
+   * Hands the next ones to `remove`, and takes each out of this index afterwards, also if the value was gone already. If `remove` throws, the
+   * rest stay in the index and are read again later.
+   */
+  take(beforeMs: number, limit: number, remove: (due: Due) => void): void {
     const end = expiryAfter(beforeMs);
     // The clock may have been set back since they were read.
     if (this.#next.length < limit || this.#next[this.#next.length - 1]!.at >= end) {
       const { rows } = this.#overlay.range(EXPIRY, end, Math.max(limit, PAGE_ROWS));
       this.#next = rows.map(({ key, value }) => ({ at: key, key: keyOfRow(value), dot: dotOfKey(dotAtEnd(key)) }));
     }
-    const due = this.#next.splice(0, limit);
-    for (const { at } of due) this.#overlay.set(at, undefined);
-    return due;
+    for (const due of this.#next.splice(0, limit)) {
+      remove(due);
+      this.#overlay.set(due.at, undefined);
+    }
   }
 }

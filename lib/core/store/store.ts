@@ -29,6 +29,7 @@ import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings 
 import { contextAt, entryAt, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
+import { DamagedRecordError } from "../rows/damaged.ts";
 import { Overlay } from "../rows/overlay.ts";
 import { RecentDeletions, type RecentRemovals } from "./recent.ts";
 import type { StorageBatch, StorageReader, Random } from "../ports.ts";
@@ -182,7 +183,7 @@ export class Store {
     const dot = this.#issueDot(observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
     this.recentDeletions.add(dot, key);
-    if (siblings.length === 0) this.touches.earlyDeletions.onEmptied(key, before, nowMs);
+    this.touches.earlyDeletions.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
     return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, dot] } };
   }
 
@@ -248,9 +249,18 @@ export class Store {
 
   /** Deletes up to `limit` expired values. These are ordinary deletions, so the peers learn of them like of any other. */
   sweep(expiredBeforeMs: number, limit: number, nowMs: number): Change[] {
-    const due = this.#live.due.take(expiredBeforeMs, limit);
-    if (due.length > 0) this.#touch();
-    return due.flatMap(({ key, dot }) => this.remove(key, [dot], nowMs) ?? []);
+    const changes: Change[] = [];
+    try {
+      this.#live.due.take(expiredBeforeMs, limit, ({ key, dot }) => {
+        const change = this.remove(key, [dot], nowMs);
+        if (change !== undefined) changes.push(change);
+        this.#touch();
+      });
+    } catch (error) {
+      // Peers and watchers must hear of what was deleted before a damaged record. A later sweep begins with that record, and throws.
+      if (!(error instanceof DamagedRecordError) || changes.length === 0) throw error;
+    }
+    return changes;
   }
 
   /** The next write is made under a new identity, because somebody else seems to write under the old one. */

@@ -9,7 +9,7 @@
  *   it has expired     the copy stays: it was touched in time, at another node
  *
  * These changes are made as ordinary writes and deletions, so that all nodes end with the same, also those of the first release. If the
- * key holds something else, only the node that made the newer write or the deletion does this; otherwise each node would make a copy of
+ * key holds something newer, only the node that made the newer write or the deletion does this; otherwise each node would make a copy of
  * its own.
  */
 import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
@@ -94,7 +94,7 @@ export function resolveTouches(
   nowMs: number,
 ): MergeOutcome {
   const { key, before, after } = outcome;
-  if (after.length === 0) here.touches.earlyDeletions.onEmptied(key, before, nowMs);
+  if (after.length === 0) here.touches.earlyDeletions.onDeleted(key, before, nowMs);
   return touches === undefined ? outcome : resolve(outcome, touches, here, nowMs);
 }
 
@@ -102,7 +102,7 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
   const { key, before, after } = outcome;
   const gone = outlived.map(({ dot }) => dot);
   const others = after.filter((sibling) => !includesDot(gone, sibling.dot) && !isExpired(sibling, nowMs));
-  if (others.length > 0 && !others.some(({ writer }) => writer === here.options.name) && !wasEndedHere(key, outlived, here)) return outcome;
+  if (isLeftToWriter(key, others, outlived, here)) return outcome;
   if (others.length > 0 && outlived.length > 0 && addsParts(key, others, outlived, here.policies)) return outcome;
   const changes: Change[] = [];
   const expiresAtMs = copies.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
@@ -120,6 +120,14 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
   here.touches.unsent.push(...changes);
   const now = changes.at(-1)?.after ?? after;
   return { ...outcome, after: sameSiblings(before, now) ? before : now };
+}
+
+/** Whether another node is to do it: the one that wrote what the key holds besides. */
+function isLeftToWriter(key: EntryKey, others: Siblings, outlived: Siblings, here: TouchedStore): boolean {
+  if (others.length === 0 || others.some(({ writer }) => writer === here.options.name)) return false;
+  // Older values have not replaced the original, so their writers may never learn that it is gone; and the copy would be shown.
+  const isLatest = (copy: Sibling): boolean => others.every(({ stamp }) => compareStamps(stamp, copy.stamp) < 0);
+  return !outlived.some(isLatest) && !wasEndedHere(key, outlived, here);
 }
 
 /** Whether this node has replaced or deleted one of the originals. */
@@ -169,10 +177,10 @@ export class EarlyDeletions {
     this.#max = max;
   }
 
-  /** A key has become empty. `before`: what it held. */
-  onEmptied(key: EntryKey, before: Siblings, nowMs: number): void {
+  /** These values of a key were deleted. */
+  onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
     let latest: Stamp | undefined;
-    for (const sibling of before) {
+    for (const sibling of deleted) {
       if (sibling.expiresAtMs === 0 || isExpired(sibling, nowMs)) continue;
       if (latest === undefined || compareStamps(sibling.stamp, latest) > 0) latest = sibling.stamp;
     }

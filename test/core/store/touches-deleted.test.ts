@@ -10,11 +10,11 @@ const dot = { incarnation: "aaaaaaaa", counter: 1 };
 
 test("what was deleted before its time is known by its time, and what had expired is not", (t) => {
   const deletions = new EarlyDeletions(new Overlay(createMemoryStorage()));
-  deletions.onEmptied("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
+  deletions.onDeleted("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
   t.deepEqual([5, 7, 8].map((ms) => deletions.has("k", { ms, tick: 0 })), [true, true, false]); // prettier-ignore
-  deletions.onEmptied("k", [createSibling(dot, at(6))], 999);
+  deletions.onDeleted("k", [createSibling(dot, at(6))], 999);
   t.true(deletions.has("k", { ms: 7, tick: 0 }), "a late copy of an older value was deleted after it");
-  deletions.onEmptied("l", [createSibling(dot, at(5))], 1_000);
+  deletions.onDeleted("l", [createSibling(dot, at(5))], 1_000);
   t.false(deletions.has("l", { ms: 5, tick: 0 }));
 });
 
@@ -28,12 +28,12 @@ test("the last so many are remembered, through a restart as well", async (t) => 
     deletions = new EarlyDeletions(overlay, 3);
   };
   const known = (): string => ["a", "b", "c", "d", "e"].filter((key) => deletions.has(key, { ms: 1, tick: 0 })).join("");
-  for (const [i, key] of ["a", "b", "a", "c"].entries()) deletions.onEmptied(key, [createSibling(dot, at(i + 1))], 0);
+  for (const [i, key] of ["a", "b", "a", "c"].entries()) deletions.onDeleted(key, [createSibling(dot, at(i + 1))], 0);
   t.is(known(), "abc", "a was deleted once more, later");
   await restart();
   t.is(known(), "abc");
-  deletions.onEmptied("d", [createSibling(dot, at(8))], 0);
+  deletions.onDeleted("d", [createSibling(dot, at(8))], 0);
   t.is(known(), "acd");
-  deletions.onEmptied("e", [createSibling(dot, at(9))], 0);
+  deletions.onDeleted("e", [createSibling(dot, at(9))], 0);
   t.is(known(), "cde");
 });

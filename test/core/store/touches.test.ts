@@ -172,3 +172,15 @@ test("a touch that crosses a deletion brings nothing back, whichever arrives fir
       t.deepEqual(nodes.stores[0]!.read(KEY), []);
     }
 });
+
+test("a value that was deleted beside a sibling is not brought back by a touch, also after a restart", async (t) => {
+  const nodes = await Placement.create(2, "latest");
+  nodes.put(0, "stays");
+  const observed = nodes.put(0, "deleted", { observed: [], expiresAtMs: nodes.nowMs + 5_000 });
+  nodes.meet();
+  nodes.stores[0]!.remove(KEY, observed, nodes.nowMs);
+  await nodes.reopen(0);
+  nodes.act(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
+  nodes.meet();
+  t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
+});
