@@ -171,6 +171,10 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
         // Another node answers at one of several addresses, or a node of the first release was restarted. The other addresses will show which it is.
         const gone = takeRoute(address, asked, nowWallMs);
         identified = { member: add(address, nowWallMs), gone };
+      } else if (asked.isUp && asked.instance !== instance) {
+        // Only this address is known to lead to the process that answered. Another may lead to a node on a copy of its folder.
+        asked.dropRoute(address);
+        asked.routes.unshift(address);
       }
       Object.assign(identified.member!, { id, instance });
       return identified;

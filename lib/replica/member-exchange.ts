@@ -201,6 +201,14 @@ export class MemberExchange implements Outlook {
     });
   }
 
+  /**
+   * The member answers. While the cluster has no id, only the list tells who belongs together, so it is kept at once and not with the next tick.
+   * Who is configured is known after a crash anyway.
+   */
+  onUp({ listed }: Member): Output[] {
+    return listed || this.#belonging.hasId ? [] : this.#sayWhenChanged();
+  }
+
   /** The member does not answer this node any more. */
   onDown({ id }: Member, why: string, { monotonicMs }: Now): void {
     if (id !== "" && this.isPinged(id)) this.#hearsay.miss(id, why === "connection refused", monotonicMs);
@@ -306,7 +314,7 @@ export class MemberExchange implements Outlook {
   }
 
   #knowsAddress(address: string, peer: Member | undefined): boolean {
-    return peer?.wasMet === true || this.#roll.kept.some(({ addresses }) => addresses.includes(address));
+    return peer?.wasMet === true || peer?.isUp === true || this.#roll.kept.some(({ addresses }) => addresses.includes(address));
   }
 
   #hear(ping: Ping, address: string, now: Now): Told {
@@ -405,6 +413,8 @@ export class MemberExchange implements Outlook {
   #formCluster(): void {
     if (this.#belonging.hasId || this.#isWaiting) return;
     const { membership, self, random } = this.#deps;
+    // Its peers have gone before there was an id. They may draw one with others, and would not know this node by an id that it draws alone.
+    if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;
     const { hash } = this.#roll;
     const agrees = (id: string): boolean => {
       const member = membership.findNode({ id, instance: "" });
@@ -425,7 +435,8 @@ export class MemberExchange implements Outlook {
       const row = member.id === "" ? undefined : this.#roll.find(member.id);
       if (row === undefined) continue;
       member.hasJoined = row.hasJoined;
-      if (row.belongs === "here") continue;
+      // At the address of one that was replaced lives another node. If the address is configured, that node is to be met there.
+      if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
       const isThere = member.isUp || now.monotonicMs - member.lastHeardMs < JUST_HEARD_MS;
       if (isThere && !(row.belongs === "left" && row.instance === member.instance)) continue;
       membership.remove(member);

@@ -160,6 +160,8 @@ export class PeerPings {
       if (output.type !== "event") continue;
       const { event } = output;
       if (event.kind === "in-sync") puller.onEqual(event.peer);
+      const up = event.kind === "peer-up" ? membership.find(event.peer) : undefined;
+      if (up !== undefined) more.push(...members.onUp(up));
       const down = event.kind === "peer-down" ? membership.find(event.peer) : undefined;
       if (event.kind === "peer-down" && down !== undefined) members.onDown(down, event.why, now);
       // A peer that turned out to be the same as another one is treated as if it were down.

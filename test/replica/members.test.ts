@@ -48,6 +48,17 @@ class Site {
 const keysOf = ({ kv }: TestNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
 const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
 
+test("while there is no cluster id, a member that is not configured is kept as soon as it answers, before any tick", async (t) => {
+  const site = new Site();
+  const a = await site.start("a");
+  const b = await site.start("b", { peers: ["a"] });
+  b.node.tick();
+  await quiet();
+  t.deepEqual(site.up("a"), ["b"]);
+  t.true(a.events.some(({ kind }) => kind === "members-changed"));
+  t.is(site.stop("a").members.filter(({ name }) => name === "b").length, 1);
+});
+
 test("who knows one member knows all, and is known by all, within two pings", async (t) => {
   const site = new Site();
   await site.start("a", { peers: [] });
