@@ -65,6 +65,8 @@ export class Lifetimes {
     // The first to be sure have agreed on the guess of one of them.
     const isFirst = isNewlySure && !peers.some((peer) => this.#sure.has(peer));
     if (isFirst && [node, ...peers].some((one) => this.#lost.has(one))) this.#isUnknowable = true;
+    // Who still guesses may have taken over a wrong guess.
+    if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);
     // Who still guesses has learned nothing, whomever it has met.
     if (!this.#lost.has(node) || peers.length === 0 || isGuessing) return;
     if (peers.every((peer) => this.#lost.has(peer))) return void (this.#isUnknowable = true);

@@ -46,6 +46,8 @@ export class Machine implements Receiver {
   id: string | undefined;
   /** What it knows of the other members, there too. */
   remembered: Remembered | undefined;
+  /** Who has ever answered here: this node's id at that time, followed by the other's. */
+  readonly met = new Set<string>();
   readonly #world: World;
   readonly #network: Network;
   readonly #planned: PlannedNode;
@@ -218,7 +220,7 @@ export class Machine implements Receiver {
 
   /** At once, or in turn when the machine wakes up. */
   whenAwake(happen: () => void): void {
-    this.#noteWhoWasMet();
+    this.#life?.view.noteWhoWasMet();
     if (this.#world.events.nowMs >= this.#pausedUntilMs) happen();
     else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(happen));
     this.#world.isUnsettled = true;
@@ -227,16 +229,9 @@ export class Machine implements Receiver {
   tick(): void {
     if (this.#world.events.nowMs < this.#pausedUntilMs || this.#life === undefined) return;
     const { node, clock } = this.#life;
-    this.#noteWhoWasMet();
+    this.#life.view.noteWhoWasMet();
     node.tick();
     this.clock.keep(clock.time);
-  }
-
-  /** Before each message as well as each tick: a peer that is met a moment after the node has settled on a time had no say in it. */
-  #noteWhoWasMet(): void {
-    if (this.#life === undefined) return;
-    const { node, clock } = this.#life;
-    this.#world.lifetimes.meet(this.name, clock.time.isGuessed, node.replica.membership.members());
   }
 
   /** Nothing is damaged, and nobody is looking whether something is. */
@@ -302,7 +297,8 @@ export class Machine implements Receiver {
       {
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
-          if (event.kind === "members-changed") this.remembered = replica.members.remembered;
+          if (event.kind === "members-changed") this.#remember(replica);
+          if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           hear(this.#world, this, view, event);
         },
         onChanges: (changes) => kv.onChanges(changes),
@@ -315,6 +311,13 @@ export class Machine implements Receiver {
     if (lostSomething) this.#world.recomputeFates();
     this.#world.say(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.audit();
+  }
+
+  #remember({ members, membership }: Replica): void {
+    this.remembered = members.remembered;
+    const { clusterIds } = this.#world;
+    const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
+    for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);
   }
 
   #timing(): Pick<NodeDeps, "defer"> & Required<Pick<NodeDeps, "later">> {
@@ -353,7 +356,7 @@ export class Machine implements Receiver {
 }
 
 /** Where several nodes lose their folders, nobody may be left who knows that they belonged together: then people have to say so. */
-function clusterOf({ faults }: Plan): string {
+function clusterOf({ faults, isNamed }: Plan): string {
   const losses = faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
-  return losses.length > 1 ? "sim" : "";
+  return isNamed === true || losses.length > 1 ? "sim" : "";
 }

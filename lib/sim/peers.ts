@@ -50,3 +50,23 @@ export function checkPeers(world: World, machines: readonly Machine[]): void {
     if (twin !== undefined) world.fail("id-twice", `${machine.name} and ${twin.name} have one id`);
   }
 }
+
+/**
+ * Whether there are two clusters that cannot know that they were meant to be one: no node of one has met a node of the other, and no two list each other.
+ * To them it looks like a wrong address, and they are right to refuse (peers/belonging.ts).
+ */
+export function haveFormedApart({ plan, clusterIds }: World, machines: readonly Machine[]): boolean {
+  // Who draws an id too soon has caused it.
+  if ([...clusterIds.values()].includes(false)) return false;
+  const idsOf = ({ life, remembered }: Machine) => life?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];
+  const lists = (a: Machine, b: Machine) => plan.nodes.some(({ name, peers }) => name === a.name && peers.map(machineAt).includes(b.name));
+  const hasMet = (a: Machine, b: Machine) => a.met.has(`${a.id}${b.id}`);
+  // One that is back without its folder, and still alone, is known by its address.
+  const isBack = (a: Machine) => a.met.size > 0 && a.remembered?.cluster.isAlone === true;
+  const areStrangers = (a: Machine, b: Machine) => !hasMet(a, b) && !(lists(a, b) && lists(b, a)) && !isBack(a);
+  const formed = machines.filter((machine) => idsOf(machine).length > 0);
+  const verdicts = formed.flatMap((a) =>
+    formed.filter((b) => !idsOf(a).some((id) => idsOf(b).includes(id))).map((b) => areStrangers(a, b)),
+  );
+  return verdicts.length > 0 && verdicts.every(Boolean);
+}

@@ -31,7 +31,9 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
     (error: unknown) => {
       world.say(() => `the read of ${key} at ${here.name} is refused: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
-      if (EXPECTED.has(code) || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
+      // A member was forgotten, or has left, between the question and its turn.
+      const areTooFew = code === "invalid" && asked > 1 + life.node.replica.membership.members().length;
+      if (EXPECTED.has(code) || areTooFew || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} refused to read ${key}: ${String(error)}`);
     },
   );

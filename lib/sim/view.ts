@@ -12,6 +12,7 @@ import type { Context } from "../core/data/context.ts";
 import { dotKey, sameDot, type Dot, type DotKey, type Incarnation } from "../core/data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../core/data/entry.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
+import { readPastDamage } from "../core/rows/walk.ts";
 import { prefixEnd, dotAtEnd, INDEX, type EntryKey } from "../core/data/layout.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../core/store/expiry.ts";
 import type { Store } from "../core/store/store.ts";
@@ -52,6 +53,7 @@ export class View {
   /** What follows from what peers say: touches that crossed something else are settled by this node. */
   #merging = false;
   #shunned: Incarnation | undefined;
+  #replica: Replica | undefined;
 
   constructor(world: World, node: string, clock: NodeClock, store: Store) {
     this.#world = world;
@@ -59,13 +61,19 @@ export class View {
     this.#clock = clock;
     this.#store = store;
     this.#seen = store.context.clone();
-    for (const row of store.reader.range(INDEX, prefixEnd(INDEX), Infinity).rows) this.#live.add(dotAtEnd(row.key));
+    for (let from: string | undefined = INDEX; from !== undefined;) {
+      const { rows, damaged, next } = readPastDamage(store.reader, from, prefixEnd(INDEX), Infinity);
+      for (const { key } of rows) this.#live.add(dotAtEnd(key));
+      if (damaged !== undefined) this.#live.add(dotAtEnd(damaged));
+      from = next;
+    }
     store.listenToSiblings((dot, live, key, sibling) => this.#onDot(dot, live, key, sibling));
     this.#intercept(store);
   }
 
   /** Holds what the replica makes of clients' demands against what its store held right before. */
   watch(replica: Replica): void {
+    this.#replica = replica;
     const step = replica.step.bind(replica);
     replica.step = (input, now) => {
       if (input.type !== "write") return step(input, now);
@@ -83,6 +91,11 @@ export class View {
       for (const operation of submitted) if (this.#submitted[0] === operation) this.#submitted.shift();
       return outputs;
     };
+  }
+
+  /** Before each message, tick and sweep: a peer that is met a moment after the node has settled on a time had no say in it. */
+  noteWhoWasMet(): void {
+    if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
   }
 
   /** The client's operations are about to reach the node. */
@@ -190,6 +203,7 @@ export class View {
       }
     };
     store.sweep = (expiredBeforeMs, limit, nowMs) => {
+      this.noteWhoWasMet();
       this.#sweeping = true;
       try {
         return sweep(expiredBeforeMs, limit, nowMs);

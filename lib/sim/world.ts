@@ -26,6 +26,8 @@ export class World {
   readonly disks = new Map<string, Disk>();
   /** Where machines are that have moved. */
   readonly addresses = new Map<string, string>();
+  /** For each id of a cluster: whether the node that drew it had met all that it was told of. */
+  readonly clusterIds = new Map<string, boolean>();
   /** Undefined when nobody will read it: composing the lines takes longer than what they tell of. */
   readonly transcript: string[] | undefined;
   /** When a write or a deletion last became durable, or a disk lost something. */

@@ -25,7 +25,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a node forms a cluster before it has met those that it was told of",
-    from: 12,
+    from: 149,
     file: "lib/replica/member-exchange.ts",
     find: "if (this.#belonging.hasId || this.#isWaiting) return;",
     replace: "if (this.#belonging.hasId) return;",

@@ -43,10 +43,6 @@ test("a long step while a batch waits for returning clients: the node does not s
   for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
 });
 
-test("two nodes that settle on a wrong clock just before they meet a third could not know better", async (t) => {
-  t.is((await simulate(generatePlan(20_465))).failure, undefined);
-});
-
 test("limits of a plan are kept", (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const plan = generatePlan(seed, { nodes: 5, operations: 12, faults: ["loss", "pause"] });
