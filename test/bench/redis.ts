@@ -27,7 +27,7 @@ interface Measured {
 
 const MEASURED: readonly Measured[] = [
   { command: "get", ahead: 1, requests: 20_000, aim: 0.9 },
-  { command: "set", ahead: 1, requests: 10_000, aim: 1 },
+  { command: "set", ahead: 1, requests: 20_000, aim: 1 },
   { command: "get", ahead: 16, requests: 100_000, aim: 0.5 },
   { command: "set", ahead: 16, requests: 40_000, aim: 0.7 },
 ];
@@ -52,8 +52,8 @@ export async function run(): Promise<void> {
   try {
     const redis = await startRedis(join(folder, "redis"));
     const node = await startNode([], [`--data=${join(folder, "node")}`]);
-    // Most keys are there.
-    for (const server of [redis, node]) await load(server, { ...MEASURED[3]!, requests: 2 * KEYS });
+    // The keys are there, and a node's journal has its full length.
+    for (const server of [redis, node]) await load(server, { ...MEASURED[3]!, requests: 6 * KEYS });
     for (const measured of MEASURED) {
       // The code for just this has run too.
       for (const server of [node, redis]) await load(server, { ...measured, requests: 3 * measured.requests });
@@ -132,6 +132,9 @@ function report({ command, ahead, aim }: Measured, found: readonly (readonly [Fi
   const latencies = (side: 0 | 1) =>
     `p50 ${of(side, (f) => f.p50).toFixed(1)} ms, p99 ${of(side, (f) => f.p99).toFixed(1)} ms, ${of(side, (f) => f.cpuUs).toFixed(1)} µs of the processor`;
   line(`${what}, redis-server`, perSecondText(of(0, (f) => f.rate)), latencies(0));
-  const compared = `${median(ratios).toFixed(2)} of it (half of ${ROUNDS} rounds: ${low} to ${high}; aim: ${aim})`;
+  // Both servers put off some work, which a few rounds then pay for: the median leaves that out.
+  const seconds = (side: 0 | 1) => found.reduce((sum, round) => sum + 1 / round[side].rate, 0);
+  const together = (seconds(0) / seconds(1)).toFixed(2);
+  const compared = `${median(ratios).toFixed(2)} of it (half of ${ROUNDS} rounds: ${low} to ${high}; all together: ${together}; aim: ${aim})`;
   line(`${what}, one node`, perSecondText(of(1, (f) => f.rate)), `${compared}; ${latencies(1)}`);
 }
