@@ -70,6 +70,11 @@ export interface StorageReader {
   get(key: StorageKey): Uint8Array | undefined;
   /** Keys k with `from <= k < to`, in order, `limit` of them at most. Throws `damaged` as `get` does. */
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage;
+  /**
+   * These keys, each behind the prefix, are about to be read. Nothing but speed depends on it: the processor waits as long for one place of a large memory
+   * as for ten that it is asked for together.
+   */
+  expect?(prefix: string, keys: readonly string[]): void;
 }
 
 /**

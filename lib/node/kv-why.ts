@@ -14,7 +14,7 @@ import type { Held } from "../core/face/output.ts";
 import { show as shownBy } from "../core/policy/policy.ts";
 import type { PolicyName } from "../core/policy/names.ts";
 import { seenOf } from "../core/policy/stored.ts";
-import type { Removal } from "../core/store/recent.ts";
+import type { Removal } from "../core/store/removals.ts";
 import type { Member } from "../replica/replica.ts";
 import { KvView, show, type ShowOptions } from "./kv-view.ts";
 

@@ -202,33 +202,36 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
   const waiting = new Int32Array(3 * WAITING_DOTS);
   let end = 0;
   /** Nearly a megabyte, made when it is first needed. */
-  let tables: { readonly small: Sketch; readonly large: Sketch } | undefined;
-  const putWaiting = (): NonNullable<typeof tables> => {
-    tables ??= { small: createSketch({ key, cells: SMALL_CELLS }), large: createSketch({ key, cells: SKETCH_CELLS_MAX }) };
-    const { small, large } = tables;
+  let large: Sketch | undefined;
+  /** Folded when it is asked for, and then kept up to date until more is written between two questions than folding costs. */
+  let small: Sketch | undefined;
+  const putWaiting = (): Sketch => {
+    large ??= createSketch({ key, cells: SKETCH_CELLS_MAX });
     for (let at = 0; at < end; at += 3) {
       const low = waiting[at]!;
       const high = waiting[at + 1]!;
       const sign = waiting[at + 2] as 1 | -1;
       mapping.place(low, high);
-      small.put(mapping, low, high, sign);
+      small?.put(mapping, low, high, sign);
       large.put(mapping, low, high, sign);
     }
     end = 0;
-    return tables;
+    return large;
   };
   const note = (low: number, high: number, sign: 1 | -1): void => {
     waiting[end] = low;
     waiting[end + 1] = high;
     waiting[end + 2] = sign;
-    if ((end += 3) === waiting.length) putWaiting();
+    if ((end += 3) < waiting.length) return;
+    small = undefined;
+    putWaiting();
   };
   return {
     add: (low, high) => note(low, high, 1),
     remove: (low, high) => note(low, high, -1),
     take(cells) {
-      const { small, large } = putWaiting();
-      return (cells <= SMALL_CELLS ? small : large).fold(cells);
+      const whole = putWaiting();
+      return (cells <= SMALL_CELLS ? (small ??= whole.fold(SMALL_CELLS)) : whole).fold(cells);
     },
   };
 }

@@ -331,6 +331,7 @@ export class Replica {
     const changes: Applied[] = [];
     const outputs: Output[] = [{ type: "changed", changes }];
     let refusals: ConcordError[] | undefined;
+    if (operations.length > 1) this.store.expect(operations.map(({ key }) => key));
     for (let at = 0; at < operations.length; at++) {
       const applied = carryOutAlone(this.store, operations[at]!, now.wallMs);
       if (applied instanceof ConcordError) {

@@ -16,6 +16,8 @@ import { DATA_FILE } from "./probe.ts";
 
 /** The format this program writes. 1: keys and records. 2: the same, and a journal, without which a program would miss the newest writes. */
 export const STORAGE_FORMAT = 2;
+/** The same while the journal may be longer than programs of format 2 read (journal-file.ts). */
+export const LONG_JOURNAL_FORMAT = 3;
 export const MARKER_FILE = "concord-format.json";
 
 const MARKER_NAME = "concord storage";
@@ -50,7 +52,7 @@ export async function openFolder(folder: string): Promise<Folder> {
   try {
     const format = await checkMarker(path);
     const settle = async (): Promise<void> => {
-      if (format === STORAGE_FORMAT) return;
+      if (format !== undefined && format >= STORAGE_FORMAT) return;
       if (format !== undefined) await draftMarker(path);
       await placeMarker(path);
     };
@@ -120,9 +122,9 @@ function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > STORAGE_FORMAT) {
+  if (format > LONG_JOURNAL_FORMAT) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${STORAGE_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${LONG_JOURNAL_FORMAT} at most): ` +
       "start that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -139,11 +141,18 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} is not what Concord writes`);
 }
 
-async function draftMarker(path: string): Promise<void> {
+/** The folder, which is open, says this format from now on. */
+export async function markFormat(path: string, format: number): Promise<void> {
+  if (readMarker(path, await readFile(join(path, MARKER_FILE), "utf8")) === format) return;
+  await draftMarker(path, format);
+  await placeMarker(path);
+}
+
+async function draftMarker(path: string, format = STORAGE_FORMAT): Promise<void> {
   const note = "The data of one Concord node. Do not edit; copy only while the node is stopped.";
   const file = await open(join(path, MARKER_DRAFT), "w", FILE_MODE);
   try {
-    await file.writeFile(`${JSON.stringify({ name: MARKER_NAME, format: STORAGE_FORMAT, note })}\n`);
+    await file.writeFile(`${JSON.stringify({ name: MARKER_NAME, format, note })}\n`);
     await file.sync();
   } finally {
     await file.close();

@@ -82,7 +82,8 @@ export function diskBytes(folder: string): number {
   }
 }
 
-function freeBytes(file: string): number {
+/** On the disk of this file. */
+export function freeBytes(file: string): number {
   const { bavail, bsize } = statfsSync(dirname(file));
   return bavail * bsize;
 }

@@ -10,9 +10,8 @@
  * yet the entries that it has seen. So its keystone is taken out with the first part and put back with the last. Should the journal be lost in
  * between, the store is not believed, but made anew from its entries.
  */
-import type { Storage, StorageChange, StorageKey } from "../core/ports.ts";
-import { packedBytes, RowPack } from "../core/rows/row-pack.ts";
-import { NO_ROW, type RowTable } from "../core/rows/row-table.ts";
+import type { Storage, StorageBatch, StorageChange, StorageKey } from "../core/ports.ts";
+import type { Memtable } from "./memtable.ts";
 import { nextRound } from "./next-round.ts";
 
 export interface Tree {
@@ -26,73 +25,33 @@ export interface Tree {
   readonly keystone?: StorageKey;
   /** Rows of a part on a disk that is nearly full. Sixty-four, unless told otherwise, rewrite a quarter of a megabyte at the most. */
   readonly partRows?: number;
-  /** Rows of a part where there is room; about as many, because the ranges are estimated. */
+  /** Rows of a part where there is room. */
   readonly rangeRows?: number;
 }
 
 /** To hand them over takes this thread ten milliseconds, in two turns. */
 const RANGE_ROWS = 8_000;
 
-/** The table is not to change meanwhile. Rejects with what the tree rejects with. */
-export async function handOver(tree: Tree, table: RowTable, mark: readonly StorageChange[]): Promise<void> {
+/** The table is not to change meanwhile. `onWritten` is told each part that the tree has. Rejects with what the tree rejects with. */
+export async function handOver(
+  tree: Tree,
+  table: Memtable,
+  mark: readonly StorageChange[],
+  onWritten?: (part: StorageBatch) => void,
+): Promise<void> {
   const { below, hasRoom, keystone, partRows = 64, rangeRows = RANGE_ROWS } = tree;
-  const { rows } = table;
   // Whoever waits for the last batch is answered first.
   await nextRound();
-  const stone = keystone === undefined ? NO_ROW : table.find(keystone);
-  const others: Places = [];
-  for (let row = 0; row < rows.end; row = rows.after(row)) if (row !== stone && table.counts(row)) others.push(row);
-  const isRoomy = hasRoom?.(table.size + mark.length, rows.contentBytes) !== false;
-  const parts = isRoomy ? await inRanges(rows, others, rangeRows) : inTurn(others, partRows);
-  const last = parts.pop() ?? [];
-  const withoutStone = stone === NO_ROW ? [] : [{ key: keystone!, value: undefined }];
-  for (const part of parts) await below.write(batchOf(rows, part, withoutStone));
-  await below.write(batchOf(rows, stone === NO_ROW ? last : [...last, stone], mark));
-}
-
-/** Rows, by their places in a pack. */
-type Places = number[];
-
-function batchOf(rows: RowPack, places: Places, more: readonly StorageChange[]): RowPack {
-  const batch = new RowPack(places.reduce((bytes, row) => bytes + rows.after(row) - row, packedBytes(more)));
-  for (const row of places) batch.addRow(rows, row);
-  for (const { key, value } of more) batch.add(key, value);
-  return batch;
-}
-
-function inTurn(places: Places, partRows: number): Places[] {
-  const parts: Places[] = [];
-  for (let at = 0; at < places.length; at += partRows) parts.push(places.slice(at, at + partRows));
-  return parts;
-}
-
-/** Of each part so many keys are looked at to find out where the ranges end. */
-const SAMPLES = 32;
-
-/** To sort all keys would take several times as long. */
-async function inRanges(rows: RowPack, places: Places, rangeRows: number): Promise<Places[]> {
-  const count = Math.ceil(places.length / rangeRows);
-  if (count <= 1) return [places];
-  const sample: Places = [];
-  for (let i = 0; i < count * SAMPLES; i++) sample.push(places[Math.floor((i * places.length) / (count * SAMPLES))]!);
-  sample.sort((one, other) => rows.compare(one, other));
-  const ends = sample.filter((_, i) => (i + 1) % SAMPLES === 0 && i + 1 < sample.length);
-  const parts: Places[] = Array.from({ length: count }, () => []);
-  for (const some of inTurn(places, 2 * RANGE_ROWS)) {
-    some.forEach((row) => parts[rangeOf(rows, ends, row)]!.push(row));
+  const stone = keystone === undefined ? undefined : table.get(keystone);
+  const isRoomy = hasRoom?.(table.size + mark.length, table.bytes) !== false;
+  const parts = table.parts(isRoomy ? rangeRows : partRows, below, keystone);
+  for (;;) {
+    const { value: part, done: isLast = false } = parts.next();
+    if (stone !== undefined) part.add(keystone!, isLast ? (stone ?? undefined) : undefined);
+    if (isLast) for (const { key, value } of mark) part.add(key, value);
+    await below.write(part);
+    onWritten?.(part);
+    if (isLast) return;
     await nextRound();
   }
-  return parts.filter((part) => part.length > 0);
-}
-
-/** The first range that does not end before the row. */
-function rangeOf(rows: RowPack, ends: Places, row: number): number {
-  let low = 0;
-  let high = ends.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (rows.compare(ends[middle]!, row) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

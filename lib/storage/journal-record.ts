@@ -10,8 +10,8 @@
  * record. And a record that a crash has cut short fails its checksum.
  */
 import { crc32 } from "node:zlib";
-import type { StorageBatch, StorageChange } from "../core/ports.ts";
-import { ROW_HEAD_BYTES, RowPack } from "../core/rows/row-pack.ts";
+import type { StorageBatch } from "../core/ports.ts";
+import { RowPack } from "../core/rows/row-pack.ts";
 
 /** What disks write at once, at least. */
 export const BLOCK_BYTES = 4_096;
@@ -24,7 +24,7 @@ export type Salt = readonly [number, number];
 
 export interface JournalRecord {
   readonly number: number;
-  readonly changes: readonly StorageChange[];
+  readonly changes: RowPack;
 }
 
 type Batches = readonly StorageBatch[];
@@ -55,7 +55,7 @@ export function findJournalRecords(journal: Buffer, salt: Salt): JournalRecord[]
   const records: JournalRecord[] = [];
   for (let at = 0; at + JOURNAL_HEAD_BYTES <= journal.length; at += BLOCK_BYTES) {
     const record = wholeRecordAt(journal, at, salt);
-    if (record !== undefined) records.push({ number: record.readDoubleLE(16), changes: changesIn(record) });
+    if (record !== undefined) records.push({ number: record.readDoubleLE(16), changes: RowPack.in(record.subarray(JOURNAL_HEAD_BYTES)) });
   }
   return records.sort((a, b) => a.number - b.number);
 }
@@ -66,16 +66,4 @@ function wholeRecordAt(journal: Buffer, at: number, salt: Salt): Buffer | undefi
   if (bytes < JOURNAL_HEAD_BYTES || bytes > journal.length - at) return undefined;
   const record = journal.subarray(at, at + bytes);
   return crc32(record.subarray(4)) === record.readUInt32LE(0) ? record : undefined;
-}
-
-function changesIn(record: Buffer): StorageChange[] {
-  const changes: StorageChange[] = [];
-  for (let at = JOURNAL_HEAD_BYTES; at < record.length;) {
-    const keyEnd = at + ROW_HEAD_BYTES + record.readUInt16LE(at);
-    const valueBytes = record.readUInt32LE(at + 2) - 1;
-    const key = record.toString("latin1", at + ROW_HEAD_BYTES, keyEnd);
-    at = keyEnd + Math.max(valueBytes, 0);
-    changes.push({ key, value: valueBytes < 0 ? undefined : record.subarray(keyEnd, at) });
-  }
-  return changes;
 }

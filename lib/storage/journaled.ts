@@ -7,24 +7,27 @@
  * that every batch changes, as the store's own is, is then written there once.
  *
  * - The journal has two halves. While the tree takes the rows of one, records go to the other; a half is written over when the tree has all
- *   of it.
+ *   of it. When that is, and how a half grows in a burst of writes, is in journal-half.ts.
  * - With the rows the tree is given the mark: up to which record it holds everything, and the salt that tells the records of this opening from
  *   what lay there before. After a crash the records behind the mark are handed to the tree. Each was begun when the one before it was
  *   durable: where one is missing among others the journal is damaged, and the opening says so. The last may be cut short: nobody was told of it.
  * - A large batch goes straight to the tree, after everything before it: it would be written twice, and waits for more than the disk anyway.
+ *   Not in a burst, where much is before it, and not if its keys are in no order, so that each would cost a page: then it does only if no half holds it.
  * - A failed write is the end, as the port says. What was acknowledged is in the journal or in the tree.
  */
+import { ENTRY } from "../core/data/layout.ts";
 import { ConcordError } from "../core/errors.ts";
 import { DamagedRecordError } from "../core/rows/damaged.ts";
 import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../core/ports.ts";
 import { packedBytes, RowPack } from "../core/rows/row-pack.ts";
+import { Expected } from "../core/rows/row-table.ts";
 import { handOver, type Tree } from "./hand-over.ts";
+import { JOURNAL_LIMITS, JournalHalf, type JournalLimits } from "./journal-half.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./journal-mark.ts";
-import { blockAfter, encodeJournalRecord, findJournalRecords, JOURNAL_HEAD_BYTES, type Salt } from "./journal-record.ts";
-import { Memtable, overlaidPage } from "./memtable.ts";
-import { overlaidCount } from "./memtable-count.ts";
-import { overlaidPageBack } from "./memtable-back.ts";
+import { encodeJournalRecord, findJournalRecords, JOURNAL_HEAD_BYTES, type Salt } from "./journal-record.ts";
+import { Memtable } from "./memtable.ts";
 import { nextRound } from "./next-round.ts";
+import { Overlaid } from "./overlaid.ts";
 import { RecentValues } from "./recent-values.ts";
 import { checkKey, checkLimit, checkRows } from "./record.ts";
 
@@ -36,31 +39,15 @@ export interface JournalMedium {
   open(): Promise<void>;
   /** Resolves when the bytes are durable. The buffer stays as it is until then. */
   write(bytes: Buffer, at: number): Promise<void>;
+  /** Resolves with whether more than two stretches (journal-half.ts) may be written from now on. Without it, never. */
+  lengthen?(): Promise<boolean>;
+  /** Nothing that was written is needed any more: what lies behind the first two stretches may go. */
+  shorten?(): Promise<void>;
   close(): Promise<void>;
 }
 
-export interface JournalLimits {
-  /** A batch whose record is larger goes straight to the tree. Such a record fits into a half. */
-  readonly recordBytesMax: number;
-  readonly halfBytes: number;
-  /** So many rows are handed to the tree together. */
-  readonly rowsMax: number;
-}
-
-/**
- * While the tree is on its way to the disk, the journal waits for the disk too. A page costs the same whether one of its rows has changed or
- * twenty: when a hundred thousand keys are written in no order, three times as many rows change half as many pages for each. They take some 5 MB of memory, and
- * to put their keys in order, for whoever lists them, takes ten milliseconds. A half holds five hundred batches of up to two blocks.
- */
-export const JOURNAL_LIMITS: JournalLimits = { recordBytesMax: 256 * 1024, halfBytes: 4 * 1024 * 1024, rowsMax: 48_000 };
-
-/** The first time it is a thousand, then twice as many each time: code that is not compiled yet takes five times as long. */
-const FIRST_ROWS = 1_000;
-
 /** With usual values such a batch is too large for the journal, and goes straight to the tree. */
 const WISHED_ROWS = 4_000;
-
-export const JOURNAL_BYTES_MAX = 2 * JOURNAL_LIMITS.halfBytes;
 
 export interface JournaledOptions extends Tree {
   readonly medium: JournalMedium;
@@ -90,13 +77,26 @@ export async function openJournaled(options: JournaledOptions): Promise<Journale
       if (record.number <= before.number) continue;
       number += 1;
       if (record.number !== number) throw damaged(`lacks record ${number} and has record ${record.number}`);
-      rows.apply(RowPack.of(record.changes));
+      rows.apply(record.changes);
     }
   }
   const mark: Mark = { number, salt };
   await medium.open();
-  await handOver(options, rows.table, encodeMark(mark));
+  await handOver(options, rows, encodeMark(mark));
+  await medium.shorten?.();
   return new JournaledStorage(options, mark);
+}
+
+/** Of entries in no order, every second has a smaller key than the one before. */
+function isScattered(batch: StorageBatch): boolean {
+  if (!(batch instanceof RowPack)) return false;
+  let [entries, smaller, last] = [0, 0, 0];
+  for (let row = 0; row < batch.end; row = batch.after(row)) {
+    if (batch.kindOf(row) !== ENTRY.charCodeAt(0)) continue;
+    if (entries++ > 0 && batch.compare(row, last) < 0) smaller++;
+    last = row;
+  }
+  return 4 * smaller > entries;
 }
 
 interface Waiting {
@@ -113,27 +113,27 @@ class JournaledStorage implements Journaled {
   readonly #salt: Salt;
   readonly #limits: JournalLimits;
   readonly #toFailure: (cause: unknown) => ConcordError;
-  readonly #buffer: Buffer;
+  #buffer: Buffer;
   /** Of the newest durable record. */
   #number: number;
-  #half: 0 | 1 = 0;
-  /** Where in the half the next record begins. */
-  #position = 0;
+  #half: JournalHalf;
+  /** Ends the burst of this half. */
+  #burstEnd: NodeJS.Timeout | undefined;
+  /** The time of a burst is over. */
+  #isOverdue = false;
   /** What the records of this half say. */
   #fresh = new Memtable();
   /** What those of the other half say, until the tree says it: empty when it says everything. */
   #settling = new Memtable();
   #settled: Promise<void> = Promise.resolve();
-  /** What is read is looked for here first. */
   readonly #recent = new RecentValues();
+  readonly #expected = new Expected();
   /** What the records of the other half take, for as long as the tree does not have all of it. */
   #settlingBytes = 0;
   /** What the batches take that are not durable yet. */
   #waitingBytes = 0;
   /** The tree is to be given everything before the next batch. */
   #makesRoom = false;
-  /** So many rows are handed over now. */
-  #rowsEnough: number;
   #waiting: Waiting[] = [];
   #draining: Promise<void> | undefined;
   #refusal: ConcordError | undefined;
@@ -148,7 +148,7 @@ class JournaledStorage implements Journaled {
     this.#toFailure = failed;
     this.#buffer = Buffer.allocUnsafeSlow(limits.recordBytesMax);
     this.#number = number;
-    this.#rowsEnough = Math.min(limits.rowsMax, FIRST_ROWS);
+    this.#half = new JournalHalf(limits);
   }
 
   /** None where room is short, with a wide margin: what goes straight to the tree cannot go in parts, and without room it ends the node. */
@@ -158,7 +158,7 @@ class JournaledStorage implements Journaled {
 
   /** When there is none, the tree is given what waits, deletions too: whoever waits for the next write may ask once more. */
   hasRoom(valueBytes: number): boolean {
-    const hasRoom = this.#tree.hasRoomFor?.(valueBytes, this.#position + this.#settlingBytes + this.#waitingBytes) ?? true;
+    const hasRoom = this.#tree.hasRoomFor?.(valueBytes, this.#half.bytes + this.#settlingBytes + this.#waitingBytes) ?? true;
     if (!hasRoom && this.#closing === undefined && this.#refusal === undefined) {
       this.#makesRoom = true;
       this.#draining ??= this.#drain();
@@ -169,20 +169,23 @@ class JournaledStorage implements Journaled {
   get(key: StorageKey): Uint8Array | undefined {
     this.#checkOpen();
     checkKey(key);
-    const known = this.#recent.get(key);
-    if (known !== undefined) return known ?? undefined;
     const fresh = this.#fresh.get(key);
     const newer = fresh === undefined ? this.#settling.get(key) : fresh;
-    const value = newer === undefined ? this.#tree.below.get(key) : (newer ?? undefined);
+    const known = newer === undefined ? this.#recent.get(key) : newer;
+    if (known !== undefined) return known ?? undefined;
+    const value = this.#tree.below.get(key);
     this.#recent.keep(key, value);
     return value;
   }
 
-  range(from: StorageKey, to: StorageKey, limit: number, pageOf: typeof overlaidPageBack = overlaidPage): StoragePage {
-    this.#checkOpen();
-    checkLimit(limit);
+  expect(prefix: string, keys: readonly string[]): void {
+    this.#expected.setKeys(prefix, keys);
+    for (const rows of [this.#fresh, this.#settling, this.#recent]) rows.fetch(this.#expected);
+  }
+
+  range(from: StorageKey, to: StorageKey, limit: number, isBack = false): StoragePage {
     try {
-      return pageOf(this.#tree.below, [this.#fresh, this.#settling], MARKS, from, to, limit);
+      return this.#overlaid(limit).page(from, to, limit, isBack);
     } catch (error) {
       // Whoever asks for it next is to hear of the damage too.
       if (error instanceof DamagedRecordError) this.#recent.forget(error.key);
@@ -191,14 +194,11 @@ class JournaledStorage implements Journaled {
   }
 
   rangeBack(from: StorageKey, to: StorageKey, limit: number): StoragePage {
-    return this.range(from, to, limit, overlaidPageBack);
+    return this.range(from, to, limit, true);
   }
 
   count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
-    this.#checkOpen();
-    checkLimit(limit);
-    const { below } = this.#tree;
-    if (below.count !== undefined) return overlaidCount(below, [this.#fresh, this.#settling], MARKS, { from, to, limit });
+    if (this.#tree.below.count !== undefined) return this.#overlaid(limit).count(from, to, limit);
     const { rows, more } = this.range(from, to, limit);
     return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
   }
@@ -230,13 +230,20 @@ class JournaledStorage implements Journaled {
     if (this.#closing !== undefined) throw new ConcordError("stopping", "the storage is closed");
   }
 
+  #overlaid(limit: number): Overlaid {
+    this.#checkOpen();
+    checkLimit(limit);
+    return new Overlaid(this.#tree.below, [this.#fresh, this.#settling], MARKS);
+  }
+
   /** Makes what waits durable, one record after the other, until nothing waits. */
   async #drain(): Promise<void> {
-    while (this.#waiting.length > 0 || this.#makesRoom) {
-      const [group, makesRoom] = [this.#waiting, this.#makesRoom];
+    while (this.#waiting.length > 0 || this.#makesRoom || this.#isOverdue) {
+      const [group, makesRoom, isOverdue] = [this.#waiting, this.#makesRoom, this.#isOverdue];
       this.#waiting = [];
-      this.#makesRoom = false;
+      this.#makesRoom = this.#isOverdue = false;
       try {
+        if (isOverdue) await this.#settleSoon();
         await this.#writeGroup(group);
         if (makesRoom) await this.#makeRoom();
         for (const { resolve } of group) resolve();
@@ -251,6 +258,7 @@ class JournaledStorage implements Journaled {
   /** What a transaction frees is to be had in the one after the next: the mark once more is the next. */
   async #makeRoom(): Promise<void> {
     await this.#settleAll();
+    await this.#medium.shorten?.();
     await this.#tree.below.write(encodeMark({ number: this.#number, salt: this.#salt }));
   }
 
@@ -259,45 +267,53 @@ class JournaledStorage implements Journaled {
     const batches = group.map(({ batch }) => batch);
     const rowsBytes = group.reduce((sum, waiting) => sum + waiting.rowsBytes, 0);
     if (rowsBytes === 0) return;
-    const { recordBytesMax, halfBytes } = this.#limits;
-    if (rowsBytes > recordBytesMax - JOURNAL_HEAD_BYTES) {
-      await this.#settleAll();
-      // Whoever has handed it over has spent some milliseconds on it already.
-      await nextRound();
-      await this.#tree.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
-      return this.#noteChanges(batches);
-    }
-    if (this.#position + JOURNAL_HEAD_BYTES + rowsBytes > halfBytes) {
-      await this.#waitUntilSettled();
-      this.#settle();
-    }
-    const record = encodeJournalRecord(this.#buffer, this.#number + 1, this.#salt, batches);
-    const written = this.#medium.write(record, this.#half * halfBytes + this.#position);
-    // The disk is at work, and this thread has time.
-    this.#fresh.orderSome();
-    await written;
-    for (const batch of batches) this.#fresh.apply(RowPack.of(batch));
-    this.#noteChanges(batches);
+    const bytes = JOURNAL_HEAD_BYTES + rowsBytes;
+    const { recordBytesMax, halfBytes, rowsMax } = this.#limits;
+    const isInBurst = this.#half.isBurst || this.#settling.size > 2 * rowsMax;
+    if (bytes > halfBytes || (bytes > recordBytesMax && !isInBurst && !batches.some(isScattered))) return this.#writeToTree(batches);
+    if (!this.#half.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#settleSoon(true);
+    if (bytes > recordBytesMax) batches.forEach(checkRows);
+    const packs = batches.map((batch) => RowPack.of(batch));
+    if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, halfBytes));
+    const record = encodeJournalRecord(this.#buffer, this.#number + 1, this.#salt, packs);
+    await this.#medium.write(record, this.#half.place(bytes, performance.now()));
+    for (const pack of packs) this.#fresh.apply(pack);
     this.#number += 1;
-    this.#position += blockAfter(record.length);
-    if (this.#fresh.size >= this.#rowsEnough && this.#settling.size === 0) this.#settle();
+    if (this.#half.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#settling.size === 0) this.#settle(true);
   }
 
-  /** These are durable. */
-  #noteChanges(batches: readonly StorageBatch[]): void {
+  async #writeToTree(batches: readonly StorageBatch[]): Promise<void> {
+    await this.#settleAll();
+    // Whoever has handed it over has spent some milliseconds on it already.
+    await nextRound();
+    await this.#tree.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
     for (const batch of batches) this.#recent.change(batch);
   }
 
-  /** Begins to hand the newest rows to the tree, and turns to the other half, of which the tree has everything. */
-  #settle(): void {
-    [this.#settling, this.#fresh] = [this.#fresh, this.#settling];
-    this.#half = this.#half === 0 ? 1 : 0;
-    this.#settlingBytes = this.#position;
-    this.#position = 0;
-    this.#rowsEnough = Math.min(this.#limits.rowsMax, 2 * this.#rowsEnough);
-    this.#settled = handOver(this.#tree, this.#settling.table, encodeMark({ number: this.#number, salt: this.#salt })).then(
+  /** Resolves with whether this half has become one of a burst. */
+  async #beginBurst(): Promise<boolean> {
+    if (!this.#half.mayBecomeBurst(this.#fresh, performance.now()) || (await this.#medium.lengthen?.()) !== true) return false;
+    this.#half.isBurst = true;
+    this.#burstEnd = setTimeout(() => {
+      this.#isOverdue = true;
+      this.#draining ??= this.#drain();
+    }, this.#limits.burst!.forMs).unref();
+    return true;
+  }
+
+  /** Begins to hand the newest rows to the tree, and turns to the other half, of which the tree has everything. `isFull`: writes keep coming. */
+  #settle(isFull: boolean): void {
+    // The memory of a burst is kept only while one follows the other.
+    [this.#settling, this.#fresh] = [this.#fresh, isFull ? this.#settling : new Memtable()];
+    this.#settlingBytes = this.#half.bytes;
+    this.#half = this.#half.next();
+    clearTimeout(this.#burstEnd);
+    this.#isOverdue = false;
+    const mark = encodeMark({ number: this.#number, salt: this.#salt });
+    this.#settled = handOver(this.#tree, this.#settling, mark, (part) => this.#recent.change(part, ENTRY)).then(
       () => {
-        this.#settling.clear();
+        if (this.#half.isBurst) this.#settling.clear();
+        else this.#settling = new Memtable();
         this.#settlingBytes = 0;
       },
       (error: unknown) => {
@@ -306,15 +322,19 @@ class JournaledStorage implements Journaled {
     );
   }
 
+  /** The same when the tree has the rows before. */
+  async #settleSoon(isFull = false): Promise<void> {
+    await this.#waitUntilSettled();
+    if (this.#fresh.size > 0) this.#settle(isFull);
+  }
+
   async #waitUntilSettled(): Promise<void> {
     await this.#settled;
     this.#checkSound();
   }
 
   async #settleAll(): Promise<void> {
-    await this.#waitUntilSettled();
-    if (this.#fresh.size === 0) return;
-    this.#settle();
+    await this.#settleSoon();
     await this.#waitUntilSettled();
   }
 
@@ -324,8 +344,11 @@ class JournaledStorage implements Journaled {
 
   async #release(): Promise<void> {
     await this.#draining;
+    clearTimeout(this.#burstEnd);
     // What cannot be handed over now is in the journal, and is at the next opening.
-    await this.#settleAll().catch(() => undefined);
+    await this.#settleAll()
+      .then(() => this.#medium.shorten?.())
+      .catch(() => undefined);
     try {
       await this.#medium.close();
     } finally {

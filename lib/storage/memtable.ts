@@ -1,194 +1,153 @@
 /**
  * Rows that lie over those of another storage: what the journal holds and the tree does not yet.
  *
- * Some fifty thousand rows, and more only while the tree is slow. Rows whose keys begin with the same character are of one kind. Keys of a kind are put in
- * order when somebody asks for a range of it, because most writes are followed by another write, and most kinds are never listed; those that come later are
- * merged into that order. A page looks at no more of them than it is long.
+ * Some fifty thousand rows, and in a burst of writes (journal-half.ts) a few times as many. A key that is written again takes no more room. Rows whose keys
+ * begin with the same character are of one kind; a range of a kind that is not here costs nothing.
  */
-import { firstAtOrAfter } from "../core/data/bytes.ts";
-import { DamagedRecordError } from "../core/rows/damaged.ts";
-import type { StorageKey, StoragePage, StorageReader } from "../core/ports.ts";
-import type { RowPack } from "../core/rows/row-pack.ts";
-import { NO_ROW, RowTable } from "../core/rows/row-table.ts";
-
-type Row = StoragePage["rows"][number];
-
-/** After so many rows of any kind the new keys are put in order: that takes a millisecond or two. */
-const ORDERED_ROWS = 8_000;
+import { INDEX } from "../core/data/layout.ts";
+import type { Storage, StorageKey } from "../core/ports.ts";
+import { RowPack } from "../core/rows/row-pack.ts";
+import { Expected, NO_ROW, RowTable } from "../core/rows/row-table.ts";
+import { expectBlock, IndexRows, isIndexKey, isIndexRow } from "./index-rows.ts";
+import { RowOrder } from "./row-order.ts";
 
 const KINDS = 256;
 
-/** The keys of one kind in order, as far as the table had come: up to this place, and so many rows. */
-interface Order {
-  readonly keys: readonly StorageKey[];
-  readonly end: number;
-  readonly rows: number;
+/** A part for the tree ends with so many bytes, however few rows it has. */
+const PART_BYTES = 2 * 1024 * 1024;
+
+const FETCHED_FROM_ROWS = 16;
+const [expectedRows, expectedBlocks] = [new Expected(), new Expected()];
+
+export interface KeysWanted {
+  /** The last one first. */
+  readonly isBack?: boolean;
+  readonly withRemoved?: boolean;
 }
 
 export class Memtable {
-  readonly table = new RowTable();
-  /** By the first byte of the keys: where in the table the last batch with a row of that kind ends; 0 when there is none. */
-  readonly #ends = new Int32Array(KINDS);
-  readonly #orders = new Map<number, Order>();
+  /** How often a row was removed, those of the index apart. */
+  removals = 0;
+  /** All rows but those of the index. */
+  readonly #table = new RowTable();
+  /** Of each key its first row. */
+  readonly #order = new RowOrder(this.#table.rows);
+  readonly #index = new IndexRows();
+  /** By the first byte of a key: whether there is any like it. */
+  readonly #kinds = new Uint8Array(KINDS);
 
+  /** How many keys it holds or removes. */
   get size(): number {
-    return this.table.size;
+    return this.#table.size + this.#index.size;
+  }
+
+  /** What they take in memory, about. */
+  get bytes(): number {
+    return this.#table.rows.end + this.#index.bytes;
   }
 
   /** Null when the key is removed, undefined when the table does not know of it. */
   get(key: StorageKey): Uint8Array | null | undefined {
-    return this.table.get(key);
+    return isIndexKey(key) ? this.#index.get(key) : this.#table.get(key);
   }
 
   /** Whether it holds the key or removes it. No value is copied for that. */
   knows(key: StorageKey): boolean {
-    return this.table.find(key) !== NO_ROW;
+    return isIndexKey(key) ? this.#index.knows(key) : this.#table.find(key) !== NO_ROW;
   }
 
   apply(batch: RowPack): void {
-    this.table.setAll(batch);
-    const { end } = this.table.rows;
-    for (let row = 0; row < batch.end; row = batch.after(row)) this.#ends[batch.kindOf(row)] = end;
+    const table = this.#table;
+    this.#fetchFor(batch);
+    for (let row = 0; row < batch.end; row = batch.after(row)) {
+      this.#kinds[batch.kindOf(row)] = 1;
+      if (isIndexRow(batch, row)) {
+        this.#index.set(batch, row);
+        continue;
+      }
+      const held = table.findRow(batch, row);
+      const place = table.setRow(batch, row, held);
+      if (held === NO_ROW) this.#order.add(place);
+      if (batch.valueBytes(row) < 0) this.removals++;
+    }
   }
 
+  /** Begins anew in the same memory. */
   clear(): void {
-    this.table.clear();
-    this.#ends.fill(0);
-    this.#orders.clear();
+    for (const part of [this.#table, this.#order, this.#index]) part.clear();
+    this.#kinds.fill(0);
+    this.removals = 0;
   }
 
-  /** So that not all of it is left for the moment when the order is needed again. */
-  orderSome(): void {
-    for (const [kind, { rows }] of this.#orders) if (this.table.rows.length - rows >= ORDERED_ROWS) this.#keysOf(kind);
+  /** As `RowTable.fetch`. */
+  fetch(expected: Expected): void {
+    this.#table.fetch(expected);
   }
 
-  /** All keys from `from` to before `to` in order, removed ones too, and perhaps others of their kinds. */
-  keys(from: StorageKey, to: StorageKey): readonly StorageKey[] {
-    const lists: (readonly StorageKey[])[] = [];
+  #fetchFor(batch: RowPack): void {
+    if (batch.length < FETCHED_FROM_ROWS) return;
+    expectedRows.count = expectedBlocks.count = 0;
+    for (let row = 0; row < batch.end; row = batch.after(row)) {
+      if (!isIndexRow(batch, row)) expectedRows.addRow(batch, row);
+      else if (batch.valueBytes(row) < 0) expectBlock(expectedBlocks, batch, row);
+    }
+    this.#table.fetch(expectedRows);
+    this.#index.fetch(expectedBlocks);
+  }
+
+  /** False when it certainly knows of no key from `from` to before `to`. */
+  mayKnow(from: StorageKey, to: StorageKey): boolean {
     // A range mostly ends with the first letter of the next kind, of which it holds nothing then.
-    const end = to === "" ? 0 : Math.min(KINDS, to.charCodeAt(0) + (to.length > 1 ? 1 : 0));
-    for (let kind = from === "" ? 0 : from.charCodeAt(0); kind < end; kind++) if (this.#ends[kind] !== 0) lists.push(this.#keysOf(kind));
-    return lists.length === 1 ? lists[0]! : lists.flat();
+    const end = to === "" ? 0 : to.charCodeAt(0) + (to.length > 1 ? 1 : 0);
+    return this.#kinds.subarray(from === "" ? 0 : from.charCodeAt(0), end).includes(1);
   }
 
-  /** In order. What is in order already is only gone through. */
-  #keysOf(kind: number): readonly StorageKey[] {
-    const { keys: before = [], end = 0 } = this.#orders.get(kind) ?? {};
-    if (end >= this.#ends[kind]!) return before;
-    const added = this.table.keys(end, kind).sort();
-    const keys = added.length === 0 ? before : before.concat(added).sort();
-    this.#orders.set(kind, { keys, end: this.table.rows.end, rows: this.table.rows.length });
-    return keys;
+  /** The keys from `from` to before `to`, as lists of which each is in order. To be read before the table changes. */
+  keys(from: StorageKey, to: StorageKey, { isBack = false, withRemoved = false }: KeysWanted = {}): Iterator<StorageKey, undefined>[] {
+    if (!this.mayKnow(from, to)) return [];
+    const others = this.#keys(from, to, isBack, withRemoved);
+    return from.charAt(0) <= INDEX && to > INDEX ? [others, this.#index.keys(from, to, isBack, withRemoved)] : [others];
   }
-}
 
-/** A page of the range as it is when the tables, the first above the second and so on, lie over the storage; `hidden` keys are in none. */
-export function overlaidPage(
-  below: StorageReader,
-  tables: readonly Memtable[],
-  hidden: readonly StorageKey[],
-  from: StorageKey,
-  to: StorageKey,
-  limit: number,
-): StoragePage {
-  const above = new KeysInOrder([...tables.map((table) => table.keys(from, to)), hidden], from, to);
-  if (above.next === undefined) return below.range(from, to, limit);
-  const isAbove = (key: StorageKey): boolean => hidden.includes(key) || tables.some((table) => table.knows(key));
-  const valueAbove = (key: StorageKey): Uint8Array | undefined => {
-    for (const table of tables) {
-      const value = table.get(key);
-      if (value !== undefined) return value ?? undefined;
+  /**
+   * What the tree has to be given, but for one key, in parts of so many rows at the most; the last is returned. First come all other rows in order, then
+   * those of the index. Each part is made when the tree has the one before; the table is not to change meanwhile.
+   */
+  *parts(rowsMax: number, tree: Storage, without: StorageKey | undefined): Generator<RowPack, RowPack> {
+    const left = without === undefined ? NO_ROW : this.#table.find(without);
+    const firstBytes = Math.min(this.bytes, PART_BYTES);
+    let part = new RowPack(firstBytes);
+    for (let at = this.#copyTo(part, 0, rowsMax, left); at !== undefined; at = this.#copyTo(part, at, rowsMax, left)) {
+      yield part;
+      part = new RowPack(firstBytes);
+    }
+    for (let at = this.#index.copyTo(part, 0, rowsMax, tree); at !== undefined; at = this.#index.copyTo(part, at, rowsMax, tree)) {
+      yield part;
+      part = new RowPack(part.end);
+    }
+    return part;
+  }
+
+  /** As `IndexRows.copyTo`. `left`: the row that is left out. */
+  #copyTo(part: RowPack, from: number, rowsMax: number, left: number): number | undefined {
+    const { places } = this.#order;
+    for (let at = from; at < places.length; at++) {
+      const row = this.#table.latestOf(places[at]!);
+      if (row === left) continue;
+      if (part.length >= rowsMax || part.end >= PART_BYTES) return at;
+      part.addRow(this.#table.rows, row);
     }
     return undefined;
-  };
-  const rows: Row[] = [];
-  /** The key above that was taken last, or that is removed or hidden. */
-  let passed: StorageKey | undefined;
-  /** One row more than fits is enough to tell that there are more. */
-  const takeUpTo = (last: StorageKey | undefined): void => {
-    for (; above.next !== undefined && rows.length <= limit && (last === undefined || above.next <= last); above.advance()) {
-      passed = above.next;
-      const value = valueAbove(above.next);
-      if (value !== undefined) rows.push({ key: above.next, value });
+  }
+
+  *#keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
+    const { rows } = this.#table;
+    const { places } = this.#order;
+    const [first, end] = [this.#order.firstFrom(from), this.#order.firstFrom(to)];
+    for (let done = 0; done < end - first; done++) {
+      const row = this.#table.latestOf(places[isBack ? end - 1 - done : first + done]!);
+      if (withRemoved || rows.valueBytes(row) >= 0) yield rows.keyOf(row);
     }
-  };
-  let part: Part = { rows: [], rest: from };
-  while (part.rest !== undefined && rows.length < limit) {
-    part = partBelow(below, isAbove, part.rest, to, limit - rows.length);
-    for (const row of part.rows) {
-      takeUpTo(row.key);
-      if (passed !== row.key) rows.push(row);
-    }
-    if (part.rest === undefined) takeUpTo(undefined);
+    return undefined;
   }
-  if (rows.length > limit) return { rows: rows.slice(0, limit), more: true };
-  if (part.rest === undefined) return { rows, more: false };
-  for (; above.next !== undefined; above.advance()) if (valueAbove(above.next) !== undefined) return { rows, more: true };
-  return { rows, more: hasRowBesides(below, isAbove, part.rest, to) };
-}
-
-/** The keys of several lists, each in order, as one list in which each key stands once; of it the part from `from` to before `to`. */
-class KeysInOrder {
-  /** Undefined behind the last. */
-  next: StorageKey | undefined;
-  readonly #lists: readonly { readonly keys: readonly StorageKey[]; at: number }[];
-  readonly #to: StorageKey;
-
-  constructor(lists: readonly (readonly StorageKey[])[], from: StorageKey, to: StorageKey) {
-    this.#lists = lists.map((keys) => ({ keys, at: firstAtOrAfter(keys, from) }));
-    this.#to = to;
-    this.#find();
-  }
-
-  advance(): void {
-    for (const list of this.#lists) if (list.keys[list.at] === this.next) list.at++;
-    this.#find();
-  }
-
-  #find(): void {
-    this.next = undefined;
-    for (const { keys, at } of this.#lists) {
-      const key = keys[at];
-      if (key !== undefined && key < this.#to && (this.next === undefined || key < this.next)) this.next = key;
-    }
-  }
-}
-
-interface Part {
-  readonly rows: readonly Row[];
-  /** From where on the range goes on; undefined at its end. */
-  readonly rest: StorageKey | undefined;
-}
-
-/** Some rows of the range. A damaged one that another has taken the place of is passed over: to write anew is how it is healed. */
-function partBelow(below: StorageReader, isAbove: (key: StorageKey) => boolean, from: StorageKey, to: StorageKey, limit: number): Part {
-  try {
-    const { rows, more } = below.range(from, to, limit);
-    const last = rows.at(-1);
-    return { rows, rest: more && last !== undefined ? after(last.key) : undefined };
-  } catch (error) {
-    if (!(error instanceof DamagedRecordError) || !isAbove(error.key)) throw error;
-    // It is the first damaged one of at most as many rows as may be.
-    return { rows: below.range(from, error.key, limit).rows, rest: after(error.key) };
-  }
-}
-
-/** Whether the range holds a row below that no key above takes the place of; a damaged one is a row. */
-function hasRowBesides(below: StorageReader, isAbove: (key: StorageKey) => boolean, from: StorageKey, to: StorageKey): boolean {
-  try {
-    for (let rest: StorageKey | undefined = from; rest !== undefined;) {
-      const part: Part = partBelow(below, isAbove, rest, to, 1);
-      if (part.rows.some(({ key }) => !isAbove(key))) return true;
-      rest = part.rest;
-    }
-    return false;
-  } catch (error) {
-    if (error instanceof DamagedRecordError) return true;
-    throw error;
-  }
-}
-
-/** The first key behind this one. */
-function after(key: StorageKey): StorageKey {
-  return `${key}\0`;
 }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { diskBytes } from "./free-space.ts";
 import { JOURNAL_FILE } from "./journal-file.ts";
 import { blockAfter } from "./journal-record.ts";
-import { JOURNAL_LIMITS } from "./journaled.ts";
+import { JOURNAL_LIMITS } from "./journal-half.ts";
 
 const DELETIONS_BYTES = 1024 * 1024;
 

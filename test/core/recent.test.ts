@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { digestAfter, encodeSiblings, lastingTypeAt } from "../../lib/core/data/codec.ts";
 import { Context } from "../../lib/core/data/context.ts";
 import { formatDot, type Dot } from "../../lib/core/data/dot.ts";
-import { RecentDeletions, RecentRemovals } from "../../lib/core/store/recent.ts";
+import { RecentDeletions } from "../../lib/core/store/recent.ts";
+import { RecentRemovals } from "../../lib/core/store/removals.ts";
 import { Ring } from "../../lib/core/data/ring.ts";
 import { holds } from "../support/property.ts";
 import { dots } from "../support/stores.ts";
@@ -107,4 +109,30 @@ test("removals: a write that the disk has lost is no reason any more; what it re
   t.deepEqual(unheard(removals, [a1, a2]), [formatDot(a1)]);
   removals.add(a3, "k", [a6]);
   t.is(removals.size, 2, "as many as before");
+});
+
+test("removals: those that were not decoded are remembered as the others are, however long their keys and values", (t) => {
+  const step = fc.tuple(fc.constantFrom("k", "l\xff", "m".repeat(70), "n".repeat(300)), fc.constantFrom(0, 64, 65, 200), fc.nat(9));
+  holds(
+    t,
+    fc.property(fc.nat(6), fc.array(step, { maxLength: 25, size: "max" }), (max, steps) => {
+      const [packed, plain] = [new RecentRemovals(max), new RecentRemovals(max)];
+      const heard = new Context();
+      for (const [i, [key, length, choice]] of steps.entries()) {
+        const [dot, by] = [
+          { ...a1, counter: 2 * i + 1 },
+          { incarnation: "bbbbbbb\xff", counter: 2 ** 31 + i },
+        ];
+        const written = { writer: "n", stamp: { ms: i, tick: 200 }, contentType: "text/plain", value: Buffer.alloc(length, i) };
+        const record = encodeSiblings([{ ...written, dot, expiresAtMs: 0, digest: "d".repeat(16) }]);
+        if (choice === 0) packed.add(dot, key, [by], written);
+        else packed.addStored({ dot, record, digestAt: digestAfter(record, lastingTypeAt(record)) }, key, by);
+        plain.add(dot, key, [by], written);
+        if (choice === 1) for (const removals of [packed, plain]) removals.forget([by]);
+        if (choice < 8) heard.add(choice < 6 ? dot : by);
+        const told = (removals: RecentRemovals) => [removals.of(key), removals.keys(), removals.unheardBy(heard, new Set(["k"]))];
+        assert.deepEqual(told(packed), told(plain));
+      }
+    }),
+  );
 });

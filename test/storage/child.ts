@@ -4,6 +4,7 @@
  *   hold    opens, says so, and stays until it is killed
  *   count   writes batch after batch, and says each that is acknowledged
  *   compact the same, and makes its file smaller all the while
+ *   burst   the same as count, with so many rows that the journal grows
  *   fill    writes until the disk is full, and reports
  */
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -31,6 +32,13 @@ export function countedBatch(number: number): StorageChange[] {
   return [...rows, { key: "last", value: Buffer.from(String(number)) }];
 }
 
+/** One batch of a burst: the same five hundred keys as eighty batches before. */
+export function burstBatch(number: number): StorageChange[] {
+  const value = Buffer.alloc(180, `${number} `);
+  const rows = Array.from({ length: 500 }, (_, row) => ({ key: `row ${number % 80} ${row}`, value }));
+  return [...rows, { key: "last", value: Buffer.from(String(number)) }];
+}
+
 async function compactForEver(storage: DiskStorage): Promise<void> {
   for (;;) await storage.compact(new AbortController().signal);
 }
@@ -47,10 +55,10 @@ export async function main(what: string | undefined, folder: string, engine: Dis
   say({ open: true });
   if (what === "hold") {
     setInterval(() => storage.get("a"), 1_000);
-  } else if (what === "count" || what === "compact") {
+  } else if (what === "count" || what === "compact" || what === "burst") {
     if (what === "compact") void compactForEver(storage as DiskStorage);
     for (let number = 0; ; number++) {
-      await storage.write(countedBatch(number));
+      await storage.write(what === "burst" ? burstBatch(number) : countedBatch(number));
       say({ acknowledged: number });
     }
   } else {

@@ -1,15 +1,16 @@
 /** The contract on the storage of a data folder, tree and journal, and what only a folder does: processes that are killed, formats, files that are damaged or gone. */
-import { readFile, rm, truncate, writeFile } from "node:fs/promises";
+import { readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { JOURNAL_FILE } from "../../lib/storage/journal-file.ts";
+import { SHORT_JOURNAL_BYTES } from "../../lib/storage/journal-half.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
 import { hexOf } from "../support/bytes.ts";
-import { countedBatch } from "./child.ts";
+import { burstBatch, countedBatch } from "./child.ts";
 import { fillUnderLimit, folderEngine, scratch, startChild } from "./disk.ts";
 
 testStorage(folderEngine("data folder", "disk"));
@@ -53,6 +54,31 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
     }
   });
 }
+
+test("data folder: killed in a burst, it is of format 3 and has all that was acknowledged; once opened, it is of format 2 again", async (t) => {
+  let folder: string;
+  let acknowledged: number;
+  const formOf = async (): Promise<unknown> => ({
+    format: (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format,
+    isLong: (await stat(join(folder, JOURNAL_FILE))).size > SHORT_JOURNAL_BYTES,
+  });
+  // On a machine that is busy with others' work, a half may take too long to fill.
+  for (let tries = 3; ; tries--) {
+    folder = join(await scratch(t), "data");
+    acknowledged = await killAfter(t, folder, 200, "burst");
+    if (tries === 0 || (await stat(join(folder, JOURNAL_FILE))).size > SHORT_JOURNAL_BYTES) break;
+  }
+  t.deepEqual(await formOf(), { format: 3, isLong: true });
+  const storage = await openDiskStorage({ folder });
+  t.teardown(() => storage.close());
+  t.deepEqual(await formOf(), { format: 2, isLong: false });
+  const last = Number(text(storage.get("last")));
+  t.true(last >= acknowledged, `${last} is there, ${acknowledged} was acknowledged`);
+  for (let number = last - 79; number <= last; number++) {
+    const wrong = burstBatch(number).find(({ key, value }) => key !== "last" && text(storage.get(key)) !== text(value));
+    t.is(wrong?.key, undefined);
+  }
+});
 
 test("data folder: one of the format before the journal is taken as it is, and no older program opens it any more", async (t) => {
   const folder = join(await scratch(t), "data");

@@ -81,8 +81,8 @@ test("folder: somebody else's is refused, and left as it is", async (t) => {
 
 test("folder: a newer format is refused, naming both", async (t) => {
   const folder = await scratch(t);
-  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 3 }));
-  await refused(t, folder, "newer-format", /newer Concord \(storage format 3; this one reads 2 at most\): start that version/);
+  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 4 }));
+  await refused(t, folder, "newer-format", /newer Concord \(storage format 4; this one reads 3 at most\): start that version/);
 });
 
 for (const marker of [

@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
-import { RowTable } from "../../lib/core/rows/row-table.ts";
+import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { handOver } from "../../lib/storage/hand-over.ts";
+import { Memtable } from "../../lib/storage/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory.ts";
 import { put, rowsOf, type Row } from "../contract/storage-engine.ts";
 import { holdsAsync } from "../support/property.ts";
@@ -26,10 +27,10 @@ function watched(storage: Storage): { readonly below: Storage; readonly states: 
 }
 
 /** Each row has had another value before. */
-function tableOf(rows: readonly StorageChange[]): RowTable {
-  const table = new RowTable();
-  for (const { key } of rows) table.set(key, "outdated");
-  for (const { key, value } of rows) table.set(key, value);
+function tableOf(rows: readonly StorageChange[]): Memtable {
+  const table = new Memtable();
+  table.apply(RowPack.of(rows.map(({ key }) => ({ key, value: undefined }))));
+  table.apply(RowPack.of(rows));
   return table;
 }
 

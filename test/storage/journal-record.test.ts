@@ -43,10 +43,10 @@ function journalOf(records: readonly Buffer[], ground: number): Buffer {
   return journal;
 }
 
-const plain = (records: ReturnType<typeof findJournalRecords>) =>
+const plain = (records: readonly { readonly number: number; readonly changes: Iterable<StorageChange> }[]) =>
   records.map(({ number, changes }) => ({
     number,
-    rows: changes.map(({ key, value }) => [key, value && Buffer.from(value).toString("hex")]),
+    rows: Array.from(changes, ({ key, value }) => [key, value && Buffer.from(value).toString("hex")]),
   }));
 
 test("records come back by their numbers, in whatever order they lie; those under another salt do not", (t) => {

@@ -8,11 +8,14 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { indexAt } from "../../lib/core/data/layout.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Prng } from "../../lib/sim/prng.ts";
-import { openJournaled, type JournalLimits, type JournalMedium } from "../../lib/storage/journaled.ts";
+import { JournalHalf, type JournalLimits } from "../../lib/storage/journal-half.ts";
+import { openJournaled, type JournalMedium } from "../../lib/storage/journaled.ts";
+import { Memtable } from "../../lib/storage/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory.ts";
 import { QuickDisk } from "../../lib/storage/quick-disk.ts";
 import { RecentValues } from "../../lib/storage/recent-values.ts";
@@ -23,6 +26,12 @@ import { holds, holdsAsync } from "../support/property.ts";
 
 /** So small that every run turns to the other half many times. */
 const LIMITS: JournalLimits = { recordBytesMax: 6_000, halfBytes: 16_384, rowsMax: 12 };
+/** The same with halves that grow. */
+const BURSTS: JournalLimits = {
+  ...LIMITS,
+  rowsMax: 24,
+  burst: { withinMs: Infinity, forMs: 1e9, stretchesMax: 3, memoryBytesMax: 40_000 },
+};
 const SECTOR_BYTES = 512;
 const ALL = ["", "\xff\xff\xff\xff\xff"] as const;
 
@@ -30,6 +39,10 @@ const ALL = ["", "\xff\xff\xff\xff\xff"] as const;
 class Ground {
   readonly tree = createMemoryStorage();
   journal: Buffer | undefined;
+  /** Of the journal, before it was cut back. */
+  longest = 0;
+  /** How likely the journal may grow when it asks. */
+  lengthens = 1;
   /** Steps that reach the disk before the one in whose middle this life ends. */
   stepsLeft = Infinity;
   /** Called when it ends. */
@@ -97,6 +110,12 @@ class Ground {
           if (isWhole || this.#prng.chance(0.7)) record.copy(after, at + from, from, Math.min(from + SECTOR_BYTES, record.length));
         this.journal = after;
         await (isWhole ? new Promise(setImmediate) : NEVER);
+      },
+      lengthen: async () => this.#prng.chance(this.lengthens),
+      shorten: async () => {
+        if (life !== this.#life) await NEVER;
+        this.longest = Math.max(this.longest, this.journal!.length);
+        this.journal = this.journal!.subarray(0, 2 * LIMITS.halfBytes);
       },
       close: async () => undefined,
     };
@@ -210,24 +229,27 @@ const burst = fc.array(
 const life = fc.record({ crashAt: fc.integer({ min: 0, max: 40 }), bursts: fc.array(burst, { maxLength: 30 }) });
 
 test("after any crash there is what was acknowledged, and of the rest a beginning", async (t) => {
+  let longest = 0;
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(life, { minLength: 1, maxLength: 6 }), fc.nat(), async (lives, seed) => {
+      const limits = seed % 2 === 0 ? LIMITS : BURSTS;
       const ground = new Ground(seed);
+      ground.lengthens = 0.8;
       const keys = new Prng(`keys ${seed}`);
       let number = 0;
       let present: Row[] = [];
       for (const { crashAt, bursts } of lives) {
         const crashed = new Promise<undefined>((resolve) => (ground.onCrash = () => resolve(undefined)));
         ground.stepsLeft = crashAt;
-        const storage = await Promise.race([ground.open(), crashed]);
+        const storage = await Promise.race([ground.open(limits), crashed]);
         /** The rows after each batch of this life. */
         const states = [present];
         let acknowledged = 0;
         for (const sizes of storage === undefined ? [] : bursts) {
           const writes = sizes.map((rows) => {
             const batch = rows.map((size): StorageChange => {
-              const key = `k${keys.below(30)}`;
+              const key = keys.chance(0.6) ? `k${keys.below(20)}` : indexAt("aaaaaaaa", 10 + keys.below(12));
               return keys.chance(0.2) ? { key, value: undefined } : put(key, `${++number} `.padEnd(size, "v"));
             });
             states.push(applied(states.at(-1)!, batch));
@@ -243,9 +265,11 @@ test("after any crash there is what was acknowledged, and of the rest a beginnin
         assert.notEqual(kept, undefined, `${acknowledged} of ${states.length - 1} batches were acknowledged; there is ${brief(after)}`);
         present = states[kept!]!;
       }
+      longest = Math.max(longest, ground.longest);
     }),
     { numRuns: 400 },
   );
+  t.true(longest > 2 * LIMITS.halfBytes && longest <= 6 * LIMITS.halfBytes, `the journal took ${longest} bytes`);
 });
 
 function applied(rows: readonly Row[], batch: readonly StorageChange[]): Row[] {
@@ -338,6 +362,46 @@ test("one damaged mark is enough to go on, two are not", async (t) => {
   flip(ground, first);
   flip(ground, second);
   await t.throwsAsync(ground.open(), { code: "damaged", message: /cannot be read/ });
+});
+
+const manyRows = (count: number): StorageChange[] => Array.from({ length: count }, (_, i) => put(`k${i}`, "v"));
+
+test("a half grows when it has filled quickly with many rows of which few are removals", (t) => {
+  const mayGrow = (rows: readonly StorageChange[], afterMs: number): boolean => {
+    const [half, table] = [new JournalHalf({ ...BURSTS, burst: { ...BURSTS.burst!, withinMs: 100 } }), new Memtable()];
+    half.place(100, 1_000);
+    half.place(100, 1_050);
+    table.apply(RowPack.of(rows));
+    return half.mayBecomeBurst(table, 1_000 + afterMs);
+  };
+  const removals = manyRows(8).map(({ key }) => ({ key, value: undefined }));
+  t.deepEqual(
+    [mayGrow(manyRows(8), 100), mayGrow(manyRows(8), 101), mayGrow(manyRows(7), 100), mayGrow(removals, 100)],
+    [true, false, false, false],
+  );
+});
+
+test("a burst that ends by itself: the tree is given its rows when its time is over, and a large batch has not waited for that", async (t) => {
+  const ground = new Ground(1);
+  const storage = await ground.open({ ...BURSTS, burst: { ...BURSTS.burst!, forMs: 1 } });
+  await storage.write(manyRows(30));
+  while (ground.tree.get("k9") === undefined) await new Promise(setImmediate);
+  await storage.close();
+  const lasting = await ground.open(BURSTS);
+  await lasting.write([...manyRows(30), put("small", "v")]);
+  await lasting.write([put("large", "v".repeat(2 * LIMITS.recordBytesMax))]);
+  t.deepEqual(rowsOf(ground.tree, "l", "t"), []);
+  t.is((await ground.open()).get("large")?.length, 2 * LIMITS.recordBytesMax);
+});
+
+test("a large batch goes straight to the tree if its keys are in order, and to the journal if they are not", async (t) => {
+  for (const step of [1, 7]) {
+    const ground = new Ground(1);
+    const storage = await ground.open({ ...LIMITS, rowsMax: 1_000 });
+    await storage.write(RowPack.of(Array.from({ length: 16 }, (_, i) => put(`e${10 + ((step * i) % 16)}`, "v".repeat(500)))));
+    t.is(rowsOf(ground.tree, "e", "f").length, step === 1 ? 16 : 0);
+    t.is(rowsOf(await ground.open(), "e", "f").length, 16);
+  }
 });
 
 test("closing hands everything to the tree", async (t) => {

@@ -8,7 +8,7 @@ import { markAsUntransferable } from "node:worker_threads";
 const View = (Buffer as unknown as Record<symbol, new (memory: ArrayBufferLike, at: number, length: number) => Buffer>)[Symbol.species]!;
 
 /** From so many bytes on the engine copies faster than a loop here. */
-const NATIVE_FROM_BYTES = 112;
+const NATIVE_FROM_BYTES = 256;
 
 /** A piece of memory, to be read and written by bytes or by words. */
 export class Memory {

@@ -34,6 +34,11 @@ export function incarnationLow32(incarnation: Incarnation): number {
   return readUint32(incarnation, 4);
 }
 
+/** The other half. */
+export function incarnationHigh32(incarnation: Incarnation): number {
+  return readUint32(incarnation, 0);
+}
+
 export function dotKey(incarnation: Incarnation, counter: number): DotKey {
   return incarnation + uint32Chars(counter);
 }

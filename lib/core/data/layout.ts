@@ -13,7 +13,7 @@
  * All but d, e and q can be computed from e, which is done when they disagree (store/store-open.ts).
  */
 import { charsOfBytes } from "./bytes.ts";
-import type { DotKey, Incarnation } from "./dot.ts";
+import { incarnationHigh32, incarnationLow32, type Dot, type DotKey, type Incarnation } from "./dot.ts";
 import type { StorageKey } from "../ports.ts";
 
 /** A user's key as a byte string: its UTF-8 bytes, one a character. */
@@ -27,6 +27,9 @@ export const INDEX = "i";
 export const MARK = "q";
 export const EXPIRY = "x";
 export const SEVERAL = "s";
+
+/** Its letter, the incarnation, the counter. */
+export const INDEX_KEY_BYTES = 1 + 8 + 4;
 
 /** The first key after all keys with this prefix; prefixes end in a character under 255. */
 export function prefixEnd(prefix: string): StorageKey {
@@ -70,6 +73,14 @@ export function indexAt(of: Incarnation, counter: number): StorageKey {
     of.charCodeAt(4), of.charCodeAt(5), of.charCodeAt(6), of.charCodeAt(7),
     counter >>> 24, (counter >>> 16) & 255, (counter >>> 8) & 255, counter & 255,
   );
+}
+
+/** The same as bytes. */
+export function putIndexKey(words: DataView, at: number, { incarnation, counter }: Dot): void {
+  words.setUint8(at, INDEX.charCodeAt(0));
+  words.setUint32(at + 1, incarnationHigh32(incarnation));
+  words.setUint32(at + 5, incarnationLow32(incarnation));
+  words.setUint32(at + 9, counter);
 }
 
 export function expiryAt(expiresAtMs: number, dot: DotKey): StorageKey {

@@ -5,11 +5,14 @@
  * There are two layers: the changes that are being made, and those on their way to the disk. `take` turns the upper layer into a batch;
  * `markDurable` forgets the lower one when the storage shows it.
  */
+import type { Memory } from "../data/byte-views.ts";
 import { firstAtOrAfter } from "../data/bytes.ts";
+import type { Dot } from "../data/dot.ts";
+import { INDEX_KEY_BYTES, indexAt, putIndexKey, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
 import { hasDiskRoom } from "./disk-room.ts";
 import type { StorageBatch, StorageKey, StoragePage, StorageReader } from "../ports.ts";
-import type { RowValue } from "./row-pack.ts";
+import { ROW_HEAD_BYTES, type RowValue } from "./row-pack.ts";
 import { RowTable } from "./row-table.ts";
 
 export class Overlay implements StorageReader {
@@ -43,6 +46,22 @@ export class Overlay implements StorageReader {
   set(key: StorageKey, value: RowValue): void {
     if (this.#sorted !== undefined && this.#changed(key) === undefined) this.#added.push(key);
     this.#pending.set(key, value);
+  }
+
+  /** The same for a small value that is the beginning of a memory. */
+  setFrom(key: StorageKey, source: Memory, length: number): void {
+    if (this.#sorted !== undefined) this.set(key, source.view(0, length));
+    else this.#pending.setFrom(key, source, length);
+  }
+
+  /** The same for the row that says which key holds a write. No string is made for that. */
+  setIndex(dot: Dot, key: EntryKey | undefined): void {
+    if (this.#sorted !== undefined) this.set(indexAt(dot.incarnation, dot.counter), key);
+    else this.#pending.setIndex(dot, key);
+  }
+
+  expect(prefix: string, keys: readonly string[]): void {
+    this.#below.expect?.(prefix, keys);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
@@ -135,6 +154,23 @@ class Layer {
       this.#largeRows += Math.floor(value.length / LARGE_BYTES);
       this.#large.set(key, value);
     } else if (this.#largeRows > 0) this.#large.delete(key);
+  }
+
+  setFrom(key: StorageKey, source: Memory, length: number): void {
+    this.bytes += key.length + length;
+    const { rows } = this.#table;
+    const row = this.#table.makeRoom(key, length);
+    rows.memory.put(rows.valueAt(row), source, 0, length);
+    if (this.#largeRows > 0) this.#large.delete(key);
+  }
+
+  setIndex(dot: Dot, key: EntryKey | undefined): void {
+    this.bytes += INDEX_KEY_BYTES + (key?.length ?? 0);
+    const { rows } = this.#table;
+    const row = rows.begin(INDEX_KEY_BYTES, key?.length ?? -1);
+    putIndexKey(rows.memory.words, row + ROW_HEAD_BYTES, dot);
+    rows.putValue(row, key);
+    this.#table.adopt(row);
   }
 
   keys(): StorageKey[] {

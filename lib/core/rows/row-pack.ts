@@ -29,8 +29,15 @@ export class RowPack implements StorageBatch {
   /** Another one after it has grown. */
   memory: Memory;
 
-  constructor(bytes = FIRST_BYTES) {
-    this.memory = new Memory(Buffer.allocUnsafe(bytes));
+  constructor(bytes: number | Buffer = FIRST_BYTES) {
+    this.memory = new Memory(typeof bytes === "number" ? Buffer.allocUnsafe(bytes) : bytes);
+  }
+
+  /** The rows that these bytes are. They are not copied. */
+  static in(bytes: Buffer): RowPack {
+    const pack = new RowPack(bytes);
+    for (; pack.end < bytes.length; pack.end = pack.after(pack.end)) pack.length++;
+    return pack;
   }
 
   /** The batch itself, if it is a pack. */
@@ -80,10 +87,20 @@ export class RowPack implements StorageBatch {
     return row;
   }
 
+  /** Begins anew in the same memory. */
+  clear(): void {
+    this.end = this.length = 0;
+  }
+
   /** The value is as long as the row says. */
   putValue(row: number, value: RowValue): void {
     if (typeof value === "string") putChars(this.memory.bytes, value, this.valueAt(row));
     else if (value !== undefined) this.memory.bytes.set(value, this.valueAt(row));
+  }
+
+  /** Whoever makes it another length sees to it that the next row is still found. */
+  setValueBytes(row: number, valueBytes: number): void {
+    this.memory.words.setInt32(row + 2, valueBytes + 1, true);
   }
 
   keyBytes(row: number): number {

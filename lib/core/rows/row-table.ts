@@ -2,11 +2,12 @@
  * Packed rows that are found by their keys: a hash table over a pack (row-pack.ts). It does the work of a Map from keys to values without an object for
  * any row, and rows go from one table to the next as bytes.
  *
- * A new value as long as the old one is written over it. Any other is added as a new row, and the old row is flagged as outdated and keeps its room. So
- * values are handed out as copies.
+ * A new value that fits where the old one lies is written over it. Any other is added as a new row, and the old row is flagged as outdated and keeps its room. So
+ * values are handed out as copies. Room that is left behind a value is a gap: an outdated row without a key.
  */
 import { randomFillSync } from "node:crypto";
 import { Memory } from "../data/byte-views.ts";
+import { putChars } from "../data/bytes.ts";
 import { assert } from "../errors.ts";
 import type { StorageKey } from "../ports.ts";
 import { KEY_LENGTH_MASK, ROW_HEAD_BYTES, RowPack, type RowValue } from "./row-pack.ts";
@@ -16,6 +17,35 @@ const OUTDATED = 0x80;
 const REPEATED = 0x40;
 
 const FIRST_SLOTS = 32;
+
+/** By so much a value that came as a row may grow in its place: a record is a byte or two longer when its time is. */
+const SPARE_BYTES = 2;
+
+/** A smaller table stays in the processor's cache anyway. Of a row so much is fetched as most of them have. */
+const FETCHED_FROM_SLOTS = 8_192;
+const FETCHED_BYTES = 192;
+
+/** Keys that are about to be looked up, by their hashes. More than it has room for are left out. */
+export class Expected {
+  readonly hashes = new Int32Array(1_024);
+  readonly places = new Int32Array(this.hashes.length);
+  count = 0;
+  /** Of what was fetched: what nobody uses the compiler would not read. */
+  sum = 0;
+
+  /** Begins anew, with each of these keys behind the prefix. */
+  setKeys(prefix: string, keys: readonly string[]): void {
+    const { bytes, words } = asked.memory;
+    asked.key = undefined;
+    putChars(bytes, prefix, 0);
+    this.count = Math.min(keys.length, this.hashes.length);
+    for (let i = 0; i < this.count; i++) this.hashes[i] = hashOf(words, 0, putChars(bytes, keys[i]!, prefix.length));
+  }
+
+  addRow(source: RowPack, row: number): void {
+    if (this.count < this.hashes.length) this.hashes[this.count++] = hashOfRow(source, row);
+  }
+}
 
 /** The place of a row that is not there. */
 export const NO_ROW = -1;
@@ -28,6 +58,8 @@ export class RowTable {
   /** Two numbers a slot: the hash of a key, and the place of its last row and one; 0 in a free slot. Half of them are used at the most. */
   #slots: Int32Array = new Int32Array(2 * FIRST_SLOTS);
   #usedSlots = 0;
+  /** How many were cleared in vain, since they were last needed. */
+  #spareSlots = 0;
 
   /** Null when the key is removed, undefined when the table does not know of it. */
   get(key: StorageKey): Uint8Array | null | undefined {
@@ -48,39 +80,74 @@ export class RowTable {
   }
 
   set(key: StorageKey, value: RowValue): void {
+    this.rows.putValue(this.makeRoom(key, value === undefined ? -1 : value.length), value);
+  }
+
+  /** The same for a value that is still to be filled in. Returns the place of its row. */
+  makeRoom(key: StorageKey, valueBytes: number): number {
     ask(key);
     const { rows } = this;
     const { memory, hash } = asked;
-    const valueBytes = value === undefined ? -1 : value.length;
     const slot = this.#slotOf(memory, 0, key.length, hash);
-    let row = this.#rowIn(slot);
-    if (row === NO_ROW || rows.valueBytes(row) !== valueBytes) {
-      row = rows.begin(key.length, valueBytes);
-      rows.memory.put(row + ROW_HEAD_BYTES, memory, 0, key.length);
-      this.#enter(slot, hash, row);
-    }
-    rows.putValue(row, value);
+    const held = this.#rowIn(slot);
+    if (held !== NO_ROW && rows.valueBytes(held) === valueBytes) return held;
+    const row = rows.begin(key.length, valueBytes);
+    rows.memory.put(row + ROW_HEAD_BYTES, memory, 0, key.length);
+    this.#enter(slot, hash, row);
+    return row;
   }
 
-  /** Sets what a row of a pack says. `held`: what `findRow` says of it. */
-  setRow(source: RowPack, row: number, held: number): void {
+  /** Somebody has added this row to `rows`. It counts from now on. */
+  adopt(row: number): void {
+    const hash = hashOfRow(this.rows, row);
+    this.#enter(this.#slotOfRow(this.rows, row, hash), hash, row);
+  }
+
+  /**
+   * Brings the rows of keys that are expected into the processor's cache, and takes them off the list. The loops are short and do not depend on what they
+   * read, so that many of their reads are under way at once.
+   */
+  fetch(expected: Expected): void {
+    if (this.#slots.length < FETCHED_FROM_SLOTS) return;
+    const slots = this.#slots;
+    const mask = slots.length - 2;
+    const { hashes, places, count } = expected;
+    const { bytes } = this.rows.memory;
+    let sum = 0;
+    let found = 0;
+    for (let i = 0; i < count; i++) sum ^= slots[hashes[i]! & mask]!;
+    for (let i = 0; i < count; i++) {
+      const hash = hashes[i]!;
+      let slot = hash & mask;
+      while (slots[slot + 1] !== 0 && slots[slot] !== hash) slot = (slot + 2) & mask;
+      if (slots[slot + 1] === 0) hashes[i - found] = hash;
+      else places[found++] = Math.min(slots[slot + 1]! - 1, bytes.length - FETCHED_BYTES);
+    }
+    for (let i = 0; i < found; i++)
+      sum ^= bytes[places[i]!]! ^ bytes[places[i]! + 64]! ^ bytes[places[i]! + 128]! ^ bytes[places[i]! + 191]!;
+    expected.count -= found;
+    expected.sum = sum;
+  }
+
+  /** Sets what a row of a pack says. `held`: what `findRow` says of it. Returns its place here. */
+  setRow(source: RowPack, row: number, held: number): number {
     const { rows } = this;
     const valueBytes = source.valueBytes(row);
-    if (held !== NO_ROW && rows.valueBytes(held) === valueBytes)
-      return rows.memory.put(rows.valueAt(held), source.memory, source.valueAt(row), valueBytes);
+    if (held !== NO_ROW && (rows.valueBytes(held) === valueBytes || this.#resize(held, valueBytes))) {
+      rows.memory.put(rows.valueAt(held), source.memory, source.valueAt(row), valueBytes);
+      return held;
+    }
     const hash = hashOfRow(source, row);
-    this.#enter(this.#slotOfRow(source, row, hash), hash, rows.addRow(source, row));
+    const slot = this.#slotOfRow(source, row, hash);
+    const added = rows.addRow(source, row);
+    this.#makeGap(rows.begin(0, SPARE_BYTES), SPARE_BYTES);
+    this.#enter(slot, hash, added);
+    return added;
   }
 
-  /** Sets what all rows of a pack say. They are added by one copy, so none is written over. */
-  setAll(source: RowPack): void {
-    const { rows } = this;
-    const first = rows.end;
-    rows.addRows(source, 0, source.end, source.length);
-    for (let row = first; row < rows.end; row = rows.after(row)) {
-      const hash = hashOfRow(rows, row);
-      this.#enter(this.#slotOfRow(rows, row, hash), hash, row);
-    }
+  /** The row that counts for the key of this one, which was not forgotten. */
+  latestOf(row: number): number {
+    return this.counts(row) ? row : this.findRow(this.rows, row);
   }
 
   /** From now on the table does not know of the key of this row. */
@@ -95,12 +162,11 @@ export class RowTable {
     return (this.rows.memory.bytes[row + 1]! & OUTDATED) === 0;
   }
 
-  /** Keys that have first come with the row `from` or a later one, each once, forgotten ones too. `kind`: only those with this first byte. */
-  keys(from = 0, kind?: number): StorageKey[] {
+  /** Each key once, forgotten ones too. */
+  keys(): StorageKey[] {
     const { rows } = this;
     const keys: StorageKey[] = [];
-    for (let row = from; row < rows.end; row = rows.after(row))
-      if ((kind === undefined || rows.kindOf(row) === kind) && (rows.memory.bytes[row + 1]! & REPEATED) === 0) keys.push(rows.keyOf(row));
+    for (let row = 0; row < rows.end; row = rows.after(row)) if ((rows.memory.bytes[row + 1]! & REPEATED) === 0) keys.push(rows.keyOf(row));
     return keys;
   }
 
@@ -123,9 +189,29 @@ export class RowTable {
   clear(): void {
     // After one large batch, each small one would pay for clearing all of its slots.
     const slots = slotsFor(this.#usedSlots);
-    if (this.#slots.length > 512 * slots) this.#slots = new Int32Array(2 * slots);
+    this.#spareSlots = this.#slots.length > 4 * slots ? this.#spareSlots + this.#slots.length : 0;
+    if (this.#spareSlots > 512 * slots) this.#slots = new Int32Array(2 * slots);
     else this.#slots.fill(0);
-    this.rows.end = this.rows.length = this.size = this.#usedSlots = 0;
+    this.rows.clear();
+    this.size = this.#usedSlots = 0;
+  }
+
+  /** Gives the value of a row another length, if the gap behind it allows that. */
+  #resize(row: number, valueBytes: number): boolean {
+    const { rows } = this;
+    const gap = rows.after(row);
+    if (gap === rows.end || rows.keyBytes(gap) !== 0) return false;
+    const end = rows.valueAt(row) + Math.max(0, valueBytes);
+    const left = rows.after(gap) - ROW_HEAD_BYTES - end;
+    if (left < 0) return false;
+    rows.setValueBytes(row, valueBytes);
+    this.#makeGap(end, left);
+    return true;
+  }
+
+  #makeGap(at: number, bytes: number): void {
+    this.rows.memory.words.setUint16(at, (OUTDATED | REPEATED) << 8, true);
+    this.rows.setValueBytes(at, bytes);
   }
 
   #rowIn(slot: number): number {
@@ -211,7 +297,7 @@ function hashOfRow(source: RowPack, row: number): number {
 }
 
 /** The key that was last asked for, as bytes: mostly several tables are asked for the same one. */
-const asked = { key: "", memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: FACTORS[2]! };
+const asked = { key: undefined as StorageKey | undefined, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
 
 function ask(key: StorageKey): void {
   if (key === asked.key) return;
@@ -223,7 +309,7 @@ function ask(key: StorageKey): void {
     bytes[i] = code;
   }
   const isSound = seen <= 255 && key.length <= KEY_LENGTH_MASK;
-  asked.key = isSound ? key : "";
-  asked.hash = hashOf(words, 0, asked.key.length);
+  asked.key = isSound ? key : undefined;
   assert(isSound, "a storage key is short, and one character a byte");
+  asked.hash = hashOf(words, 0, key.length);
 }

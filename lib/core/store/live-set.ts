@@ -8,11 +8,11 @@ import type { Hash128 } from "../data/digest.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
-import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { ENTRY, entryAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { NewKeys } from "./new-keys.ts";
-import type { StoredValue } from "./plain-write.ts";
+import type { EncodedValue, StoredValue } from "./plain-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { RECENT_REMOVALS_MAX, RecentRemovals } from "./recent.ts";
+import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
 
 export class LiveSet {
@@ -23,8 +23,10 @@ export class LiveSet {
   readonly #ownName: string;
   /** Only if the store was empty when it was opened. */
   readonly #newKeys: NewKeys | undefined;
-  readonly #dotListeners = new Set<DotListener>();
-  readonly #siblingListeners = new Set<SiblingListener>();
+  /** The last key that was read held something. Then the next probably does, too, and the filter would be asked in vain. */
+  #wasHeld = false;
+  #dotListeners: readonly DotListener[] = [];
+  #siblingListeners: readonly SiblingListener[] = [];
 
   /** `isEmpty`: there is nothing in the storage. */
   constructor(overlay: Overlay, tally: Tally, ownName: string, isEmpty: boolean) {
@@ -37,17 +39,23 @@ export class LiveSet {
 
   /** The stored record of a key; undefined if it holds nothing. */
   recordOf(key: EntryKey): Uint8Array | undefined {
-    return this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryAt(key));
+    const record = !this.#wasHeld && this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryAt(key));
+    this.#wasHeld = record !== undefined;
+    return record;
+  }
+
+  expect(keys: readonly EntryKey[]): void {
+    this.#overlay.expect(ENTRY, keys);
   }
 
   listen(listener: DotListener): () => void {
-    this.#dotListeners.add(listener);
-    return () => this.#dotListeners.delete(listener);
+    this.#dotListeners = [...this.#dotListeners, listener];
+    return () => void (this.#dotListeners = this.#dotListeners.filter((other) => other !== listener));
   }
 
   listenToSiblings(listener: SiblingListener): () => void {
-    this.#siblingListeners.add(listener);
-    return () => this.#siblingListeners.delete(listener);
+    this.#siblingListeners = [...this.#siblingListeners, listener];
+    return () => void (this.#siblingListeners = this.#siblingListeners.filter((other) => other !== listener));
   }
 
   /**
@@ -74,7 +82,7 @@ export class LiveSet {
   add(arrival: Arrival, digest: Hash128): void {
     const { key, record, arrived } = arrival;
     this.#overlay.set(entryAt(key), record);
-    this.#overlay.set(indexAt(arrived.incarnation, arrived.counter), key);
+    this.#overlay.setIndex(arrived, key);
     this.#tally.add(arrived, digest);
     for (const listener of this.#dotListeners) listener(arrived, true, key);
     for (const listener of this.#siblingListeners) listener(arrived, true, key, arrival.after[0]);
@@ -82,8 +90,8 @@ export class LiveSet {
   }
 
   /** The same for a plain write (plain-write.ts). */
-  replacePlain(key: EntryKey, old: StoredValue | undefined, written: StoredValue): void {
-    this.#overlay.set(entryAt(key), written.record);
+  replacePlain(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
+    this.#overlay.setFrom(entryAt(key), written.memory, written.length);
     if (old !== undefined) {
       this.#setStoredLive(key, old, false);
       this.recentRemovals.addStored(old, key, written.dot);
@@ -99,12 +107,13 @@ export class LiveSet {
     this.#tally.gone--;
   }
 
-  #setStoredLive(key: EntryKey, { dot, record, digestAt }: StoredValue, live: boolean): void {
+  #setStoredLive(key: EntryKey, value: StoredValue | EncodedValue, live: boolean): void {
+    const { dot, record, digestAt } = value;
     this.#tally.addStored(dot, record, digestAt, live ? 1 : -1);
-    this.#overlay.set(indexAt(dot.incarnation, dot.counter), live ? key : undefined);
+    this.#overlay.setIndex(dot, live ? key : undefined);
     for (const listener of this.#dotListeners) listener(dot, live, key);
-    if (this.#siblingListeners.size === 0) return;
-    const [sibling] = decodeSiblings(record);
+    if (this.#siblingListeners.length === 0) return;
+    const [sibling] = decodeSiblings("memory" in value ? value.memory.copy(0, value.length) : record);
     for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
   }
 
@@ -119,7 +128,7 @@ export class LiveSet {
     if (live) this.#tally.add(dot, digest);
     else this.#tally.subtract(dot, digest);
     const row = live ? key : undefined;
-    this.#overlay.set(indexAt(dot.incarnation, dot.counter), row);
+    this.#overlay.setIndex(dot, row);
     if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), row);
     for (const listener of this.#dotListeners) listener(dot, live, key);
     for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);

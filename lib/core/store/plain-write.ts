@@ -38,18 +38,30 @@ export interface StoredValue {
   readonly digestAt: number;
 }
 
-/** What a plain write has changed. The values are decoded for whoever watches. */
+/** One that has just been encoded. Its record is the beginning of a memory that the next one is written into. */
+export interface EncodedValue extends StoredValue {
+  readonly memory: Memory;
+  readonly length: number;
+}
+
+/** What a plain write has changed. The values are put together for whoever watches. */
 export class PlainChange implements Changed {
   readonly key: EntryKey;
   readonly dots: Dot;
   readonly #old: StoredValue | undefined;
-  readonly #record: Uint8Array;
+  readonly #stamp: Stamp;
+  readonly #writer: string;
+  readonly #input: LocalWrite;
+  readonly #digest: string;
 
-  constructor(key: EntryKey, old: StoredValue | undefined, { dot, record }: StoredValue) {
+  constructor(key: EntryKey, old: StoredValue | undefined, dot: Dot, stamp: Stamp, writer: string, input: LocalWrite, digest: string) {
     this.key = key;
     this.dots = dot;
     this.#old = old;
-    this.#record = record;
+    this.#stamp = stamp;
+    this.#writer = writer;
+    this.#input = input;
+    this.#digest = digest;
   }
 
   get before(): Siblings {
@@ -57,7 +69,9 @@ export class PlainChange implements Changed {
   }
 
   get after(): Siblings {
-    return siblingsIn(this.#record);
+    const { contentType, value } = this.#input;
+    const digest = this.#digest.slice(0, DIGEST_BYTES);
+    return [{ dot: this.dots, stamp: this.#stamp, expiresAtMs: 0, writer: this.#writer, contentType, digest, value: Buffer.from(value) }];
   }
 
   /** The write that it has replaced. */
@@ -75,25 +89,27 @@ export class PlainRecords {
   #contentType: string | undefined;
   /** What stands between the stamp and the hash: no expiry, the writer, the media type. */
   #middle: Uint8Array = new Uint8Array(0);
+  /** Where it stands in the last record; 0 when it does not. */
+  #middleAt = 0;
 
   constructor(writer: string) {
     this.#writer = writer;
   }
 
   /** Of `digest` the first sixteen characters count. */
-  encode(dot: Dot, { ms, tick }: Stamp, { contentType, value }: LocalWrite, digest: string): StoredValue {
+  encode(dot: Dot, { ms, tick }: Stamp, { contentType, value }: LocalWrite, digest: string): EncodedValue {
     if (contentType !== this.#contentType || dot.incarnation !== this.#incarnation) this.#prepare(dot.incarnation, contentType);
     const { bytes, words } = this.#memory;
     words.setUint32(STAMP_AT - 4, dot.counter, true);
     words.setUint32(STAMP_AT, ms >>> 0, true);
     words.setUint16(STAMP_AT + 4, Math.floor(ms / 2 ** 32), true);
     const middleAt = putVarint(bytes, TICK_AT, tick);
-    bytes.set(this.#middle, middleAt);
+    if (middleAt !== this.#middleAt) bytes.set(this.#middle, (this.#middleAt = middleAt));
     const digestAt = middleAt + this.#middle.length;
     for (let i = 0; i < DIGEST_BYTES; i++) bytes[digestAt + i] = digest.charCodeAt(i);
     const valueAt = putVarint(bytes, digestAt + DIGEST_BYTES, value.length);
     bytes.set(value, valueAt);
-    return { dot, record: this.#memory.copy(0, valueAt + value.length), digestAt };
+    return { dot, record: bytes, digestAt, memory: this.#memory, length: valueAt + value.length };
   }
 
   #prepare(incarnation: Incarnation, contentType: string): void {
@@ -102,6 +118,7 @@ export class PlainRecords {
     middle.text(this.#writer);
     middle.text(contentType);
     this.#middle = middle.view();
+    this.#middleAt = 0;
     this.#contentType = contentType;
     this.#incarnation = incarnation;
     // The tick and the length of the value take three bytes each at the most.

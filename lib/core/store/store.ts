@@ -31,7 +31,8 @@ import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { Overlay } from "../rows/overlay.ts";
-import { RecentDeletions, type RecentRemovals } from "./recent.ts";
+import { RecentDeletions } from "./recent.ts";
+import type { RecentRemovals } from "./removals.ts";
 import type { StorageBatch, StorageReader, Random } from "../ports.ts";
 import { Tally, type Totals } from "../data/tally.ts";
 
@@ -130,6 +131,11 @@ export class Store {
     return siblingsIn(this.#live.recordOf(key));
   }
 
+  /** These keys are about to be read or written. Nothing but speed depends on it (ports.ts). */
+  expect(keys: readonly EntryKey[]): void {
+    this.#live.expect(keys);
+  }
+
   /** What the key holds, in the form in which it is sent to peers. */
   wireEntry(key: EntryKey, gone: readonly Dot[]): WireEntry {
     return { key, record: this.#overlay.get(entryAt(key)) ?? NO_RECORD, gone };
@@ -167,10 +173,10 @@ export class Store {
     }
     const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
     const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
-    const written = this.#plainRecords.encode(dot, this.#stamps.latest, input, digest);
-    this.#live.replacePlain(key, old, written);
+    const change = new PlainChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
+    this.#live.replacePlain(key, old, this.#plainRecords.encode(dot, this.#stamps.latest, input, digest));
     this.quarantine.onChange(key, true);
-    return new PlainChange(key, old, written);
+    return change;
   }
 
   /** A client deletes a key. Returns undefined if there was nothing to delete; then nothing has changed. */

@@ -21,7 +21,7 @@ import type { Overlay } from "../rows/overlay.ts";
 import { show, takesUpAll } from "../policy/policy.ts";
 import { mergesByParts, policyOf } from "../policy/stored.ts";
 import type { Policies } from "../policy/names.ts";
-import type { RecentRemovals, Written } from "./recent.ts";
+import type { RecentRemovals, Written } from "./removals.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import { ByteReader, ByteWriter, NAME_BYTES_MAX } from "../data/codec.ts";
 import { Ring } from "../data/ring.ts";

@@ -12,10 +12,10 @@ const key = fc
   .map((parts) => parts.join(""));
 /** Few lengths, so that many are written over. */
 const value = fc
-  .tuple(fc.constantFrom(0, 3, 7, 150, 5_000), fc.nat(255))
+  .tuple(fc.constantFrom(0, 3, 5, 6, 150, 5_000), fc.nat(255))
   .map(([length, byte]) => Buffer.alloc(length, Buffer.of(byte, 1, 2)));
 const row = fc.record({ key, value: fc.option(value, { nil: undefined }) });
-const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "setAll", "setAll", "forget", "clear"), fc.array(row));
+const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "adopt", "adopt", "forget", "clear"), fc.array(row));
 
 test("it holds what a Map would, and what it has handed out stays as it was", (t) => {
   holds(
@@ -27,11 +27,11 @@ test("it holds what a Map would, and what it has handed out stays as it was", (t
       const handedOut: [unknown, unknown][] = [];
       for (const [what, rows] of steps) {
         if (what === "clear") for (const one of [table, model, named]) one.clear();
-        if (what === "setAll") table.setAll(RowPack.of(rows));
         for (const one of what === "clear" ? [] : rows) {
           const pack = RowPack.of([one]);
           if (what === "set") table.set(one.key, one.value);
           if (what === "setRow") table.setRow(pack, 0, table.findRow(pack, 0));
+          if (what === "adopt") table.adopt(table.rows.addRow(pack, 0));
           if (what === "forget") {
             table.forget(table.find(one.key));
             model.delete(one.key);

@@ -1,0 +1,138 @@
+/** Rows above a tree beside a Map that is told the same: looked up, listed and counted, and given to the tree. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { indexAt } from "../../lib/core/data/layout.ts";
+import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import { RowPack } from "../../lib/core/rows/row-pack.ts";
+import { Expected } from "../../lib/core/rows/row-table.ts";
+import { handOver } from "../../lib/storage/hand-over.ts";
+import { Memtable } from "../../lib/storage/memtable.ts";
+import { createMemoryStorage } from "../../lib/storage/memory.ts";
+import { Overlaid } from "../../lib/storage/overlaid.ts";
+import { RowOrder } from "../../lib/storage/row-order.ts";
+import { put, rowsOf, text } from "../contract/storage-engine.ts";
+import { holds, holdsAsync } from "../support/property.ts";
+
+const ALL = ["", "\xff"] as const;
+const [ONE, OTHER] = ["aaaaaaaa", "aaaaaaa\xff"];
+
+/** Counters at the ends of blocks and of bytes. Keys of other lengths lie between those of the index. */
+const indexKey = fc
+  .tuple(fc.constantFrom(ONE, OTHER), fc.constantFrom(1, 2, 14, 15, 16, 17, 31, 255, 256, 257, 2 ** 32 - 1))
+  .map((dot) => indexAt(...dot));
+const key = fc.oneof(
+  { weight: 4, arbitrary: indexKey },
+  indexKey.map((name) => `${name}\0`),
+  fc.constantFrom("e", "ea", "eb", "h", "i", `i${ONE}`, "j", "x"),
+);
+const value = fc.option(
+  fc.tuple(fc.constantFrom(0, 1, 2, 3, 40), fc.nat(255)).map(([length, byte]) => Buffer.alloc(length, byte)),
+  { nil: undefined, freq: 3 },
+);
+const batch = fc.array(fc.record({ key, value }), { maxLength: 25, size: "max" });
+
+function tableOf(...batches: readonly (readonly StorageChange[])[]): Memtable {
+  const table = new Memtable();
+  for (const one of batches) table.apply(RowPack.of(one));
+  return table;
+}
+
+async function storageOf(...batches: readonly (readonly StorageChange[])[]): Promise<Storage> {
+  const storage = createMemoryStorage();
+  for (const one of batches) await storage.write(one);
+  return storage;
+}
+
+test("pages from both ends and counts are those of a storage that was given everything", async (t) => {
+  const asked = fc.array(fc.tuple(fc.oneof(key, fc.constant("")), fc.oneof(key, fc.constant("\xff")), fc.nat(12)), { minLength: 4 });
+  await holdsAsync(
+    t,
+    fc.asyncProperty(batch, batch, batch, batch, asked, async (stored, older, newer, newest, ranges) => {
+      const [tree, whole] = [await storageOf(stored), await storageOf(stored, older, newer, newest)];
+      const count: Storage["count"] = (from, to) => ({ count: rowsOf(tree, from, to).length, next: undefined });
+      // It has been used and put in order before.
+      const fresh = tableOf(older);
+      fresh.clear();
+      fresh.apply(RowPack.of(newer));
+      const overlaid = new Overlaid({ ...tree, count }, [fresh, tableOf(older)], []);
+      overlaid.page(...ALL, 1, false);
+      fresh.apply(RowPack.of(newest));
+      for (const [from, to, limit] of ranges) {
+        assert.deepEqual(overlaid.page(from, to, limit, false), whole.range(from, to, limit));
+        assert.deepEqual(overlaid.page(from, to, limit, true), whole.rangeBack!(from, to, limit));
+        assert.equal(overlaid.count(from, to, 1_000).count, rowsOf(whole, from, to).length);
+      }
+      const said = new Map([...newer, ...newest].map((row) => [row.key, row.value ?? null]));
+      assert.equal(fresh.size, said.size);
+      for (const { key: name } of [...older, ...newer, ...newest]) assert.deepEqual(fresh.get(name), said.get(name));
+    }),
+    { numRuns: 300 },
+  );
+});
+
+test("the tree ends up with the same as if it had been given each batch", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(batch, batch, batch, fc.integer({ min: 1, max: 9 }), async (stored, first, second, rangeRows) => {
+      const below = await storageOf(stored);
+      await handOver({ below, rangeRows }, tableOf(first, second), []);
+      assert.deepEqual(rowsOf(below, ...ALL), rowsOf(await storageOf(stored, first, second), ...ALL));
+    }),
+    { numRuns: 400 },
+  );
+});
+
+test("of a key that was written a thousand times the tree gets the last value, and two rows of the index", async (t) => {
+  const tree = await storageOf([put(indexAt(ONE, 20), "k")]);
+  const writes = Array.from({ length: 1_000 }, (_, i) => [
+    put("ek", String(i)),
+    { key: indexAt(ONE, 20 + i), value: undefined },
+    put(indexAt(ONE, 21 + i), "k"),
+  ]);
+  const given: StorageChange[] = [];
+  await handOver({ below: tree }, tableOf(...writes), [], (part) => given.push(...part));
+  t.deepEqual(
+    given.map((row) => [row.key, text(row.value)]),
+    [
+      ["ek", "999"],
+      [indexAt(ONE, 20), undefined],
+      [indexAt(ONE, 1_020), "k"],
+    ],
+  );
+});
+
+test("a value that is a byte longer or shorter each time takes no more room", (t) => {
+  const table = tableOf([put("ek", "aa")]);
+  const { bytes } = table;
+  for (let i = 0; i < 100; i++) table.apply(RowPack.of([put("ek", "b".repeat(1 + (i % 3)))]));
+  t.is(table.bytes, bytes);
+});
+
+test("of keys that are expected, a large table takes its own off the list", (t) => {
+  const table = tableOf(Array.from({ length: 5_000 }, (_, i) => put(`ek${i}`, "v")));
+  const expected = new Expected();
+  expected.setKeys("e", ["k1", "none", "k4999", "k5000", "k0"]);
+  table.fetch(expected);
+  t.is(expected.count, 2);
+  t.is(text(table.get("ek4999")!), "v");
+});
+
+test("rows are in order however many are added between two looks", (t) => {
+  holds(
+    t,
+    fc.property(fc.uniqueArray(fc.nat(999), { maxLength: 120, size: "max" }), fc.integer({ min: 1, max: 40 }), (numbers, addedMax) => {
+      const rows = new RowPack();
+      const order = new RowOrder(rows, addedMax);
+      for (const number of numbers) {
+        const row = rows.end;
+        rows.add(String(number), undefined);
+        order.add(row);
+      }
+      assert.deepEqual(
+        Array.from(order.places, (row) => rows.keyOf(row)),
+        numbers.map(String).sort(),
+      );
+    }),
+  );
+});
