@@ -65,6 +65,9 @@ export interface StorageCount {
   readonly next: StorageKey | undefined;
 }
 
+/** What is fetched for so many keys (`expect`) is still in the processor's cache when their turn comes. */
+export const EXPECTED_KEYS = 32;
+
 export interface StorageReader {
   /** The durable value, or undefined; not to be modified, valid for as long as it is held. Throws ConcordError `damaged` when its checksum does not match. */
   get(key: StorageKey): Uint8Array | undefined;

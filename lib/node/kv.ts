@@ -12,7 +12,7 @@ import { ConcordError } from "../core/errors.ts";
 import { validateJson } from "../core/json/json.ts";
 import type { Changed, LocalWrite } from "../core/store/change.ts";
 import type { Kv, KvEvent, KvOperation, KvReceipt, NodeStatus, PlainReads, SeparateWrites } from "../core/face/kv.ts";
-import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../core/data/layout.ts";
+import { ENTRY, entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../core/data/layout.ts";
 import type { RepairReceipt, ReplicaEvent } from "../core/face/output.ts";
 import type { Clock, Storage } from "../core/ports.ts";
 import { decimalOf, PLACES_MAX } from "../core/policy/decimal.ts";
@@ -25,6 +25,7 @@ import { ENTRY_BYTES_MAX } from "../core/store/room.ts";
 import { checkBytes } from "../core/json/text.ts";
 import type { MemberView } from "../core/face/status.ts";
 import { decodeToken } from "../core/data/token.ts";
+import { entryToFind } from "../core/rows/row-table.ts";
 import { valueAt } from "../core/rows/walk.ts";
 import { countKeys, listKeys, waitingIn, listConflicts } from "./kv-list.ts";
 import { explain, holdersOf } from "./kv-why.ts";
@@ -75,7 +76,7 @@ export function createKv(deps: KvDeps): NodeKv {
 
   const recordOf = (key: EntryKey): Uint8Array | undefined => {
     try {
-      return storage.get(entryAt(key));
+      return storage.get(entryToFind(key));
     } catch (error) {
       throw afterDamage(node, error);
     }
@@ -103,6 +104,8 @@ export function createKv(deps: KvDeps): NodeKv {
       if (record !== undefined) return plainValueIn(record);
       return store.quarantine.isUsed ? undefined : null;
     },
+
+    expect: (keys) => storage.expect?.(ENTRY, keys),
 
     siblings(key) {
       const bytes = checkKey(key);

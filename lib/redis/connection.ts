@@ -296,6 +296,8 @@ export class Connection implements Session, Listener {
       if (plain === "GET") {
         counts.read++;
         this.#checkRole("read");
+        const ahead = this.#reader.getsAhead();
+        if (ahead.length > 1) reads.expect(ahead);
         const bytes = reads.plain(key);
         this.#send(bytes === undefined ? valueOf(store, key) : bytes);
       } else {

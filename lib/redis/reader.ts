@@ -6,6 +6,7 @@
  */
 import { partOf } from "../core/data/byte-views.ts";
 import { uint32At } from "../core/data/bytes.ts";
+import { EXPECTED_KEYS } from "../core/ports.ts";
 import { Refused } from "./reply.ts";
 
 export interface ReaderLimits {
@@ -22,6 +23,7 @@ const LINE_BYTES_MAX = 64 * 1024;
 const [CR, LF, STAR, DOLLAR] = [0x0d, 0x0a, 0x2a, 0x24];
 
 const NOTHING = Buffer.alloc(0);
+const NO_KEYS: readonly string[] = [];
 
 export class CommandReader {
   /** May change between two commands: a client that has shown its token may send more. */
@@ -42,6 +44,10 @@ export class CommandReader {
   /** Of the last GET or SET that `nextPlain` has found. */
   key = "";
   value: Buffer = NOTHING;
+  /** The keys of the GETs that `getsAhead` has found, where each of them ends, and how many were read since. */
+  #keysAhead: readonly string[] = NO_KEYS;
+  readonly #endsAhead: number[] = [];
+  #takenAhead = 0;
 
   constructor(limits: ReaderLimits) {
     this.limits = limits;
@@ -64,6 +70,7 @@ export class CommandReader {
 
   /** The next command, its name first; undefined until more has come. Throws Refused when the rest cannot be understood either. */
   next(): readonly Buffer[] | undefined {
+    this.#keysAhead = NO_KEYS;
     for (;;) {
       const command = this.#read();
       if (command !== undefined || !this.#join()) return command;
@@ -76,10 +83,31 @@ export class CommandReader {
    * `mayRead`: a GET may be carried out now.
    */
   nextPlain(mayRead: boolean): "GET" | "SET" | undefined {
+    if (this.#takenAhead >= this.#keysAhead.length) return this.#readPlain(mayRead, true);
+    if (!mayRead) return undefined;
+    this.key = this.#keysAhead[this.#takenAhead]!;
+    this.#at = this.#endsAhead[this.#takenAhead++]!;
+    return "GET";
+  }
+
+  /** The keys of the plain GETs that come next, each of them once. `nextPlain` gives them all the same. */
+  getsAhead(): readonly string[] {
+    if (this.#at === this.#buffer.length || this.#takenAhead < this.#keysAhead.length) return NO_KEYS;
+    const { key } = this;
+    const at = this.#at;
+    const keys: string[] = [];
+    while (keys.length < EXPECTED_KEYS && this.#readPlain(true, false) !== undefined) this.#endsAhead[keys.push(this.key) - 1] = this.#at;
+    this.key = key;
+    this.#at = at;
+    this.#takenAhead = 0;
+    return (this.#keysAhead = keys);
+  }
+
+  #readPlain(mayRead: boolean, mayWrite: boolean): "GET" | "SET" | undefined {
     const buffer = this.#buffer;
     if (this.#argumentsLeft > 0 || this.#at + BEGINNING_BYTES > buffer.length) return undefined;
     const plain = buffer[this.#at + 1] === 0x32 ? "GET" : "SET";
-    if (plain === "GET" && !mayRead) return undefined;
+    if (!(plain === "GET" ? mayRead : mayWrite)) return undefined;
     if (!begins(buffer, this.#at, plain === "GET" ? GET_BEGINS : SET_BEGINS)) return undefined;
     let at = this.#at + BEGINNING_BYTES;
     let end = endOfPlain(buffer, at);

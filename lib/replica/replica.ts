@@ -13,7 +13,7 @@ import { ConcordError } from "../core/errors.ts";
 import type { Message, MessageName, MessageOf } from "../core/wire/message.ts";
 import type { Output, RepairProgress, StalledRepair } from "../core/face/output.ts";
 import { everywhere, WHOLE, type Placement } from "../core/data/placement.ts";
-import type { Now, Random } from "../core/ports.ts";
+import { EXPECTED_KEYS, type Now, type Random } from "../core/ports.ts";
 import type { RemovalLimits } from "../core/store/guards.ts";
 import type { Store } from "../core/store/store.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../peers/membership.ts";
@@ -331,8 +331,8 @@ export class Replica {
     const changes: Applied[] = [];
     const outputs: Output[] = [{ type: "changed", changes }];
     let refusals: ConcordError[] | undefined;
-    if (operations.length > 1) this.store.expect(operations.map(({ key }) => key));
     for (let at = 0; at < operations.length; at++) {
+      if (at % EXPECTED_KEYS === 0) this.store.expect(operations.slice(at, at + EXPECTED_KEYS).map(({ key }) => key));
       const applied = carryOutAlone(this.store, operations[at]!, now.wallMs);
       if (applied instanceof ConcordError) {
         if (applied instanceof DamagedRecordError) outputs.push(damageFound(applied));

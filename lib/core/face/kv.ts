@@ -261,6 +261,8 @@ export interface PlainReads {
    * tell what the key shows: then `get` tells. Throws what `get` throws.
    */
   plain(key: string): Uint8Array | null | undefined;
+  /** These keys are about to be read. Nothing but speed depends on it. */
+  expect(keys: readonly string[]): void;
 }
 
 export interface Kv {

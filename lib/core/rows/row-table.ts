@@ -8,8 +8,9 @@
 import { randomFillSync } from "node:crypto";
 import { Memory } from "../data/byte-views.ts";
 import { putChars } from "../data/bytes.ts";
+import { ENTRY, entryAt, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
-import type { StorageKey } from "../ports.ts";
+import { EXPECTED_KEYS, type StorageKey } from "../ports.ts";
 import { KEY_LENGTH_MASK, ROW_HEAD_BYTES, RowPack, type RowValue } from "./row-pack.ts";
 
 /** Flags, in the second byte of a row: it does not count any more; an earlier row has the same key. */
@@ -27,7 +28,7 @@ const FETCHED_BYTES = 192;
 
 /** Keys that are about to be looked up, by their hashes. More than it has room for are left out. */
 export class Expected {
-  readonly hashes = new Int32Array(1_024);
+  readonly hashes = new Int32Array(EXPECTED_KEYS);
   readonly places = new Int32Array(this.hashes.length);
   count = 0;
   /** Of what was fetched: what nobody uses the compiler would not read. */
@@ -36,7 +37,7 @@ export class Expected {
   /** Begins anew, with each of these keys behind the prefix. */
   setKeys(prefix: string, keys: readonly string[]): void {
     const { bytes, words } = asked.memory;
-    asked.key = undefined;
+    asked.key = NO_KEY;
     putChars(bytes, prefix, 0);
     this.count = Math.min(keys.length, this.hashes.length);
     for (let i = 0; i < this.count; i++) this.hashes[i] = hashOf(words, 0, putChars(bytes, keys[i]!, prefix.length));
@@ -296,20 +297,38 @@ function hashOfRow(source: RowPack, row: number): number {
   return hashOf(source.memory.words, row + ROW_HEAD_BYTES, source.keyBytes(row));
 }
 
+/** Too long to be asked for. */
+const NO_KEY: StorageKey = " ".repeat(KEY_LENGTH_MASK + 1);
+
 /** The key that was last asked for, as bytes: mostly several tables are asked for the same one. */
-const asked = { key: undefined as StorageKey | undefined, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
+const asked = { key: NO_KEY, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
 
 function ask(key: StorageKey): void {
-  if (key === asked.key) return;
+  if (key !== asked.key) putAsked(key, key, 0);
+}
+
+/**
+ * As `entryAt`, for a key that is about to be looked up. The engine joins two strings only when somebody reads the result, and that takes longer than
+ * the look-up: so the tables are given the bytes of its two parts.
+ */
+export function entryToFind(key: EntryKey): StorageKey {
+  const at = entryAt(key);
+  asked.memory.bytes[0] = ENTRY.charCodeAt(0);
+  putAsked(at, key, ENTRY.length);
+  return at;
+}
+
+/** `rest`: the characters of the key from `from` on. */
+function putAsked(key: StorageKey, rest: string, from: number): void {
   const { bytes, words } = asked.memory;
   let seen = 0;
-  for (let i = 0; i < key.length; i++) {
-    const code = key.charCodeAt(i);
+  for (let i = 0; i < rest.length; i++) {
+    const code = rest.charCodeAt(i);
     seen |= code;
-    bytes[i] = code;
+    bytes[from + i] = code;
   }
   const isSound = seen <= 255 && key.length <= KEY_LENGTH_MASK;
-  asked.key = isSound ? key : undefined;
+  asked.key = isSound ? key : NO_KEY;
   assert(isSound, "a storage key is short, and one character a byte");
   asked.hash = hashOf(words, 0, key.length);
 }

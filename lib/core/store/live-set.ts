@@ -12,6 +12,7 @@ import { ENTRY, entryAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { NewKeys } from "./new-keys.ts";
 import type { EncodedValue, StoredValue } from "./plain-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
+import { entryToFind } from "../rows/row-table.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
 
@@ -39,7 +40,7 @@ export class LiveSet {
 
   /** The stored record of a key; undefined if it holds nothing. */
   recordOf(key: EntryKey): Uint8Array | undefined {
-    const record = !this.#wasHeld && this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryAt(key));
+    const record = !this.#wasHeld && this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryToFind(key));
     this.#wasHeld = record !== undefined;
     return record;
   }
