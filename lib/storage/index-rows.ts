@@ -17,6 +17,8 @@ import { RowOrder } from "./row-order.ts";
 const BLOCK_ROWS = 16;
 const LAST = INDEX_KEY_BYTES - 1;
 const COUNTER_BYTES = 4;
+/** Of so many removed keys one is named all the same: whoever asks may not need to go any further. */
+const PASSED_MAX = 256;
 const KIND = INDEX.charCodeAt(0);
 
 /** What a block says of a row, besides the place of its value and one. */
@@ -95,11 +97,11 @@ export class IndexRows {
     const { places } = this.#order;
     // The block before the first may reach into the range.
     const [first, end] = [BLOCK_ROWS * Math.max(0, this.#order.firstFrom(from) - 1), BLOCK_ROWS * this.#order.firstFrom(to)];
-    for (let done = 0; done < end - first; done++) {
+    for (let done = 0, passed = 0; done < end - first; done++) {
       const at = isBack ? end - 1 - done : first + done;
       const block = places[Math.floor(at / BLOCK_ROWS)]!;
       const said = this.#saidIn(block, at % BLOCK_ROWS);
-      if (withRemoved ? said === UNKNOWN : said <= 0) continue;
+      if (said === UNKNOWN || (said < 0 && !withRemoved && ++passed % PASSED_MAX !== 0)) continue;
       const key = this.#keyOf(block, at % BLOCK_ROWS);
       if (key >= from && key < to) yield key;
     }

@@ -21,6 +21,7 @@ const [expectedRows, expectedBlocks] = [new Expected(), new Expected()];
 export interface KeysWanted {
   /** The last one first. */
   readonly isBack?: boolean;
+  /** Otherwise removed keys may be among them or not. */
   readonly withRemoved?: boolean;
 }
 
@@ -106,7 +107,7 @@ export class Memtable {
   /** The keys from `from` to before `to`, as lists of which each is in order. To be read before the table changes. */
   keys(from: StorageKey, to: StorageKey, { isBack = false, withRemoved = false }: KeysWanted = {}): Iterator<StorageKey, undefined>[] {
     if (!this.mayKnow(from, to)) return [];
-    const others = this.#keys(from, to, isBack, withRemoved);
+    const others = this.#keys(from, to, isBack);
     return from.charAt(0) <= INDEX && to > INDEX ? [others, this.#index.keys(from, to, isBack, withRemoved)] : [others];
   }
 
@@ -141,14 +142,11 @@ export class Memtable {
     return undefined;
   }
 
-  *#keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
+  *#keys(from: StorageKey, to: StorageKey, isBack: boolean): Generator<StorageKey, undefined> {
     const { rows } = this.#table;
     const { places } = this.#order;
     const [first, end] = [this.#order.firstFrom(from), this.#order.firstFrom(to)];
-    for (let done = 0; done < end - first; done++) {
-      const row = this.#table.latestOf(places[isBack ? end - 1 - done : first + done]!);
-      if (withRemoved || rows.valueBytes(row) >= 0) yield rows.keyOf(row);
-    }
+    for (let done = 0; done < end - first; done++) yield rows.keyOf(places[isBack ? end - 1 - done : first + done]!);
     return undefined;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Pages and counts of a range, as it is when tables of newer rows (memtable.ts) lie over a storage. A page looks at no more rows of the tables than it is long.
+ * Pages and counts of a range, as it is when tables of newer rows (memtable.ts) lie over a storage. A page looks at little beyond its last row.
  *
  * A damaged row that another has taken the place of is passed over: to write anew is how it is healed.
  */
@@ -13,8 +13,7 @@ type Row = StoragePage["rows"][number];
 /** For each key above, the storage is asked whether it has it. So many take some milliseconds. */
 const COUNTED_ABOVE_MAX = 2_000;
 
-/** Rows below that are read at once, where all before them were replaced. */
-const PASSED_MAX = 1_024;
+const STEP_ROWS_MAX = 1_024;
 
 export class Overlaid {
   readonly #below: Storage;
@@ -33,20 +32,13 @@ export class Overlaid {
     if (!this.#tables.some((table) => table.mayKnow(from, to)) && !this.#hidden.some((key) => from <= key && key < to))
       return this.#read(from, to, limit, isBack);
     const rows: Row[] = [];
-    const above = this.#rowsAbove(from, to, isBack);
-    const under = this.#rowsBelow(from, to, isBack, () => limit - rows.length);
-    let [high, low] = [above.next().value, limit === 0 ? undefined : under.next().value];
-    while (rows.length < limit && (high !== undefined || low !== undefined)) {
-      if (low === undefined || (high !== undefined && high.key > low.key === isBack)) {
-        rows.push(high!);
-        high = above.next().value;
-      } else {
-        rows.push(low);
-        // The row behind the page is only asked for when there is none above: it may be a damaged one.
-        low = rows.length < limit ? under.next().value : undefined;
-      }
+    for (const row of this.#rows(from, to, isBack, () => limit + 1 - rows.length)) {
+      // A damaged row is a row.
+      if (rows.length === limit) return { rows, more: true };
+      if (row instanceof DamagedRecordError) throw row;
+      rows.push(row);
     }
-    return { rows, more: high !== undefined || low !== undefined || hasMore(under) };
+    return { rows, more: false };
   }
 
   /** The count of the storage, which counts by itself, and what the rows above add and take away. */
@@ -77,11 +69,19 @@ export class Overlaid {
     }
   }
 
-  /** What the tables hold, without what they remove. */
-  *#rowsAbove(from: StorageKey, to: StorageKey, isBack: boolean): Generator<Row, undefined> {
-    for (const key of this.#keysAbove(from, to, { isBack })) {
-      const value = this.#valueAbove(key);
-      if (value !== undefined) yield { key, value };
+  /** Both sides go on in step, so that neither is searched beyond the end of the page. `wanted`: how many rows are still asked for. */
+  *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
+    const above = this.#keysAbove(from, to, { isBack });
+    const under = this.#rowsBelow(from, to, isBack, wanted);
+    for (let high = above.next().value, low = under.next().value; high !== undefined || low !== undefined;) {
+      if (low === undefined || (high !== undefined && (isBack ? high >= low.key : high <= low.key))) {
+        const value = this.#valueAbove(high!);
+        if (value !== undefined) yield { key: high!, value };
+        high = above.next().value;
+      } else {
+        if (!this.#isAbove(low.key)) yield low;
+        low = under.next().value;
+      }
     }
     return undefined;
   }
@@ -100,15 +100,12 @@ export class Overlaid {
     return this.#hidden.includes(key);
   }
 
-  /** What the storage holds and no table has taken the place of. Throws at a damaged row, when all before it are taken. `wanted`: how many the page lacks. */
-  *#rowsBelow(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row, undefined> {
-    for (let passed = 0; ;) {
-      const { rows, more, damage } = this.#partBelow(from, to, Math.max(1, wanted(), Math.min(passed, PASSED_MAX)), isBack);
-      for (const row of rows) {
-        if (this.#isAbove(row.key)) passed++;
-        else yield row;
-      }
-      if (damage !== undefined && !this.#isAbove(damage.key)) throw damage;
+  /** What the storage holds, damaged rows too. The more of them turn out to be removed above, the more are read at once. */
+  *#rowsBelow(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
+    for (let step = 1; ; step = Math.min(2 * step, STEP_ROWS_MAX)) {
+      const { rows, more, damage } = this.#partBelow(from, to, Math.max(step, wanted()), isBack);
+      yield* rows;
+      if (damage !== undefined) yield damage;
       if (!more) return undefined;
       const last = damage?.key ?? rows.at(-1)!.key;
       if (isBack) to = last;
@@ -131,16 +128,6 @@ export class Overlaid {
     if (!isBack) return this.#below.range(from, to, limit);
     assert(this.#below.rangeBack !== undefined, "the storage under a journal can be read from its end");
     return this.#below.rangeBack(from, to, limit);
-  }
-}
-
-/** A damaged row is a row. */
-function hasMore(rows: Generator<Row, undefined>): boolean {
-  try {
-    return rows.next().value !== undefined;
-  } catch (error) {
-    if (error instanceof DamagedRecordError) return true;
-    throw error;
   }
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
-import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Expected } from "../../lib/core/rows/row-table.ts";
 import { handOver } from "../../lib/storage/hand-over.ts";
@@ -69,6 +69,25 @@ test("pages from both ends and counts are those of a storage that was given ever
     }),
     { numRuns: 300 },
   );
+});
+
+test("a page reads little of the tree beyond its last row, also when all rows there are replaced", async (t) => {
+  const rows = (value: string) => Array.from({ length: 2_000 }, (_, i) => put(`e${1_000 + i}`, value));
+  const tree = await storageOf(rows("old"));
+  let read = 0;
+  const counted = (page: StoragePage): StoragePage => ((read += page.rows.length), page);
+  const below: Storage = {
+    ...tree,
+    range: (...asked) => counted(tree.range(...asked)),
+    rangeBack: (...asked) => counted(tree.rangeBack!(...asked)),
+  };
+  const overlaid = new Overlaid(below, [tableOf(rows("new"))], []);
+  for (const isBack of [false, true]) {
+    read = 0;
+    const page = overlaid.page(...ALL, 10, isBack);
+    t.deepEqual([page.rows.map((row) => text(row.value)), page.more], [new Array(10).fill("new"), true]);
+    t.true(read <= 20, `${read} rows were read`);
+  }
 });
 
 test("the tree ends up with the same as if it had been given each batch", async (t) => {
