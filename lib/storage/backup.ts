@@ -1,8 +1,8 @@
 /**
  * Makes a backup of a storage in use, a piece at a time.
  *
- * Clients are served between any two pieces, and for longer than it took to read the last: a backup has a third of this thread at the most. Whoever takes
- * the pieces may take them more slowly.
+ * Clients are served between any two pieces, and for longer than it took to read the last: a backup has a third of this thread at the most, unless clients write
+ * so much that it would never end with that. Whoever takes the pieces may take them more slowly.
  */
 import { DamagedRecordError } from "../core/rows/damaged.ts";
 import { PieceWriter } from "./backup-format.ts";
@@ -35,7 +35,7 @@ export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, 
       const part = await packNext(copy, writer, heal);
       yield await part.packing;
       ({ isLast } = part);
-      if (!isLast) await rest(part.tookMs);
+      if (!isLast) await rest(part.isHurried ? 0 : part.tookMs);
     }
     yield writer.end();
   } finally {
@@ -55,6 +55,7 @@ export async function* toldBackupOf(options: BackupOptions, whyOf: (error: unkno
 interface PackedPart {
   readonly packing: Promise<Buffer>;
   readonly isLast: boolean;
+  readonly isHurried: boolean;
   /** Of this thread. */
   readonly tookMs: number;
 }
@@ -63,8 +64,8 @@ async function packNext(copy: RunningCopy, writer: PieceWriter, heal: () => Prom
   for (let healed = 0; ; healed++) {
     const begunMs = performance.now();
     try {
-      const { rows, isLast } = copy.next();
-      return { packing: writer.rows(rows), isLast, tookMs: performance.now() - begunMs };
+      const { rows, isLast, isHurried } = copy.next();
+      return { packing: writer.rows(rows), isLast, isHurried, tookMs: performance.now() - begunMs };
     } catch (error) {
       if (!(error instanceof DamagedRecordError) || healed === HEALED_MAX) throw error;
       await heal();

@@ -17,6 +17,8 @@ import { STORAGE_KEY_BYTES_MAX } from "./record.ts";
 /** About so much is read at once, which takes a few milliseconds. */
 const PART_BYTES = 512 * 1024;
 const PART_ROWS = 1_024;
+/** A part has twice as many rows as were written since the last one, so that it gains on the writers; and is so many times as large at the most. */
+const LARGER_MAX = 16;
 /** Rows are asked for by so many, because nobody knows how large they are. */
 const PAGE_ROWS_MAX = 128;
 
@@ -40,6 +42,8 @@ export interface CopyPart {
   /** To be used before the next await. Without a value: the key is there no more. */
   readonly rows: readonly StorageChange[];
   readonly isLast: boolean;
+  /** Writers change rows faster than usual parts bring them: whoever rests now falls behind. */
+  readonly isHurried: boolean;
 }
 
 interface Written {
@@ -52,6 +56,8 @@ export class RunningCopy {
   /** The first key that was not read yet; undefined when all were. */
   #next: StorageKey | undefined = "";
   readonly #noted = new Set<StorageKey>();
+  /** Rows since the last part: each is one more to read, here or further on. */
+  #written = 0;
   #pageRows = 16;
   /** So many rows under way may be read with the last part. Whoever fills the storage always has more of them on the way, so it becomes more each time. */
   #underWayMax = PART_ROWS;
@@ -68,6 +74,7 @@ export class RunningCopy {
 
   /** The batch can be read from now on, if not for a while already. */
   note(batch: StorageBatch): void {
+    this.#written += batch.length;
     for (const { key } of batch) if (this.#next === undefined || key < this.#next) this.#noted.add(key);
   }
 
@@ -78,14 +85,16 @@ export class RunningCopy {
         "overloaded",
         "more is written than can be copied meanwhile: try again when less is written, or with a faster line",
       );
-    return this.#next !== undefined && this.#noted.size < NOTED_ENOUGH ? this.#readOn(this.#next) : this.#readNoted();
+    const larger = Math.min(LARGER_MAX, Math.max(1, (2 * this.#written) / PART_ROWS));
+    this.#written = 0;
+    return this.#next !== undefined && this.#noted.size < NOTED_ENOUGH ? this.#readOn(this.#next, larger) : this.#readNoted(larger);
   }
 
   /** What it has come to is noted last: when a row cannot be read, the whole part is read again. */
-  #readOn(from: StorageKey): CopyPart {
+  #readOn(from: StorageKey, larger: number): CopyPart {
     const rows: StorageChange[] = [];
     let next: StorageKey | undefined = from;
-    for (let bytes = 0; next !== undefined && bytes < PART_BYTES && rows.length < PART_ROWS;) {
+    for (let bytes = 0; next !== undefined && bytes < larger * PART_BYTES && rows.length < larger * PART_ROWS;) {
       const page: StoragePage = this.#storage.range(next, BEYOND, this.#pageRows);
       const pageBytes = page.rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
       rows.push(...page.rows);
@@ -94,10 +103,10 @@ export class RunningCopy {
       this.#pageRows = pageRowsAfter(page.rows.length, pageBytes);
     }
     this.#next = next;
-    return { rows, isLast: false };
+    return { rows, isLast: false, isHurried: larger > 1 };
   }
 
-  #readNoted(): CopyPart {
+  #readNoted(larger: number): CopyPart {
     const rows: StorageChange[] = [];
     let bytes = 0;
     const read = (key: StorageKey): void => {
@@ -105,14 +114,14 @@ export class RunningCopy {
       bytes += key.length + (value?.length ?? 0);
       rows.push({ key, value });
     };
-    const isFull = (): boolean => bytes >= PART_BYTES || rows.length >= PART_ROWS;
+    const isFull = (): boolean => bytes >= larger * PART_BYTES || rows.length >= larger * PART_ROWS;
     for (const key of this.#noted) {
       if (isFull()) break;
       read(key);
     }
     const isLast = rows.length === this.#noted.size && this.#next === undefined && this.#readUnderWay(read);
     for (const { key } of rows) this.#noted.delete(key);
-    return { rows, isLast };
+    return { rows, isLast, isHurried: larger > 1 };
   }
 
   /** Batches that are being written may be there already, all of their rows or none. Nothing can come in between now. Returns whether there were few enough. */

@@ -237,3 +237,18 @@ test("only an empty folder is restored into, and what went wrong leaves it as it
   t.deepEqual((await readdir(folder)).sort(), ["concord-format.json", "data.mdb"]);
   await t.throwsAsync(restore(file), { code: "invalid" });
 });
+
+test("a copy comes to an end although more is written between two parts than a usual one holds", async (t) => {
+  const storage = withCopies(createMemoryStorage());
+  const copy = storage.beginCopy();
+  const copied = createMemoryStorage();
+  let isLast = false;
+  for (let round = 0; round < 8 && !isLast; round++) {
+    await storage.write(Array.from({ length: 1_500 }, (_, i) => put(`key ${i % 2 === 0 ? i : 10_000 + 1_500 * round + i}`, String(round))));
+    const part = copy.next();
+    await copied.write(part.rows);
+    ({ isLast } = part);
+  }
+  t.true(isLast);
+  t.is(rowsOf(copied, "", "z").join(), rowsOf(storage, "", "z").join());
+});
