@@ -123,7 +123,7 @@ interface Wanted {
   readonly replace: boolean;
 }
 
-interface Telling {
+interface Reporting {
   readonly say: (text: string) => void;
   readonly show: (count: number) => void;
   readonly hasOthers: boolean;
@@ -134,7 +134,7 @@ interface Done extends Tally {
   readonly deleted: number | undefined;
 }
 
-async function load(given: Given, client: Client, wanted: Wanted, { say, show, hasOthers }: Telling): Promise<Done> {
+async function load(given: Given, client: Client, wanted: Wanted, { say, show, hasOthers }: Reporting): Promise<Done> {
   const { dryRun, onlyNew, replace } = wanted;
   const keys = replace || !given.isUnique ? new KeySet() : undefined;
   let waitsFor = "";

@@ -447,7 +447,7 @@ class WaitingClients {
     return this.#resolves.size;
   }
 
-  /** Resolves when the ticket that `post` is given is settled. */
+  /** Resolves when the ticket that `post` is given is answered. */
   add(post: (ticket: number) => void): Promise<WriteResult> {
     const ticket = ++this.#ticket;
     return new Promise((resolve) => {

@@ -319,7 +319,7 @@ export class Connection implements Session, Listener {
     this.#gathered++;
   }
 
-  readonly #onGathered = (): void => this.#onSettled();
+  readonly #onGathered = (): void => this.#sendReady();
 
   #read(): readonly Buffer[] | undefined {
     try {
@@ -431,18 +431,18 @@ export class Connection implements Session, Listener {
     const place: Place = { reply: undefined, run: undefined };
     this.#places.push(place);
     this.#isAlone = isAlone;
-    const settle = (reply: Reply): void => {
+    const onReply = (reply: Reply): void => {
       place.reply = reply;
       if (isAlone) this.#isAlone = false;
       if (this.#isScheduled) return;
       // What becomes durable together is answered together.
       this.#isScheduled = true;
-      process.nextTick(() => this.#onSettled());
+      process.nextTick(() => this.#sendReady());
     };
-    work.then(settle, (error: unknown) => settle(this.#refusal(error)));
+    work.then(onReply, (error: unknown) => onReply(this.#refusal(error)));
   }
 
-  #onSettled(): void {
+  #sendReady(): void {
     this.#isScheduled = false;
     let ready = 0;
     for (; ready < this.#places.length; ready++) {

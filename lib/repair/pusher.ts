@@ -100,10 +100,10 @@ export class Pusher {
 
   /** The write is done here. Returns the answer for the client, unless it has to wait for other nodes. */
   answerOrWait(ticket: number, dots: readonly (Dot | readonly Dot[] | undefined)[], copies: number, now: Now): Output | undefined {
-    const settled: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
-    if (copies <= 1) return settled;
+    const clientAnswer: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
+    if (copies <= 1) return clientAnswer;
     const parts = dots.filter((dot) => dot !== undefined).length;
-    if (parts === 0) return settled;
+    if (parts === 0) return clientAnswer;
     if (this.#waiting.size >= this.#options.waitingWritesMax) {
       const error = new ConcordError("overloaded", "too many writes wait for copies; the write is stored on this node");
       return { type: "answer-client", ticket, result: { ok: false, error, copies: 1, dots } };

@@ -45,14 +45,14 @@ export function checkOperations(store: Store, operations: readonly Operation[], 
     const { key, write } = operations[at]!;
     try {
       met.push(undefined);
-      const landing = checkOperation(store, operations[at]!, at, nowMs);
+      const planned = checkOperation(store, operations[at]!, at, nowMs);
       const isFirst = keys?.has(key) !== true;
       keys?.add(key);
-      if (landing === undefined) continue;
-      if (isFirst) met[at] = landing.before;
-      const isPiled = addsToKey(landing);
+      if (planned === undefined) continue;
+      if (isFirst) met[at] = planned.before;
+      const isPiled = addsToKey(planned);
       const alongside = isPiled ? (added?.get(key) ?? []) : [];
-      checkWrite(landing, alongside);
+      checkWrite(planned, alongside);
       if (isIncrement(write!)) checkAlone(operations, at);
       if (isPiled) (added ??= new Map<EntryKey, Uint8Array[]>()).set(key, [...alongside, write!.value]);
     } catch (error) {
@@ -89,18 +89,18 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 
 /** Checks and carries out an operation that is a request of its own. Returns why it is refused, or undefined if there was nothing to delete or to touch. */
 export function carryOutAlone(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
-  let landing: PlannedWrite | undefined;
+  let planned: PlannedWrite | undefined;
   try {
     const plain = carryOutPlain(store, operation, nowMs);
     if (plain !== undefined) return plain;
-    landing = checkOperation(store, operation, 0, nowMs);
-    if (landing !== undefined) checkWrite(landing);
+    planned = checkOperation(store, operation, 0, nowMs);
+    if (planned !== undefined) checkWrite(planned);
   } catch (error) {
     if (error instanceof ConcordError) return error;
     throw error;
   }
   try {
-    return carryOutOperation(store, operation, nowMs, landing?.before);
+    return carryOutOperation(store, operation, nowMs, planned?.before);
   } catch (error) {
     if (error instanceof DamagedRecordError) return error;
     throw error;
@@ -190,8 +190,8 @@ export function isDamageFound(output: Output): boolean {
  * came before it and are stored.
  */
 export function refuseClient(ticket: number, error: ConcordError, before = 0): Output[] {
-  const settle = (told: ConcordError): Output => ({ type: "answer-client", ticket, result: { ok: false, error: told, copies: 0 } });
-  if (!(error instanceof DamagedRecordError)) return [settle(error)];
+  const answerWith = (told: ConcordError): Output => ({ type: "answer-client", ticket, result: { ok: false, error: told, copies: 0 } });
+  if (!(error instanceof DamagedRecordError)) return [answerWith(error)];
   const stored = before === 0 ? "" : " (what came before it in the request is stored)";
-  return [damageFound(error), settle(damagedNow(error, stored))];
+  return [damageFound(error), answerWith(damagedNow(error, stored))];
 }

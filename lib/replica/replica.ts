@@ -322,8 +322,8 @@ export class Replica {
       if (!(error instanceof DamagedRecordError)) throw error;
       return [...outputs, ...refuseClient(ticket, error, dots.length)];
     }
-    const settled = this.#pusher.answerOrWait(ticket, dots, copies, now);
-    return settled === undefined ? outputs : [...outputs, settled];
+    const clientAnswer = this.#pusher.answerOrWait(ticket, dots, copies, now);
+    return clientAnswer === undefined ? outputs : [...outputs, clientAnswer];
   }
 
   #onSeparateWrites({ ticket, operations }: Extract<Input, { type: "write" }>, now: Now): Output[] {

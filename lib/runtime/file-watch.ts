@@ -18,9 +18,9 @@ export function watchFiles(paths: readonly string[], onChange: () => void): File
   let last = told;
   const timer = setInterval(() => {
     const looks = looksOf(paths);
-    const isSettled = looks === last;
+    const isUnchanged = looks === last;
     last = looks;
-    if (!isSettled || looks === told) return;
+    if (!isUnchanged || looks === told) return;
     told = looks;
     onChange();
   }, LOOK_EVERY_MS);

@@ -56,7 +56,7 @@ export class Clients {
       submitted.push({ key: keyToBytes(key), observed: reading?.dots, demand, isTouch: touch, records: [] });
     });
     life.view.submit(submitted);
-    this.#world.isUnsettled = true;
+    this.#world.hasPromisesToRun = true;
     const startedMs = this.#world.events.nowMs;
     // A node that has not yet heard of any other refuses to promise two copies.
     const copies = Math.min(operation.copies, 1 + life.node.replica.membership.members().length);

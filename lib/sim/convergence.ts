@@ -35,8 +35,8 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
   for (const machine of machines) checkSwept(world, machine);
   const keys = new Set(world.ledger.records.map(({ key }) => keyFromBytes(key)));
   for (const machine of machines) {
-    machine.audit();
-    machine.auditSketch();
+    machine.checkStore();
+    machine.checkSketch();
     for (const key of keys) read(world, machine, key);
   }
 }

@@ -52,10 +52,10 @@ export class Damage {
 
   /**
    * To be called after each batch. A key whose lost dots left the context, and are all in it again without a value, is deleted: a peer has said so, or
-   * a client. That settles it for good. A rebuild may forget later which deletions there were, and the dots with them (rule 5); but the key
+   * a client. That decides it for good. A rebuild may forget later which deletions there were, and the dots with them (rule 5); but the key
    * had nothing any more that the disk could lose, so it is right to say then that it is not there.
    */
-  settle(knows: (dot: Dot) => boolean): void {
+  forgetKnown(knows: (dot: Dot) => boolean): void {
     for (const [key, lost] of this.#lost) {
       if (!lost.dots.every(knows)) lost.isGivenUp = true;
       else if (lost.isGivenUp) this.#lost.delete(key);

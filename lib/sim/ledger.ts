@@ -71,7 +71,7 @@ export class Ledger {
     return superseders?.some(({ state, life: other }) => state === "durable" || (state === "volatile" && other === life)) === true;
   }
 
-  settle(record: WriteRecord, durable: boolean): void {
+  noteOutcome(record: WriteRecord, durable: boolean): void {
     record.state = durable ? "durable" : "void";
     if (!durable) return;
     record.fate = record.sibling === undefined ? "gone" : "live";

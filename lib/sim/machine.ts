@@ -118,7 +118,7 @@ export class Machine implements Receiver {
       recentDeletionsMax: this.#world.plan.settings.recentDeletionsMax,
       policies: SIM_POLICIES,
     };
-    this.#world.isUnsettled = true;
+    this.#world.hasPromisesToRun = true;
     this.#world.say(() => `${this.name} starts`);
     openStore(storage, options).then(
       (opened) => {
@@ -223,7 +223,7 @@ export class Machine implements Receiver {
     this.#life?.view.noteWhoWasMet();
     if (this.#world.events.nowMs >= this.#pausedUntilMs) happen();
     else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(happen));
-    this.#world.isUnsettled = true;
+    this.#world.hasPromisesToRun = true;
   }
 
   tick(): void {
@@ -310,7 +310,7 @@ export class Machine implements Receiver {
     this.#life = { node, kv, view, visits, clock };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.say(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
-    this.audit();
+    this.checkStore();
   }
 
   #remember({ members, membership }: Replica): void {
@@ -331,7 +331,7 @@ export class Machine implements Receiver {
   }
 
   /** What the store counts as seen is there or superseded, and its digests are what a computation from the entries alone makes them. */
-  audit(): void {
+  checkStore(): void {
     const { store } = this;
     if (store === undefined) return;
     this.#life?.view.checkSeen();
@@ -341,7 +341,7 @@ export class Machine implements Receiver {
   }
 
   /** The tables that each write updates are what the entries alone make them. */
-  auditSketch(): void {
+  checkSketch(): void {
     if (this.#life?.node.replica.isSketchSound === false)
       this.#world.fail("sketch-wrong", `the sketch of ${this.name} is not that of its entries`);
   }

@@ -3,7 +3,7 @@
  * same plan gives the same run, to the last byte of its transcript.
  *
  * The product uses promises in two places only, around a batch on its way to the disk and around a client's write. After each event
- * that settles one, what awaits it runs to its end before the next event begins.
+ * that resolves one, what awaits it runs to its end before the next event begins.
  */
 import { Clients } from "./clients.ts";
 import { areEqual, checkConvergence } from "./convergence.ts";
@@ -31,13 +31,13 @@ const ROUNDS_TO_KNOW_ALL = 2;
 /** Rounds after which a cluster that still writes (sweeps, after clocks were wrong) is given up. */
 const ROUNDS_END = 40;
 
-const AUDIT_EVERY_TICKS = 20;
+const CHECK_EVERY_TICKS = 20;
 const LIMITS_EVERY_TICKS = 4;
 
 /** Promise jobs that one event may need: a batch's promise, the node's, the Kv's and the client's are four, doubled twice. */
 const HOPS = 16;
 
-const SETTLED = Promise.resolve();
+const RESOLVED = Promise.resolve();
 
 export interface Outcome {
   readonly failure: Failure | undefined;
@@ -75,11 +75,11 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
 }
 
 async function run(world: World, untilMs: number): Promise<void> {
-  if (world.isUnsettled) await drain();
+  if (world.hasPromisesToRun) await drain();
   while (world.failure === undefined && world.events.next(untilMs)) {
     if (world.events.standsStill) world.fail("spins", "something happens again and again, and no time passes");
-    if (!world.isUnsettled) continue;
-    world.isUnsettled = false;
+    if (!world.hasPromisesToRun) continue;
+    world.hasPromisesToRun = false;
     await drain();
   }
 }
@@ -113,16 +113,16 @@ function keepTicking(world: World, machine: Machine): void {
   const tick = () => {
     world.events.after(1_000, tick);
     machine.tick();
-    world.isUnsettled = true;
+    world.hasPromisesToRun = true;
     ticks++;
     if (ticks % LIMITS_EVERY_TICKS === 0) checkLimits(world, machine);
-    if (ticks % AUDIT_EVERY_TICKS !== 0) return;
-    machine.audit();
+    if (ticks % CHECK_EVERY_TICKS !== 0) return;
+    machine.checkStore();
     world.coverage.count("audited");
   };
   world.events.after(world.prng.fork(`ticks of ${machine.name}`).between(1, 1_000), tick);
 }
 
 async function drain(): Promise<void> {
-  for (let hop = 0; hop < HOPS; hop++) await SETTLED;
+  for (let hop = 0; hop < HOPS; hop++) await RESOLVED;
 }

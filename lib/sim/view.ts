@@ -93,7 +93,7 @@ export class View {
     };
   }
 
-  /** Before each message, tick and sweep: a peer that is met a moment after the node has settled on a time had no say in it. */
+  /** Before each message, tick and sweep: a peer that is met a moment after the node has decided on a time had no say in it. */
   noteWhoWasMet(): void {
     if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
   }
@@ -121,7 +121,7 @@ export class View {
     this.#ended = [];
     this.#begun = [];
     this.#seen = this.#store.context.clone();
-    return { durable: () => this.#settle(issued, true), lost: () => this.#settle(issued, false) };
+    return { durable: () => this.#noteOutcomes(issued, true), lost: () => this.#noteOutcomes(issued, false) };
   }
 
   /** Every write that this store counts as seen is live here, or was superseded. */
@@ -156,9 +156,9 @@ export class View {
     if (record.state !== "durable" && !itsOwn) this.#fail("left-before-durable", `${name} arrived before it was durable at ${record.node}`);
   }
 
-  #settle(issued: readonly WriteRecord[], durable: boolean): void {
+  #noteOutcomes(issued: readonly WriteRecord[], durable: boolean): void {
     const { ledger, events } = this.#world;
-    for (const record of issued) ledger.settle(record, durable);
+    for (const record of issued) ledger.noteOutcome(record, durable);
     if (durable && issued.length > 0) this.#world.lastChangeMs = events.nowMs;
   }
 

@@ -35,8 +35,8 @@ export class World {
   /** When a disk last lost something. */
   lastLossMs = -Infinity;
   failure: Failure | undefined;
-  /** A promise was settled: what awaits it must run before the next event. */
-  isUnsettled = false;
+  /** A promise was resolved: what awaits it must run before the next event. */
+  hasPromisesToRun = false;
 
   constructor(plan: Plan, withTranscript: boolean) {
     this.plan = plan;

@@ -37,7 +37,7 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     });
     const compact = async (stopping: AbortSignal): Promise<Compaction> => {
       // What the journal alone knows to be deleted would be copied.
-      await storage.settle();
+      await storage.flushToTree();
       return below.compact(stopping);
     };
     return Object.assign(storage, { compact, usage: below.usage });

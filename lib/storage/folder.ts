@@ -34,7 +34,7 @@ export interface Folder {
   /** True when there was no store here before: a database may be missing. */
   readonly fresh: boolean;
   /** The database is there. Names the folder ours, and of this format, so that this survives a power cut. */
-  settle(): Promise<void>;
+  markAsOurs(): Promise<void>;
   /** Lets this process open it again. */
   release(): void;
 }
@@ -51,12 +51,12 @@ export async function openFolder(folder: string): Promise<Folder> {
   held.add(identity);
   try {
     const format = await checkMarker(path);
-    const settle = async (): Promise<void> => {
+    const markAsOurs = async (): Promise<void> => {
       if (format !== undefined && format >= STORAGE_FORMAT) return;
       if (format !== undefined) await draftMarker(path);
       await placeMarker(path);
     };
-    return { path, fresh: format === undefined, settle, release: () => held.delete(identity) };
+    return { path, fresh: format === undefined, markAsOurs, release: () => held.delete(identity) };
   } catch (error) {
     held.delete(identity);
     throw error;

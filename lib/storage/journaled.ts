@@ -61,7 +61,7 @@ export interface JournaledOptions extends Tree {
 
 export interface Journaled extends Storage {
   /** Resolves when the tree has all that was written before, and may use the room of what was deleted. Rejects as `write` does. */
-  settle(): Promise<void>;
+  flushToTree(): Promise<void>;
 }
 
 /** Hands the tree what a crash has left in the journal. Rejects with what `damaged` makes, and what `medium` and `below` reject with; closes neither. */
@@ -124,12 +124,12 @@ class JournaledStorage implements Journaled {
   /** What the records of this half say. */
   #fresh = new Memtable();
   /** What those of the other half say, until the tree says it: empty when it says everything. */
-  #settling = new Memtable();
-  #settled: Promise<void> = Promise.resolve();
+  #older = new Memtable();
+  #handedOver: Promise<void> = Promise.resolve();
   readonly #recent = new RecentValues();
   readonly #expected = new Expected();
   /** What the records of the other half take, for as long as the tree does not have all of it. */
-  #settlingBytes = 0;
+  #olderBytes = 0;
   /** What the batches take that are not durable yet. */
   #waitingBytes = 0;
   /** The tree is to be given everything before the next batch. */
@@ -158,7 +158,7 @@ class JournaledStorage implements Journaled {
 
   /** When there is none, the tree is given what waits, deletions too: whoever waits for the next write may ask once more. */
   hasRoom(valueBytes: number): boolean {
-    const hasRoom = this.#tree.hasRoomFor?.(valueBytes, this.#half.bytes + this.#settlingBytes + this.#waitingBytes) ?? true;
+    const hasRoom = this.#tree.hasRoomFor?.(valueBytes, this.#half.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
     if (!hasRoom && this.#closing === undefined && this.#refusal === undefined) {
       this.#makesRoom = true;
       this.#draining ??= this.#drain();
@@ -170,7 +170,7 @@ class JournaledStorage implements Journaled {
     this.#checkOpen();
     checkKey(key);
     const fresh = this.#fresh.get(key);
-    const newer = fresh === undefined ? this.#settling.get(key) : fresh;
+    const newer = fresh === undefined ? this.#older.get(key) : fresh;
     const known = newer === undefined ? this.#recent.get(key) : newer;
     if (known !== undefined) return known ?? undefined;
     const value = this.#tree.below.get(key);
@@ -180,7 +180,7 @@ class JournaledStorage implements Journaled {
 
   expect(prefix: string, keys: readonly string[]): void {
     this.#expected.setKeys(prefix, keys);
-    for (const rows of [this.#fresh, this.#settling, this.#recent]) rows.fetch(this.#expected);
+    for (const rows of [this.#fresh, this.#older, this.#recent]) rows.fetch(this.#expected);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number, isBack = false): StoragePage {
@@ -217,7 +217,7 @@ class JournaledStorage implements Journaled {
     await written.finally(() => (this.#waitingBytes -= rowsBytes));
   }
 
-  settle(): Promise<void> {
+  flushToTree(): Promise<void> {
     this.#makesRoom = true;
     return this.write([]);
   }
@@ -233,7 +233,7 @@ class JournaledStorage implements Journaled {
   #overlaid(limit: number): Overlaid {
     this.#checkOpen();
     checkLimit(limit);
-    return new Overlaid(this.#tree.below, [this.#fresh, this.#settling], MARKS);
+    return new Overlaid(this.#tree.below, [this.#fresh, this.#older], MARKS);
   }
 
   /** Makes what waits durable, one record after the other, until nothing waits. */
@@ -243,7 +243,7 @@ class JournaledStorage implements Journaled {
       this.#waiting = [];
       this.#makesRoom = this.#isOverdue = false;
       try {
-        if (isOverdue) await this.#settleSoon();
+        if (isOverdue) await this.#turnWhenFree();
         await this.#writeGroup(group);
         if (makesRoom) await this.#makeRoom();
         for (const { resolve } of group) resolve();
@@ -257,7 +257,7 @@ class JournaledStorage implements Journaled {
 
   /** What a transaction frees is to be had in the one after the next: the mark once more is the next. */
   async #makeRoom(): Promise<void> {
-    await this.#settleAll();
+    await this.#handOverAll();
     await this.#medium.shorten?.();
     await this.#tree.below.write(encodeMark({ number: this.#number, salt: this.#salt }));
   }
@@ -269,9 +269,9 @@ class JournaledStorage implements Journaled {
     if (rowsBytes === 0) return;
     const bytes = JOURNAL_HEAD_BYTES + rowsBytes;
     const { recordBytesMax, halfBytes, rowsMax } = this.#limits;
-    const isInBurst = this.#half.isBurst || this.#settling.size > 2 * rowsMax;
+    const isInBurst = this.#half.isBurst || this.#older.size > 2 * rowsMax;
     if (bytes > halfBytes || (bytes > recordBytesMax && !isInBurst && !batches.some(isScattered))) return this.#writeToTree(batches);
-    if (!this.#half.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#settleSoon(true);
+    if (!this.#half.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#turnWhenFree(true);
     if (bytes > recordBytesMax) batches.forEach(checkRows);
     const packs = batches.map((batch) => RowPack.of(batch));
     if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, halfBytes));
@@ -279,11 +279,11 @@ class JournaledStorage implements Journaled {
     await this.#medium.write(record, this.#half.place(bytes, performance.now()));
     for (const pack of packs) this.#fresh.apply(pack);
     this.#number += 1;
-    if (this.#half.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#settling.size === 0) this.#settle(true);
+    if (this.#half.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#older.size === 0) this.#turnHalves(true);
   }
 
   async #writeToTree(batches: readonly StorageBatch[]): Promise<void> {
-    await this.#settleAll();
+    await this.#handOverAll();
     // Whoever has handed it over has spent some milliseconds on it already.
     await nextRound();
     await this.#tree.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
@@ -302,19 +302,19 @@ class JournaledStorage implements Journaled {
   }
 
   /** Begins to hand the newest rows to the tree, and turns to the other half, of which the tree has everything. `isFull`: writes keep coming. */
-  #settle(isFull: boolean): void {
+  #turnHalves(isFull: boolean): void {
     // The memory of a burst is kept only while one follows the other.
-    [this.#settling, this.#fresh] = [this.#fresh, isFull ? this.#settling : new Memtable()];
-    this.#settlingBytes = this.#half.bytes;
+    [this.#older, this.#fresh] = [this.#fresh, isFull ? this.#older : new Memtable()];
+    this.#olderBytes = this.#half.bytes;
     this.#half = this.#half.next();
     clearTimeout(this.#burstEnd);
     this.#isOverdue = false;
     const mark = encodeMark({ number: this.#number, salt: this.#salt });
-    this.#settled = handOver(this.#tree, this.#settling, mark, (part) => this.#recent.change(part, ENTRY)).then(
+    this.#handedOver = handOver(this.#tree, this.#older, mark, (part) => this.#recent.change(part, ENTRY)).then(
       () => {
-        if (this.#half.isBurst) this.#settling.clear();
-        else this.#settling = new Memtable();
-        this.#settlingBytes = 0;
+        if (this.#half.isBurst) this.#older.clear();
+        else this.#older = new Memtable();
+        this.#olderBytes = 0;
       },
       (error: unknown) => {
         this.#refusal ??= this.#toFailure(error);
@@ -323,19 +323,19 @@ class JournaledStorage implements Journaled {
   }
 
   /** The same when the tree has the rows before. */
-  async #settleSoon(isFull = false): Promise<void> {
-    await this.#waitUntilSettled();
-    if (this.#fresh.size > 0) this.#settle(isFull);
+  async #turnWhenFree(isFull = false): Promise<void> {
+    await this.#waitForTree();
+    if (this.#fresh.size > 0) this.#turnHalves(isFull);
   }
 
-  async #waitUntilSettled(): Promise<void> {
-    await this.#settled;
+  async #waitForTree(): Promise<void> {
+    await this.#handedOver;
     this.#checkSound();
   }
 
-  async #settleAll(): Promise<void> {
-    await this.#settleSoon();
-    await this.#waitUntilSettled();
+  async #handOverAll(): Promise<void> {
+    await this.#turnWhenFree();
+    await this.#waitForTree();
   }
 
   #checkSound(): void {
@@ -346,7 +346,7 @@ class JournaledStorage implements Journaled {
     await this.#draining;
     clearTimeout(this.#burstEnd);
     // What cannot be handed over now is in the journal, and is at the next opening.
-    await this.#settleAll()
+    await this.#handOverAll()
       .then(() => this.#medium.shorten?.())
       .catch(() => undefined);
     try {

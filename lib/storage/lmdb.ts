@@ -94,7 +94,7 @@ export async function openLmdbStorage({ folder }: LmdbStorageOptions): Promise<C
   try {
     await probeOrRemake(home.path, home.fresh);
     tree = await openTree(home.path);
-    await home.settle();
+    await home.markAsOurs();
     const release = async (isDamaged: boolean): Promise<void> => {
       if (!isDamaged) await forgetStarts(home.path);
       home.release();

@@ -193,12 +193,12 @@ function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyRe
     const beganMs = performance.now();
     const onDeadline = (): void => {
       const leftMs = arrivalMsMax(limits.timeMs, size) - (performance.now() - beganMs);
-      if (leftMs <= 0) settle(late(limits.timeMs));
+      if (leftMs <= 0) conclude(late(limits.timeMs));
       else timer = setTimeout(onDeadline, leftMs);
     };
     let timer = setTimeout(onDeadline, limits.timeMs);
 
-    const settle = (outcome: BodyBytes | BodyRefusal): void => {
+    const conclude = (outcome: BodyBytes | BodyRefusal): void => {
       clearTimeout(timer);
       incoming.off("data", onData).off("end", onEnd).off("close", onBroken).off("error", onBroken);
       resolve(outcome);
@@ -208,12 +208,12 @@ function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyRe
       held = new Uint8Array(0);
       size = 0;
       clearTimeout(timer);
-      timer = setTimeout(() => settle(why), discardTimeMs);
+      timer = setTimeout(() => conclude(why), discardTimeMs);
     };
     const onData = (chunk: Uint8Array): void => {
       size += chunk.length;
       if (refusal !== undefined) {
-        if (size > discardBytesMax) settle(refusal);
+        if (size > discardBytesMax) conclude(refusal);
       } else if (size > limits.bytesMax) {
         refuse(tooLarge(limits.bytesMax));
       } else {
@@ -221,10 +221,10 @@ function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyRe
       }
     };
     const onEnd = (): void => {
-      if (refusal !== undefined) return settle({ ...refusal, close: refusal.status === 413 });
-      settle(signed(incoming, held.subarray(0, size)));
+      if (refusal !== undefined) return conclude({ ...refusal, close: refusal.status === 413 });
+      conclude(signed(incoming, held.subarray(0, size)));
     };
-    const onBroken = (): void => settle(refusal ?? broken);
+    const onBroken = (): void => conclude(refusal ?? broken);
 
     if (unwanted !== undefined) refuse(unwanted);
     incoming.on("data", onData).on("end", onEnd).on("close", onBroken).on("error", onBroken);

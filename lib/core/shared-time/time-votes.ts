@@ -59,7 +59,7 @@ export function judgeTime(ours: Vote, others: readonly Vote[], known: number): V
   const trust = Math.max(...all.map((vote) => vote.trust)) as Trust;
   const trusted = all.filter((vote) => vote.trust === trust);
   const isGuess = trust === TRUST.guessed;
-  const pool = isGuess ? trusted : settledOf(trusted);
+  const pool = isGuess ? trusted : establishedOf(trusted);
   if (isGuess && known > 1) {
     const guesses = pool.map((vote) => ({ ...vote, aheadMs: vote.guessAheadMs }));
     const shared = agreeing(guesses);
@@ -67,8 +67,8 @@ export function judgeTime(ours: Vote, others: readonly Vote[], known: number): V
   }
   const majority = agreeing(pool);
   const winners = 2 * majority.length > pool.length && !isGuess ? majority : leadersOf(pool, ours);
-  const isSettled = isGuess ? all.length >= known && known > 1 : all.length > 1;
-  return verdictOf(winners, isSettled ? TRUST.sure : trust, ours);
+  const isCertain = isGuess ? all.length >= known && known > 1 : all.length > 1;
+  return verdictOf(winners, isCertain ? TRUST.sure : trust, ours);
 }
 
 /** The largest set of votes that say the same; of two as large, the earlier. */
@@ -88,7 +88,7 @@ export function middleOf(votes: readonly Pick<Vote, "aheadMs">[]): number {
   return (sorted[Math.floor(half)]! + sorted[Math.ceil(half)]!) / 2;
 }
 
-function settledOf(votes: readonly Vote[]): Vote[] {
+function establishedOf(votes: readonly Vote[]): Vote[] {
   const oldestMs = Math.max(...votes.map(({ ageMs }) => ageMs));
   return votes.filter(({ ageMs }) => ageMs >= YOUNG_MS || oldestMs - ageMs <= SAME_AGE_MS);
 }

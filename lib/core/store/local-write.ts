@@ -37,10 +37,10 @@ export interface PlannedWrite {
 }
 
 /** The writes whose values it replaces. */
-export function replacedBy(landing: PlannedWrite): readonly Dot[] {
-  const { before, input } = landing;
+export function replacedBy(planned: PlannedWrite): readonly Dot[] {
+  const { before, input } = planned;
   if (input.observed === undefined) return dotsOf(before);
-  const policy = mergingPolicy(landing);
+  const policy = mergingPolicy(planned);
   const observed = withCopies(before, allSeenDots(input.observed));
   if (policy === undefined) return observed;
   // Values that the policy cannot merge stay beside the new one, unless the client has seen them.
@@ -67,18 +67,18 @@ function heldExpiry({ before, nowMs }: PlannedWrite): number {
 }
 
 /** The new value, with the time at which it expires. */
-export function withExpiry(landing: PlannedWrite, replaced: readonly Dot[], written: Sibling): Sibling {
-  const { touches, observed } = landing.input;
+export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], written: Sibling): Sibling {
+  const { touches, observed } = planned.input;
   if (touches !== undefined) return asCopy(written, touches);
-  if (isIncrement(landing.input) && written.expiresAtMs === 0) return { ...written, expiresAtMs: heldExpiry(landing) };
-  const expiresAtMs = observed === undefined ? written.expiresAtMs : expiryOf(landing, replaced);
+  if (isIncrement(planned.input) && written.expiresAtMs === 0) return { ...written, expiresAtMs: heldExpiry(planned) };
+  const expiresAtMs = observed === undefined ? written.expiresAtMs : expiryOf(planned, replaced);
   return expiresAtMs === written.expiresAtMs ? written : asTouched({ ...written, expiresAtMs });
 }
 
 /** What is stored for the write. `dot` and `stamp` are its name and time. */
-export function contentOf(landing: PlannedWrite, dot: Dot, stamp: Stamp): Stored {
-  const { before, input, nowMs } = landing;
-  const policy = mergingPolicy(landing);
+export function contentOf(planned: PlannedWrite, dot: Dot, stamp: Stamp): Stored {
+  const { before, input, nowMs } = planned;
+  const policy = mergingPolicy(planned);
   if (policy === undefined) return input;
   const held = unexpired(before, nowMs);
   if (input.increment !== undefined) return increment(held, dot, input.increment);
@@ -88,13 +88,13 @@ export function contentOf(landing: PlannedWrite, dot: Dot, stamp: Stamp): Stored
 }
 
 /** Throws `invalid` or `too-large` if the key cannot take this write. `alongside`: what earlier operations of the same request add to the key. */
-export function checkWrite(landing: PlannedWrite, alongside: readonly Uint8Array[] = []): void {
-  const { before, input, nowMs } = landing;
+export function checkWrite(planned: PlannedWrite, alongside: readonly Uint8Array[] = []): void {
+  const { before, input, nowMs } = planned;
   const held = unexpired(before, nowMs);
   const { increment: by, increments } = input;
   const problem = by === undefined ? increments && incrementFieldsProblem(held, increments, nowMs) : incrementProblem(held, by);
   if (problem !== undefined) throw new ConcordError("invalid", problem);
-  if (mergingPolicy(landing) !== undefined) checkMergingRoom(held, input.value, alongside);
+  if (mergingPolicy(planned) !== undefined) checkMergingRoom(held, input.value, alongside);
   else checkRoom(input.observed === undefined ? NO_SIBLINGS : remove(before, input.observed), input.value, alongside);
 }
 
@@ -104,8 +104,8 @@ export function isIncrement({ increment: by, increments }: LocalWrite): boolean 
 }
 
 /** Whether the write adds to what the key holds, so that several of one request need room together. */
-export function addsToKey(landing: PlannedWrite): boolean {
-  return landing.input.observed !== undefined || mergingPolicy(landing) !== undefined;
+export function addsToKey(planned: PlannedWrite): boolean {
+  return planned.input.observed !== undefined || mergingPolicy(planned) !== undefined;
 }
 
 /** The policy that merges the new value with the old ones; undefined if it is stored as it is. */

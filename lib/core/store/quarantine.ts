@@ -46,10 +46,10 @@ export class Quarantine {
   #next: StorageKey = MARK;
 
   /** `onMarksGone`: called when marks were removed without a write, so that this is stored too. */
-  constructor(overlay: Overlay, context: Context, onSettled: () => void) {
+  constructor(overlay: Overlay, context: Context, onMarksGone: () => void) {
     this.#overlay = overlay;
     this.#context = context;
-    this.#onMarksGone = onSettled;
+    this.#onMarksGone = onMarksGone;
     this.#size = countMarks(overlay);
     this.#isUsed = this.#size > 0;
   }

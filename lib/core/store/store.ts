@@ -148,14 +148,14 @@ export class Store {
 
   /** A client writes a key. `before`: what the key holds, if that was read already. */
   put(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): Change {
-    const landing = this.planWrite(key, input, nowMs, before);
-    const observed = replacedBy(landing);
+    const planned = this.planWrite(key, input, nowMs, before);
+    const observed = replacedBy(planned);
     const dot = this.#issueDot(observed, nowMs);
     const stamp = writtenAt(input.writtenMs, this.#stamps.latest);
-    const { contentType, value } = contentOf(landing, dot, stamp);
+    const { contentType, value } = contentOf(planned, dot, stamp);
     const digest = contentHash(this.options.digestKey, key, contentType, value);
     const { expiresAtMs } = input;
-    const sibling = withExpiry(landing, observed, { dot, stamp, expiresAtMs, writer: this.options.name, contentType, value, digest });
+    const sibling = withExpiry(planned, observed, { dot, stamp, expiresAtMs, writer: this.options.name, contentType, value, digest });
     const siblings = write(before, observed, sibling);
     const record = this.#apply(key, before, siblings, [dot]);
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };

@@ -8,7 +8,7 @@ const HURRIED_MS = 900;
 const MANY = 8;
 
 /** What belongs to a step comes with its beginning, but not quite at once. */
-const SETTLE_MS = 150;
+const PAUSE_MS_MIN = 150;
 
 /** Nobody follows a load test step by step: so many are passed in the time of one. */
 const TOO_MANY = 40;
@@ -54,7 +54,7 @@ export function usePlayer(story: Story | undefined): Player {
     if (!isPlaying || left === 0) return undefined;
     // What has been seen for long enough gives way at once.
     const untilMs = sinceMs.current + (left > MANY ? HURRIED_MS : STEP_MS);
-    const timer = setTimeout(() => setId(nextOf(latest.current, id)), Math.max(SETTLE_MS, untilMs - performance.now()));
+    const timer = setTimeout(() => setId(nextOf(latest.current, id)), Math.max(PAUSE_MS_MIN, untilMs - performance.now()));
     return () => clearTimeout(timer);
     // Not `at`: while many steps come, old ones are forgotten all the time, and the same step has another place.
   }, [isPlaying, left > 0, isForgotten, id]);

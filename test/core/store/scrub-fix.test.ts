@@ -1,4 +1,4 @@
-/** What an audit puts right in place: rows that can be computed from the entries, and sums that are counted while writes go on. */
+/** What a scrub puts right in place: rows that can be computed from the entries, and sums that are counted while writes go on. */
 import test from "ava";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -62,7 +62,7 @@ test("an entry whose content is not what its hash says is lost, and leaves no ro
   t.is((await again.reopen()).healed, undefined);
 });
 
-test("the same sums when the store is audited as it serves, in slices", async (t) => {
+test("the same sums when the store is scrubbed as it serves, in slices", async (t) => {
   const side = await openTestStore("a");
   for (let i = 0; i < 3_000; i++) side.store.put(`key${i}`, json(`${i}`), NOW);
   await side.persist();
@@ -70,9 +70,9 @@ test("the same sums when the store is audited as it serves, in slices", async (t
   damage(side.storage, indexAt(side.store.incarnation!, 10));
   damage(side.storage, contextAt(side.store.incarnation!));
   damage(side.storage, META);
-  const audit = new Scrub(side.store);
+  const scrub = new Scrub(side.store);
   let i = 0;
-  for (let step = audit.step(); ; step = audit.step()) {
+  for (let step = scrub.step(); ; step = scrub.step()) {
     if (step.done) {
       if (step.finding.kind !== "damaged") return t.fail(JSON.stringify(step.finding));
       t.is(step.finding.damaged, 4, "what is known of the whole has been written anew meanwhile");
@@ -103,13 +103,13 @@ test("a part of the context is damaged: what is put in its place is what has bee
     await side.persist();
     const at = contextAt(store.incarnation!);
     damage(storage, at, 30);
-    const audit = new Scrub(store);
-    let step = audit.step();
+    const scrub = new Scrub(store);
+    let step = scrub.step();
     while (!step.done) {
       store.put("k0", json('"newer"'), NOW);
       await side.persist();
       if (storage.records.get(at) !== undefined) writesBehind++;
-      step = audit.step();
+      step = scrub.step();
     }
     if (step.finding.kind === "damaged") store.applyFix(step.finding.fix);
     await side.persist();

@@ -27,9 +27,9 @@ async function createFilled(keys: number): Promise<TestStore> {
   return side;
 }
 
-function problemOf(audit: Scrub): string | undefined {
+function problemOf(scrub: Scrub): string | undefined {
   for (;;) {
-    const step = audit.step();
+    const step = scrub.step();
     if (step.done) return problemIn(step.finding);
   }
 }
@@ -38,7 +38,7 @@ function problemIn(finding: ScrubFinding): string | undefined {
   return finding.kind === "sound" ? undefined : `${finding.kind}: ${finding.problem}`;
 }
 
-test("an audit finds nothing wrong while writes, deletions and batches go on", async (t) => {
+test("a scrub finds nothing wrong while writes, deletions and batches go on", async (t) => {
   const side = await createFilled(KEYS);
   const { store } = side;
   const change = fc.record({
@@ -51,14 +51,14 @@ test("an audit finds nothing wrong while writes, deletions and batches go on", a
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(change, { maxLength: 20, size: "max" }), async (changes) => {
-      const audit = new Scrub(store);
+      const scrub = new Scrub(store);
       for (let page = 0; ; page++) {
         for (const one of changes.filter((other) => other.page === page)) {
           if (one.put) store.put(nameOf(one.key), json("0", one.blind ? { observed: [] } : {}), NOW);
           else store.remove(nameOf(one.key), undefined, NOW);
           if (one.persist) await side.persist();
         }
-        const step = audit.step();
+        const step = scrub.step();
         if (!step.done) continue;
         assert.deepEqual(step.finding, { kind: "sound" });
         break;
@@ -69,7 +69,7 @@ test("an audit finds nothing wrong while writes, deletions and batches go on", a
   );
 });
 
-/** What was done behind the store's back, and what its audit says. */
+/** What was done behind the store's back, and what its scrub says. */
 const damages: Record<string, readonly [damage: (side: TestStore) => StorageChange[], problem: RegExp]> = {
   "an entry is missing": [() => [{ key: entryAt("key0007"), value: undefined }], /^damaged: 1 values are lost/],
   "a value is another": [
@@ -90,14 +90,14 @@ const damages: Record<string, readonly [damage: (side: TestStore) => StorageChan
 };
 
 for (const [what, [damage, problem]] of Object.entries(damages)) {
-  test(`an audit tells that ${what}`, async (t) => {
+  test(`a scrub tells that ${what}`, async (t) => {
     const side = await createFilled(10);
     await side.storage.write(damage(side));
     t.regex(problemOf(new Scrub(side.store)) ?? "nothing", problem);
   });
 }
 
-test("an audit tells that a live dot was never seen, and that keys were miscounted", async (t) => {
+test("a scrub tells that a live dot was never seen, and that keys were miscounted", async (t) => {
   const side = await createFilled(10);
   await side.storage.write([{ key: contextAt(side.store.incarnation!), value: Buffer.from([1, 0, 6]) }]);
   const meta = decodeMeta(side.storage.get(META)!);
@@ -107,7 +107,7 @@ test("an audit tells that a live dot was never seen, and that keys were miscount
   t.is(problemIn(new Scrub(miscounted).runToEnd()), "damaged: the keys were miscounted");
 });
 
-test("an audit that is over, or was stopped, listens no more", async (t) => {
+test("a scrub that is over, or was stopped, listens no more", async (t) => {
   const { store } = await createFilled(KEYS);
   const done = new Scrub(store);
   t.is(problemOf(done), undefined);
@@ -118,7 +118,7 @@ test("an audit that is over, or was stopped, listens no more", async (t) => {
   t.regex(problemOf(stopped) ?? "nothing", /the dots do not sum up/, "what it does not hear of is missing in its sums");
 });
 
-test("the audit at the open is the same audit", async (t) => {
+test("the scrub at the open is the same scrub", async (t) => {
   const side = await createFilled(10);
   await side.storage.write([{ key: entryAt("key0007"), value: undefined }]);
   t.like(await openStore(side.storage, side.store.options), { rebuilt: undefined, healed: "1 values are lost" });

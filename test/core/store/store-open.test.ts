@@ -227,6 +227,6 @@ test("a large store opens without being read; what it believes is compared while
   large.store.invalidate();
   await large.persist();
   const again = await large.reopen();
-  t.is(again.rebuilt, "its own record is missing", "an audit that found something asks for this");
+  t.is(again.rebuilt, "its own record is missing", "a scrub that found something asks for this");
   t.is(again.store.count, SCRUB_AT_OPEN_MAX);
 });
