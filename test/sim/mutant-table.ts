@@ -95,8 +95,8 @@ const visibility: readonly Mutant[] = [
     name: "a reader is shown what is not yet durable",
     from: 3,
     file: "lib/node/kv.ts",
-    find: "return storage.get(entryAt(key));",
-    replace: "return store.reader.get(entryAt(key));",
+    find: "return storage.get(entryToFind(key));",
+    replace: "return store.reader.get(entryToFind(key));",
   },
 ];
 

@@ -72,7 +72,7 @@ test("pages from both ends and counts are those of a storage that was given ever
 });
 
 test("a page reads little of the tree beyond its last row, also when all rows there are replaced", async (t) => {
-  const rows = (value: string) => Array.from({ length: 2_000 }, (_, i) => put(`e${1_000 + i}`, value));
+  const rows = (age: string) => Array.from({ length: 2_000 }, (_, i) => put(`e${1_000 + i}`, age));
   const tree = await storageOf(rows("old"));
   let read = 0;
   const counted = (page: StoragePage): StoragePage => ((read += page.rows.length), page);
