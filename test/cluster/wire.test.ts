@@ -56,10 +56,14 @@ test.serial(
   },
 );
 
-/** Dots are drawn by chance, and up to one sketch in a hundred cannot be read: the repair then asks for a larger one. Twice in a row is no chance. */
-async function withSecondChance(requests: number, outage: (tries: number) => Promise<Counted>): Promise<Counted> {
-  const counted = await outage(0);
-  return counted.receipt.requests > requests ? outage(1) : counted;
+/**
+ * Dots are drawn by chance, and up to one sketch in a hundred cannot be read: the repair then asks for a larger one. What one outage writes the next one replaces,
+ * so the same dots may spoil two in a row. Three are no chance.
+ */
+async function withMoreChances(requests: number, outage: (tries: number) => Promise<Counted>): Promise<Counted> {
+  let counted = await outage(0);
+  for (let tries = 1; tries < 3 && counted.receipt.requests > requests; tries++) counted = await outage(tries);
+  return counted;
 }
 
 /** The receipt says the same as the wire. */
@@ -77,7 +81,7 @@ test.serial("deletions that nobody remembers: 1.5 kB and one request for 48, 18 
     { deleted: 48, bytes: 1_500, requests: 1 },
     { deleted: 1_000, bytes: 18_000, requests: 2 },
   ]) {
-    const counted = await withSecondChance(requests, (tries) =>
+    const counted = await withMoreChances(requests, (tries) =>
       wire.outage(async () => {
         await wire.remove(deleted, (i) => from + 4 * i + tries);
         await wire.forget();
@@ -99,7 +103,7 @@ test.serial("a node that lost its context: 1.5 kB and one request for 48 differe
     { differences: 1_000, bytes: 18_000, requests: 2 },
   ]) {
     const again = () =>
-      withSecondChance(requests, () =>
+      withMoreChances(requests, () =>
         wire.outage(async () => {
           await wire.loseContext();
           await wire.write(0, differences / 2, (i) => 9 * i);
