@@ -4,13 +4,13 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
 import { createClient, type Client, type NodeStatus } from "../../lib/connect/client.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { isFree } from "../support/ports.ts";
 import { openGate, type Gate } from "./gate.ts";
 
 const LINES_KEPT = 200;
@@ -270,14 +270,6 @@ export async function freePorts(count: number): Promise<number[]> {
     if (!ports.includes(port) && (await isFree(port))) ports.push(port);
   }
   return ports;
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-  });
 }
 
 /** Ports that follow each other. */

@@ -1,8 +1,10 @@
 /** Nodes in this process, on free ports, with memory storage, a log that is kept, and time that is driven by hand. */
-import { createServer, type AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
 import type { Log } from "../../lib/core/ports.ts";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/serve/serve.ts";
+import { freePorts } from "./ports.ts";
+
+export { freePorts };
 
 export interface TestNode extends RunningNode {
   readonly lines: string[];
@@ -15,7 +17,8 @@ export async function startTestNode(t: ExecutionContext, options: Partial<ServeO
   const lines: string[] = [];
   const log: Log = { write: (level, line) => void (level === "debug" || lines.push(line)) };
   const createTicker = () => ({ stop: () => undefined });
-  const node = await startNode({ port: 0, peers: [], log, createTicker, tuning: TUNING, timeoutMs: 2_000, ...options });
+  const port = options.port ?? (await freePorts(1))[0]!;
+  const node = await startNode({ port, peers: [], log, createTicker, tuning: TUNING, timeoutMs: 2_000, ...options });
   t.teardown(() => node.stop());
   return { ...node, lines };
 }
@@ -40,20 +43,6 @@ export async function until(
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-/** Ports that were free a moment ago. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer();
-      await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-      return server;
-    }),
-  );
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }
 
 /** As many nodes, each with all the others for peers. */

@@ -1,0 +1,46 @@
+/**
+ * Ports for nodes in the process of a test. Nodes go on pinging a peer that was stopped: if the system gave its port to a node of another test, the two
+ * clusters would meet and exchange their keys. So each process has a block of ports to itself, and goes through it in turn.
+ */
+import { createServer, type Server } from "node:net";
+
+/** Below those of the benches, of the nodes that are processes (test/cluster/support.ts), and of the system. */
+const FIRST_PORT = 10_000;
+const BLOCK_PORTS = 500;
+const BLOCKS = 16;
+
+let block: Promise<number> | undefined;
+let taken = 0;
+
+/** Ports that were free a moment ago. */
+export async function freePorts(count: number): Promise<number[]> {
+  const first = await (block ??= claimBlock());
+  const ports: number[] = [];
+  for (let tries = 0; ports.length < count; tries++) {
+    if (tries === BLOCK_PORTS) throw new Error(`fewer than ${count} ports are free from ${first} on`);
+    const port = first + 1 + (taken++ % (BLOCK_PORTS - 1));
+    if (await isFree(port)) ports.push(port);
+  }
+  return ports;
+}
+
+export async function isFree(port: number): Promise<boolean> {
+  const server = await listenOn(port);
+  if (server !== undefined) await new Promise((resolve) => server.close(resolve));
+  return server !== undefined;
+}
+
+/** A block belongs to the process that listens on its first port. */
+async function claimBlock(): Promise<number> {
+  for (let first = FIRST_PORT; first < FIRST_PORT + BLOCKS * BLOCK_PORTS; first += BLOCK_PORTS)
+    if ((await listenOn(first))?.unref() !== undefined) return first;
+  throw new Error(`${BLOCKS} processes of tests run already`);
+}
+
+function listenOn(port: number): Promise<Server | undefined> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => socket.destroy());
+    server.once("error", () => resolve(undefined));
+    server.listen(port, "127.0.0.1", () => resolve(server));
+  });
+}
