@@ -203,7 +203,7 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
   let end = 0;
   /** Nearly a megabyte, made when it is first needed. */
   let large: Sketch | undefined;
-  /** Folded when it is asked for, and then kept up to date until more is written between two questions than folding costs. */
+  /** Kept up to date until more is written between two questions than it costs to fold it anew. */
   let small: Sketch | undefined;
   const putWaiting = (): Sketch => {
     large ??= createSketch({ key, cells: SKETCH_CELLS_MAX });
@@ -230,6 +230,7 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
     add: (low, high) => note(low, high, 1),
     remove: (low, high) => note(low, high, -1),
     take(cells) {
+      if (large === undefined) small = createSketch({ key, cells: SMALL_CELLS });
       const whole = putWaiting();
       return (cells <= SMALL_CELLS ? (small ??= whole.fold(SMALL_CELLS)) : whole).fold(cells);
     },
