@@ -470,7 +470,7 @@ test("a class sees two nodes cut apart, both written to, and joined again", asyn
   await button(page, "Now see it happen").click();
   await comesTo("node2 is up.");
   await page.getByRole("link", { name: "Keys" }).click();
-  await page.getByLabel("Node").selectOption("node2");
+  await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
   await page.getByText("2 keys on this node").waitFor();
   t.deepEqual(faults, []);
 });
