@@ -1,11 +1,12 @@
 /**
- * What crosses the wire, counted by a proxy between two real nodes. The stores are small here; what is counted does not depend on their
- * size, and `npm run bench -- wire` shows the same with a million keys.
+ * What crosses the wire, counted by a proxy between two nodes in this process. The stores are small here; what is counted does not depend on their
+ * size, and `npm run bench -- wire` shows the same with a million keys and a process for each node.
  */
 import test from "ava";
 import { PINGS } from "../support/reading-proxy.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
+import { NodeHere } from "./node-here.ts";
 
 /** Enough for several pages. */
 const KEYS = 10_000;
@@ -24,7 +25,7 @@ test.serial(
   async (t) => {
     t.timeout(240_000);
     // Each start reads all that is stored, so the store is filled up only for the last outage.
-    const wire = await Wire.create(t, KEYS / 4);
+    const wire = await Wire.create(t, KEYS / 4, { Node: NodeHere });
     let few = await wire.outage(() => wire.write(100, 10));
     // The first outage also counts the first meeting with the copied folder, and on a busy machine another ping may come in between.
     for (let tries = 1; tries < TRIES_MAX && few.allBytes > 4096; tries++) few = await wire.outage(() => wire.write(100, 10));
@@ -75,7 +76,7 @@ function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expect
 
 test.serial("deletions that nobody remembers: 1.5 kB and one request for 48, 18 kB and two for a thousand", async (t) => {
   t.timeout(240_000);
-  const wire = await Wire.create(t, FEW_KEYS);
+  const wire = await Wire.create(t, FEW_KEYS, { Node: NodeHere });
   let from = 0;
   for (const { deleted, bytes, requests } of [
     { deleted: 48, bytes: 1_500, requests: 1 },
@@ -97,7 +98,7 @@ test.serial("deletions that nobody remembers: 1.5 kB and one request for 48, 18 
 
 test.serial("a node that lost its context: 1.5 kB and one request for 48 differences, 18 kB and two for a thousand", async (t) => {
   t.timeout(240_000);
-  const wire = await Wire.create(t, FEW_KEYS, { again: FEW_KEYS / 2 });
+  const wire = await Wire.create(t, FEW_KEYS, { again: FEW_KEYS / 2, Node: NodeHere });
   for (const { differences, bytes, requests } of [
     { differences: 48, bytes: 1_500, requests: 1 },
     { differences: 1_000, bytes: 18_000, requests: 2 },
@@ -124,7 +125,7 @@ for (const [nodes, away] of [
 ] as const) {
   test.serial(`${away} of ${nodes} nodes come back at once: every entry is sent to each of them once`, async (t) => {
     t.timeout(240_000);
-    const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500 });
+    const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500, Node: NodeHere });
     t.is(entries, needed);
   });
 }

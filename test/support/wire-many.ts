@@ -10,6 +10,8 @@ export interface ManyOptions {
   readonly keys: number;
   /** Keys that are written meanwhile, spread over the nodes that stay. */
   readonly changed: number;
+  /** What the nodes are; processes by default. */
+  readonly Node?: typeof TestNode;
 }
 
 export interface Streamed {
@@ -19,7 +21,7 @@ export interface Streamed {
   readonly allBytes: number;
 }
 
-export async function healTogether(t: Teardown, { nodes: count, away, keys, changed }: ManyOptions): Promise<Streamed> {
+export async function healTogether(t: Teardown, { nodes: count, away, keys, changed, Node = TestNode }: ManyOptions): Promise<Streamed> {
   const ports = await freePorts(count);
   const proxies: ReadingProxy[] = [];
   for (const port of ports) proxies.push(await openReadingProxy(port));
@@ -27,7 +29,7 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
   const home = await temporaryFolder(t);
   const nodes = ports.map((port, i) => {
     const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
-    return new TestNode(t, port, {
+    return new Node(t, port, {
       name: `n${i + 1}`,
       folder: join(home, `n${i + 1}`),
       peers,

@@ -38,6 +38,12 @@ export interface WireOptions {
   readonly memory?: boolean;
   /** A program before node. */
   readonly wrap?: readonly string[];
+  /** What the nodes are; processes by default. */
+  readonly Node?: typeof TestNode;
+}
+
+async function alone(node: TestNode): Promise<void> {
+  await waitFor(`${node.name} to miss its peer`, async () => (await node.status())?.peers[0]?.status === "dead", { nodes: [node] });
 }
 
 export class Wire {
@@ -62,13 +68,17 @@ export class Wire {
   }
 
   /** Two nodes that hold so many keys. */
-  static async create(t: Teardown, keys: number, { again = 0, memory = false, wrap = [] }: WireOptions = {}): Promise<Wire> {
+  static async create(
+    t: Teardown,
+    keys: number,
+    { again = 0, memory = false, wrap = [], Node = TestNode }: WireOptions = {},
+  ): Promise<Wire> {
     const ports = (await freePorts(2)) as [number, number];
     const proxies = [await openReadingProxy(ports[0]), await openReadingProxy(ports[1])] as const;
     for (const proxy of proxies) t.teardown(() => proxy.close());
     const home = await temporaryFolder(t);
     const node = (i: 0 | 1, name: string): TestNode =>
-      new TestNode(t, ports[i], {
+      new Node(t, ports[i], {
         name,
         folder: memory ? undefined : join(home, name),
         peers: [proxies[1 - i]!.url],
@@ -121,12 +131,11 @@ export class Wire {
   /** The network between them fails, this happens, it heals: as `outage`, and both are the same processes as before. */
   async split(meanwhile: () => Promise<void>): Promise<Counted> {
     const links = [this.toStays, this.toReturns];
-    const isAlone = async (node: TestNode): Promise<boolean> => (await node.status())?.peers[0]?.status === "dead";
     await Promise.all(links.map((link) => link.cut()));
-    await waitFor("the split to be noticed", () => isAlone(this.returns), { nodes: [this.returns], withinMs: 60_000 });
+    await alone(this.returns);
     const since = (await this.returns.client.status()).lastRepair?.endedMs ?? 0;
     await meanwhile();
-    await waitFor("the split to be noticed", () => isAlone(this.stays), { nodes: [this.stays], withinMs: 60_000 });
+    await alone(this.stays);
     this.reset();
     const startedMs = performance.now();
     await Promise.all(links.map((link) => link.heal()));
@@ -137,7 +146,10 @@ export class Wire {
   /** One node goes, this happens, it comes back: what crosses the wire until both hold the same. */
   async outage(meanwhile: () => Promise<void>): Promise<Counted> {
     await this.returns.end("SIGTERM");
+    const before = await this.stays.client.hash();
     await meanwhile();
+    // Until it has noticed, it would push what was written, and leave nothing to repair.
+    if ((await this.stays.client.hash()) !== before) await alone(this.stays);
     this.reset();
     const startedMs = performance.now();
     await this.returns.launch({ wrap: this.#wrap });
