@@ -9,11 +9,12 @@ import test, { type ExecutionContext } from "ava";
 import { decodeSiblings } from "../../lib/core/data/codec.ts";
 import { Context } from "../../lib/core/data/context.ts";
 import type { Dot } from "../../lib/core/data/dot.ts";
-import type { Message, RepairAnswer, WireEntry } from "../../lib/core/wire/message.ts";
+import { encodeFrame } from "../../lib/core/wire/frame.ts";
+import type { RepairAnswer, WireEntry } from "../../lib/core/wire/message.ts";
 import { absoluteOf } from "../../lib/core/data/relative-context.ts";
 import { framed } from "../support/frames.ts";
 import { manyEntries, manyGone, manyIdentities, manyRanges } from "../support/giant-frames.ts";
-import { entryOf, everything, HostilePeer, requestOf, siblingOf, type Lie } from "../support/hostile-peer.ts";
+import { entryOf, everything, HostilePeer, pushOf, requestOf, siblingOf, type Lie } from "../support/hostile-peer.ts";
 import { ROOT } from "../support/launch.ts";
 import { freePorts, pairs, putAll, sleep, TestNode, waitFor } from "./support.ts";
 
@@ -74,9 +75,12 @@ async function warmUp(node: TestNode, peer: HostilePeer): Promise<void> {
   const text = "x".repeat(100);
   const entryOfKey = (i: number): WireEntry => entryOf(`k${i}`, [siblingOf(`k${i}`, text, { incarnation: "earlier!", counter: i + 1 })]);
   const entries = Array.from({ length: KEYS }, (_, i) => entryOfKey(i));
-  for (let i = 0; i < 100; i++) await peer.push(node.url, i === 0 ? entries : entries.slice(0, 1_500));
+  await peer.push(node.url, entries);
+  const half = pushOf(entries.slice(0, 1_500));
+  for (let i = 1; i < 100; i++) await peer.send(node.url, half);
   const large = siblingOf("large", "x".repeat(LARGE_BYTES), { incarnation: "earlier!", counter: KEYS + 1 });
-  for (let i = 0; i < 10; i++) await Promise.all([1, 2, 3, 4].map(() => peer.push(node.url, [entryOf("large", [large])])));
+  const frame = pushOf([entryOf("large", [large])]);
+  for (let i = 0; i < 10; i++) await Promise.all([1, 2, 3, 4].map(() => peer.send(node.url, frame)));
   await node.client.delete("large");
 }
 
@@ -117,11 +121,8 @@ async function sendFrames(t: ExecutionContext, siege: Siege): Promise<void> {
   const { node, peer, dots, own } = siege;
   const keys = [...dots.keys()];
   // A first round of honest work, so that what the runtime allocates once is not taken for an attack.
-  for (let i = 0; i < 30; i++)
-    await peer.push(
-      node.url,
-      keys.slice(0, 1_000).map((key) => entryOf(key, [])),
-    );
+  const honest = pushOf(keys.slice(0, 1_000).map((key) => entryOf(key, [])));
+  for (let i = 0; i < 30; i++) await peer.send(node.url, honest);
   const attempt = (what: string, attack: () => Promise<unknown>) => withstand(t, siege, what, attack);
   const told = async (reason: string, attack: () => Promise<unknown>): Promise<void> => {
     const before = await refusedBy(siege, reason);
@@ -169,7 +170,9 @@ async function sendFrames(t: ExecutionContext, siege: Siege): Promise<void> {
     for (const length of [1, 12 * 96, 12 * 1_536, 12 * 65_536, 12 * 100_000]) await peer.send(node.url, sketch(Buffer.alloc(length, 0x5a)));
   });
   await attempt("wishes for the largest sketch and for dots by the thousand, many side by side", async () => {
-    const wishes = [requestOf(peer.seen, { cells: 65_536 }), requestOf(new Context(), { wanted: scattered() })];
+    const wishes = [requestOf(peer.seen, { cells: 65_536 }), requestOf(new Context(), { wanted: scattered() })].map((wish) =>
+      encodeFrame(wish),
+    );
     await Promise.all(Array.from({ length: 200 }, (_, i) => peer.send(node.url, wishes[i % wishes.length]!).catch(() => undefined)));
   });
   await attempt("giant counts, many side by side", async () => {
@@ -177,7 +180,7 @@ async function sendFrames(t: ExecutionContext, siege: Siege): Promise<void> {
     await Promise.all(Array.from({ length: 16 }, (_, i) => peer.send(node.url, giants[i % giants.length]!).catch(() => undefined)));
   });
   await attempt("the largest frames, many side by side", async () => {
-    const push: Message = { kind: "push", exchange: 1, entries: [entryOf("k1", [siblingOf("k1", "x".repeat(15 * 1024 * 1024), dots.get("k1")!)])], context: new Context() }; // prettier-ignore
+    const push = pushOf([entryOf("k1", [siblingOf("k1", "x".repeat(15 * 1024 * 1024), dots.get("k1")!)])]);
     await Promise.all(Array.from({ length: 8 }, () => peer.send(node.url, push).catch(() => undefined)));
   });
   await attempt("bodies without end, and others that trickle", () => Promise.all([endless(node.port), endless(node.port), ...Array.from({ length: 50 }, () => trickled(node.port))])); // prettier-ignore
@@ -190,6 +193,7 @@ async function answerWithLies(t: ExecutionContext, siege: Siege): Promise<void> 
   let count = 0;
   // Another one each time, so that it always differs.
   peer.summary = () => ({ root: String(count++).padStart(16, "r"), dotRoot: "d".repeat(16), count, context: "c".repeat(8) });
+  const gaps = millionGaps();
   const lies: Record<string, Lie> = {
     "an answer without end": (_asked, outgoing) => {
       const chunk = Buffer.alloc(65_536);
@@ -205,10 +209,10 @@ async function answerWithLies(t: ExecutionContext, siege: Siege): Promise<void> 
       outgoing.on("close", () => clearInterval(timer));
       return undefined;
     },
-    "pages that cover a million gaps": (asked) => peer.answer(asked, { covered: gaps(), more: true }),
-    "a context of a million gaps": (asked) => peer.answer(asked, { context: gaps() }),
-    "a million gaps told as news": (asked) => peer.answer(asked, { context: { from: "seen", gained: gaps(), lacked: new Context() } }),
-    "a million gaps in what it lacks": (asked) => peer.answer(asked, { context: { from: "seen", gained: new Context(), lacked: gaps() } }),
+    "pages that cover a million gaps": (asked) => peer.answer(asked, { covered: gaps, more: true }),
+    "a context of a million gaps": (asked) => peer.answer(asked, { context: gaps }),
+    "a million gaps told as news": (asked) => peer.answer(asked, { context: { from: "seen", gained: gaps, lacked: new Context() } }),
+    "a million gaps in what it lacks": (asked) => peer.answer(asked, { context: { from: "seen", gained: new Context(), lacked: gaps } }),
   };
   for (const [what, lie] of Object.entries(lies)) {
     await withstand(t, siege, what, async () => {
@@ -227,7 +231,7 @@ function scattered(): Context {
   return dots;
 }
 
-function gaps(): Context {
+function millionGaps(): Context {
   const context = new Context();
   for (let i = 1; i < 2_000_000; i += 2) context.addRange("hostile!", i, i);
   return context;

@@ -92,7 +92,8 @@ function takeCompiled(folder: string, main: string): void {
   // The program ends its process itself: what was to be run is never reached, nor what was to be loaded before it.
   const loader = `if (process.argv[1]?.endsWith("/cmd/main.ts")) {
     for (const flag of process.execArgv) if (flag.startsWith("--import=file:")) await import(flag.slice("--import=".length));
-    await import(${JSON.stringify(main)});
+    // To import it, Node would first start a parser that looks for its exports.
+    process.getBuiltinModule("node:module").createRequire(import.meta.url)(${JSON.stringify(fileURLToPath(main))});
     await new Promise(() => undefined);
   }
   const [, example] = /\\/(examples\\/.+)\\.ts$/.exec(process.argv[1] ?? "") ?? [];

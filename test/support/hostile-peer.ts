@@ -25,6 +25,11 @@ export function requestOf(seen: Context, more: Partial<RepairRequest> = {}): Rep
   return { kind: "repair-request", exchange: 1, seen, bytesMax: 1_000_000, count: 0, cells: 0, ...more };
 }
 
+/** The frame of a push, for one that is sent many times. */
+export function pushOf(entries: readonly WireEntry[], context = new Context()): Uint8Array {
+  return encodeFrame({ kind: "push", exchange: 1, entries, context });
+}
+
 export const NO_RECORD = new Uint8Array(0);
 const OCTETS = "application/octet-stream";
 export const EMPTY: Summary = { root: "\0".repeat(16), dotRoot: "\0".repeat(16), count: 0, context: "\0".repeat(8) };
@@ -94,8 +99,8 @@ export class HostilePeer {
     });
   }
 
-  push(to: string, entries: readonly WireEntry[], context = new Context()): ReturnType<HostilePeer["send"]> {
-    return this.send(to, { kind: "push", exchange: 1, entries, context });
+  push(to: string, entries: readonly WireEntry[], context?: Context): ReturnType<HostilePeer["send"]> {
+    return this.send(to, pushOf(entries, context));
   }
 
   /** An answer that says: this is the last of it, I have seen all this, and I hold nothing. */
