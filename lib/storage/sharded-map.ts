@@ -26,7 +26,8 @@ export function shardOf(key: StorageKey): number {
 }
 
 export class ShardedMap<Value> {
-  readonly #shards = Array.from({ length: SHARDS }, () => new Map<StorageKey, Value>());
+  /** Each is made for its first key: a store of a few keys costs a few maps. */
+  readonly #shards = new Array<Map<StorageKey, Value> | undefined>(SHARDS).fill(undefined);
   #size = 0;
 
   get size(): number {
@@ -34,12 +35,12 @@ export class ShardedMap<Value> {
   }
 
   get(key: StorageKey): Value | undefined {
-    return this.#shards[shardOf(key)]!.get(key);
+    return this.#shards[shardOf(key)]?.get(key);
   }
 
   /** Returns whether the key is new. */
   set(key: StorageKey, value: Value): boolean {
-    const shard = this.#shards[shardOf(key)]!;
+    const shard = (this.#shards[shardOf(key)] ??= new Map());
     const before = shard.size;
     shard.set(key, value);
     this.#size += shard.size - before;
@@ -48,7 +49,7 @@ export class ShardedMap<Value> {
 
   /** Returns whether the key was there. */
   delete(key: StorageKey): boolean {
-    const wasThere = this.#shards[shardOf(key)]!.delete(key);
+    const wasThere = this.#shards[shardOf(key)]?.delete(key) === true;
     if (wasThere) this.#size--;
     return wasThere;
   }
