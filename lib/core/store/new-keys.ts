@@ -19,9 +19,16 @@ const WORDS = [2 ** 11, 2 ** 20, 2 ** 22] as const;
 type Filter = Uint32Array;
 
 export class NewKeys {
-  #filters: Filter[] = [new Uint32Array(WORDS[0])];
+  readonly #words: readonly number[];
+  #filters: Filter[] = [];
   /** How many keys the last filter has room for; 0 when all are full. */
-  #room: number = WORDS[0];
+  #room = 0;
+
+  /** `words`: the sizes of the filters, each a power of two. */
+  constructor(words: readonly number[] = WORDS) {
+    this.#words = words;
+    this.#grow(words[0]);
+  }
 
   /** Returns true if the store has certainly never held the key. */
   isNew(key: EntryKey): boolean {
@@ -39,7 +46,7 @@ export class NewKeys {
     const block = hashOf(key);
     const at = blockAt(filter, block);
     for (let bits = mixed(block), i = 0; i < 4; i++, bits >>>= 8) filter[at + ((bits >>> 5) & 7)]! |= 1 << (bits & 31);
-    if (--this.#room === 0) this.#grow(WORDS[this.#filters.length]);
+    if (--this.#room === 0) this.#grow(this.#words[this.#filters.length]);
   }
 
   #grow(words: number | undefined): void {

@@ -29,7 +29,9 @@ test("nearly all other keys are new, also when one filter after the other is ful
 });
 
 test("beyond the last filter every key has to be looked up", (t) => {
-  const newKeys = new NewKeys();
-  for (let i = 0; i < 5_300_000; i++) newKeys.note(`key${i}`);
+  const newKeys = new NewKeys([2 ** 8, 2 ** 10, 2 ** 12]);
+  for (let i = 0; i < 5_000; i++) newKeys.note(`key${i}`);
+  t.true(newKeys.isNew("a") || newKeys.isNew("b") || newKeys.isNew("c"));
+  for (let i = 5_000; i < 6_000; i++) newKeys.note(`key${i}`);
   t.false(newKeys.isNew("a") || newKeys.isNew("b") || newKeys.isNew("c"));
 });
