@@ -61,7 +61,10 @@ async function buildProgram(outdir) {
   });
   // A script that comes from V8's cache cannot import; program.cjs can, and does it for this one.
   const main = join(outdir, "main.cjs");
-  writeFileSync(main, readFileSync(main, "utf8").replaceAll(/(?<=await |=> )import\(/g, "importModule("));
+  const text = readFileSync(main, "utf8").replaceAll(/(?<=await |=> )import\(/g, "importModule(");
+  // In the first line, so that the numbers of all lines stay.
+  const head = "(function (exports, require, module, __filename, __dirname, importModule) {";
+  writeFileSync(join(outdir, "main.function"), `${head} ${text.replace(/^#!.*/, "")}\n})`);
   await build({ ...common, entryPoints: ["cmd/up/wire-cutter.ts"], format: "esm" });
   // The child that looks at a data file finds it there (lib/storage/probe-child.ts).
   await build({ ...common, entryPoints: [LMDB], outdir: join(outdir, "node_modules/lmdb"), format: "cjs", plugins: [lmdbAtHome] });

@@ -9,8 +9,8 @@ const filename = `${__dirname}/main.cjs`;
 const kept = `${__dirname}/main.compiled`;
 const keeps = process.env.KEEP_COMPILED !== undefined;
 
-// In the first line, so that the numbers of all lines stay; what is not ASCII esbuild has written as such.
-const source = `(function (exports, require, module, __filename, __dirname, importModule) { ${readFileSync(filename, "latin1").replace(/^#!.*/, "")}\n})`;
+// What is not ASCII esbuild has written as such.
+const source = readFileSync(`${__dirname}/main.function`, "latin1");
 const script = new Script(source, { filename, cachedData: keeps ? undefined : readFileSync(kept) });
 if (keeps) process.once("exit", () => writeFileSync(kept, script.createCachedData()));
 script.runInThisContext()(exports, require, module, filename, __dirname, (module) => import(module));

@@ -12,13 +12,13 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const together = new URL("together.mjs", import.meta.url).href;
 
 /** The files of a folder share one process, one after the other. These have more of them, because their tests start others and wait. */
-const PROCESSES = { cluster: 4, examples: 3, storage: 2, torture: 3 };
+const PROCESSES = { cluster: 3, examples: 3, storage: 2, torture: 2 };
 
 /** These share one with others that run the same code: it is then loaded and optimised once. Each names folders or files of test/. */
 const SHARED = {
   logic: ["core", "node", "peers", "portable", "repair", "replica", "sim"],
   programs: ["adapters", "connect", "embedded", "grpc", "mqtt", "redis"],
-  nodes: ["auth", "cmd", "runtime", "serve", "support", "transport"],
+  nodes: ["auth", "cluster/merging", "cluster/one-side", "cluster/wire", "cmd", "runtime", "serve", "support", "transport"],
   sources: ["api/client-file", "api/folders", "connect/graph", "links", "package", "tidy"],
 };
 

@@ -1,12 +1,13 @@
-/** Real nodes whose clients cross each other, connected and apart: what comes of it depends on what each had seen, and on nothing else. */
+/** Nodes whose clients cross each other, connected and apart: what comes of it depends on what each had seen, and on nothing else. */
 import test from "ava";
 import { connect, type ClientError, type Connection } from "../../lib/connect/connect.ts";
+import { NodeHere } from "./node-here.ts";
 import { allUp, createCluster, sameHash, waitFor } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 
 test("renewals, log-outs, new values and shopping lists come to the same, connected and apart", async (t) => {
-  const cluster = await createCluster(t, { count: 2 });
+  const cluster = await createCluster(t, { count: 2, Node: NodeHere });
   const { nodes } = cluster;
   const extra = ["--merge=cart/=union"];
   await Promise.all(nodes.map((node) => node.start({ extra })));
@@ -62,7 +63,7 @@ test("renewals, log-outs, new values and shopping lists come to the same, connec
 });
 
 test("a key that was created at a node cut off from the others is created by the same call, made again", async (t) => {
-  const cluster = await createCluster(t, { count: 2, memory: true });
+  const cluster = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await allUp(cluster.nodes);
   const store = connect(cluster.nodes[0]!.url);

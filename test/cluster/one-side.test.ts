@@ -1,18 +1,19 @@
-/** Of two real nodes only one can connect: what either missed arrives all the same. */
+/** Of two nodes only one can connect: what either missed arrives all the same. */
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { clusterKeyFile } from "../support/secrets.ts";
 import { openGate, type Gate } from "./gate.ts";
+import { NodeHere } from "./node-here.ts";
 import { freePorts, pairs, putAll, sameData, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
 /** The office cannot reach home: nobody listens where it looks. Home reaches the office, through `gate` if there is one. */
-async function officeAndHome(t: ExecutionContext, gate?: (port: number) => Promise<string>) {
+async function officeAndHome(t: ExecutionContext, Node: typeof TestNode, gate?: (port: number) => Promise<string>) {
   const folder = await temporaryFolder(t);
   const [officePort, homePort, nowhere] = (await freePorts(3)) as [number, number, number];
   const address = `http://localhost:${nowhere}`;
   const officeUrl = (await gate?.(officePort)) ?? `http://localhost:${officePort}`;
-  const office = new TestNode(t, officePort, { name: "office", folder: join(folder, "office"), peers: [address], address: officeUrl });
-  const home = new TestNode(t, homePort, { name: "home", folder: join(folder, "home"), peers: [officeUrl], address });
+  const office = new Node(t, officePort, { name: "office", folder: join(folder, "office"), peers: [address], address: officeUrl });
+  const home = new Node(t, homePort, { name: "home", folder: join(folder, "home"), peers: [officeUrl], address });
   return { office, home };
 }
 
@@ -24,7 +25,7 @@ async function met(office: TestNode, home: TestNode): Promise<void> {
 for (const isSigned of [false, true]) {
   test(`the node that cannot connect has all that it missed within seconds of its start${isSigned ? ", with a cluster key" : ""}`, async (t) => {
     const extra = isSigned ? [`--cluster-key-file=${await clusterKeyFile(t)}`] : [];
-    const { office, home } = await officeAndHome(t);
+    const { office, home } = await officeAndHome(t, NodeHere);
     await Promise.all([office.start({ extra }), home.start({ extra })]);
     await met(office, home);
     await putAll(office, pairs("old", 300));
@@ -47,7 +48,7 @@ for (const isSigned of [false, true]) {
 
 test("a laptop that slept, and whose connections were forgotten meanwhile, hears what it missed", async (t) => {
   let gate: Gate | undefined;
-  const { office, home } = await officeAndHome(t, async (port) => (gate = await openGate(t, port)).url);
+  const { office, home } = await officeAndHome(t, TestNode, async (port) => (gate = await openGate(t, port)).url);
   await Promise.all([office.start(), home.start()]);
   await met(office, home);
   process.kill(home.pid, "SIGSTOP");

@@ -35,6 +35,13 @@ export interface NodeOptions {
 /** What ends with whoever asked for it: a test, or a run outside of the tests. */
 export type Teardown = Pick<ExecutionContext, "teardown">;
 
+export interface LaunchOptions {
+  /** More flags. */
+  readonly extra?: readonly string[];
+  /** Another program before node, such as one that sets limits. */
+  readonly wrap?: readonly string[];
+}
+
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -77,16 +84,16 @@ export class TestNode {
     return this.#exited;
   }
 
-  /** Resolves when it answers. `wrap` puts another program before node, such as one that sets limits. */
-  async start({ extra = [], wrap = [] }: { readonly extra?: readonly string[]; readonly wrap?: readonly string[] } = {}): Promise<this> {
+  /** Resolves when it answers. */
+  async start({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<this> {
     await this.launch({ extra, wrap });
     await waitFor(`${this.name} to answer`, () => this.client.status().catch(() => undefined), { nodes: [this] });
     return this;
   }
 
   /** Without waiting for an answer. */
-  async launch({ extra = [], wrap = [] }: { readonly extra?: readonly string[]; readonly wrap?: readonly string[] } = {}): Promise<void> {
-    const [command = "", ...argv] = [...wrap, process.execPath, ...(this.options.program ?? MAIN), "serve", ...this.#flags(), ...extra];
+  async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {
+    const [command = "", ...argv] = [...wrap, process.execPath, ...(this.options.program ?? MAIN), "serve", ...this.flags(), ...extra];
     const child = spawn(command, argv, { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "pipe"] });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) keepLines(stream, this.lines);
@@ -110,7 +117,7 @@ export class TestNode {
     return this.options.name ?? `node at ${this.port}`;
   }
 
-  #flags(): string[] {
+  protected flags(): string[] {
     const { name, folder, peers = [], address, pingfreq = 1, timeout = 2 } = this.options;
     const flags = [`--port=${this.port}`, `--peers=${peers.join(",")}`, `--pingfreq=${pingfreq}`, `--timeout=${timeout}`];
     if (name !== undefined) flags.push(`--id=${name}`);
@@ -134,12 +141,14 @@ export interface ClusterOptions {
   readonly memory?: boolean;
   readonly pingfreq?: number;
   readonly timeout?: number;
+  /** What the nodes are; processes by default. */
+  readonly Node?: typeof TestNode;
 }
 
 /** Not started yet. */
 export async function createCluster(
   t: ExecutionContext,
-  { count, memory = false, pingfreq, timeout }: ClusterOptions,
+  { count, memory = false, pingfreq, timeout, Node = TestNode }: ClusterOptions,
 ): Promise<TestCluster> {
   const ports = await freePorts(count);
   const gates = await Promise.all(ports.map((port) => openGate(t, port)));
@@ -148,7 +157,7 @@ export async function createCluster(
     const name = `node${i + 1}`;
     const peers = gates.filter((_, other) => other !== i).map((gate) => gate.url);
     const folder = home === undefined ? undefined : join(home, name);
-    return new TestNode(t, port, {
+    return new Node(t, port, {
       name,
       folder,
       peers,

@@ -27,7 +27,7 @@ test.serial(
     // Each start reads all that is stored, so the store is filled up only for the last outage.
     const wire = await Wire.create(t, KEYS / 4, { Node: NodeHere });
     let few = await wire.outage(() => wire.write(100, 10));
-    // The first outage also counts the first meeting with the copied folder, and on a busy machine another ping may come in between.
+    // On a busy machine another ping may come in between.
     for (let tries = 1; tries < TRIES_MAX && few.allBytes > 4096; tries++) few = await wire.outage(() => wire.write(100, 10));
     t.like(few.receipt, { kind: "delta", result: "joined", differences: 20, entriesIn: 10, requests: 1 });
     t.true(few.allBytes <= 4096, `${few.allBytes} bytes with everything: ${JSON.stringify(few)}`);

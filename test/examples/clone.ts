@@ -39,14 +39,17 @@ export interface Clone {
   remove(): Promise<void>;
 }
 
+let hasCurl = false;
+let compiledModules: string | undefined;
+
 /** `compiles`: everything runs by the real tsx, even in `npm test`. */
 export async function makeClone({ compiles }: { readonly compiles: boolean }): Promise<Clone> {
-  if (spawnSync("curl", ["--version"]).status !== 0)
-    throw new Error("the lessons talk to the nodes with curl, which is not on this machine: install it");
+  hasCurl ||= spawnSync("curl", ["--version"]).status === 0;
+  if (!hasCurl) throw new Error("the lessons talk to the nodes with curl, which is not on this machine: install it");
   const folder = mkdtempSync(join(tmpdir(), "concord-lesson-"));
   const names = readdirSync(root).filter((name) => !/^(\.git|data|dist|.*\.log)$/.test(name));
-  for (const name of names) symlinkSync(join(root, name), join(folder, name));
-  if (!compiles && BUILT_MAIN !== undefined) takeCompiled(folder, pathToFileURL(join(root, BUILT_MAIN)).href);
+  const modules = compiles || BUILT_MAIN === undefined ? undefined : (compiledModules ??= writeCompiledModules(join(root, BUILT_MAIN)));
+  for (const name of names) symlinkSync((name === "node_modules" ? modules : undefined) ?? join(root, name), join(folder, name));
   // curl draws its progress meter into pipes, not into terminals.
   writeFileSync(join(folder, ".curlrc"), "no-progress-meter\n");
   const ports = await takePorts();
@@ -78,12 +81,11 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
 }
 
 /**
- * In `npm test` tsx is in this clone what the other tests run with: all of it is compiled by then, and the program is `main`. Two hundred processes
- * that compile it again for themselves took more processor time than any other test.
+ * Returns the node_modules of the clones of `npm test`. There tsx is what the other tests run with: all of it is compiled by then, and the program is
+ * `main`. Two hundred processes that compile it again for themselves took more processor time than any other test.
  */
-function takeCompiled(folder: string, main: string): void {
-  const modules = join(folder, "node_modules");
-  rmSync(modules);
+function writeCompiledModules(main: string): string {
+  const modules = join(mkdtempSync(join(dirname(main), "../lessons-")), "node_modules");
   mkdirSync(join(modules, "tsx"), { recursive: true });
   for (const name of readdirSync(join(root, "node_modules"))) {
     if (name !== "tsx") symlinkSync(join(root, "node_modules", name), join(modules, name));
@@ -93,17 +95,18 @@ function takeCompiled(folder: string, main: string): void {
   const loader = `if (process.argv[1]?.endsWith("/cmd/main.ts")) {
     for (const flag of process.execArgv) if (flag.startsWith("--import=file:")) await import(flag.slice("--import=".length));
     // To import it, Node would first start a parser that looks for its exports.
-    process.getBuiltinModule("node:module").createRequire(import.meta.url)(${JSON.stringify(fileURLToPath(main))});
+    process.getBuiltinModule("node:module").createRequire(import.meta.url)(${JSON.stringify(main)});
     await new Promise(() => undefined);
   }
   const [, example] = /\\/(examples\\/.+)\\.ts$/.exec(process.argv[1] ?? "") ?? [];
-  const compiled = new URL("../../processes/children/" + example + ".mjs", ${JSON.stringify(main)});
+  const compiled = new URL("../../processes/children/" + example + ".mjs", ${JSON.stringify(pathToFileURL(main).href)});
   if ((await import("node:fs")).existsSync(compiled)) {
     await import(compiled);
     await new Promise(() => process.once("beforeExit", () => process.exit()));
   }
   await import(${JSON.stringify(LOADER_URL)});`;
   writeFileSync(join(modules, "tsx/loader.js"), loader);
+  return modules;
 }
 
 function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { META } from "../../lib/core/data/layout.ts";
 import type { RepairReceipt } from "../../lib/core/face/output.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
 import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type Crossing, type Sums } from "./reading-proxy.ts";
 
 export interface Counted {
@@ -145,11 +145,11 @@ export class Wire {
 
   /** One node goes, this happens, it comes back: what crosses the wire until both hold the same. */
   async outage(meanwhile: () => Promise<void>): Promise<Counted> {
+    // The node that stays has to see the other go. Else it pushes what is written, and a push that comes late leaves nothing to repair.
+    await allUp([this.stays, this.returns]);
     await this.returns.end("SIGTERM");
-    const before = await this.stays.client.hash();
+    await alone(this.stays);
     await meanwhile();
-    // Until it has noticed, it would push what was written, and leave nothing to repair.
-    if ((await this.stays.client.hash()) !== before) await alone(this.stays);
     this.reset();
     const startedMs = performance.now();
     await this.returns.launch({ wrap: this.#wrap });
