@@ -18,7 +18,18 @@ const PROCESSES = { cluster: 3, examples: 3, storage: 2, torture: 2 };
 const SHARED = {
   logic: ["core", "node", "peers", "portable", "repair", "replica", "sim"],
   programs: ["adapters", "connect", "embedded", "grpc", "mqtt", "redis"],
-  nodes: ["auth", "cluster/merging", "cluster/one-side", "cluster/wire", "cmd", "runtime", "serve", "support", "transport"],
+  nodes: [
+    "auth",
+    "cluster/expiry",
+    "cluster/merging",
+    "cluster/one-side",
+    "cluster/wire",
+    "cmd",
+    "runtime",
+    "serve",
+    "support",
+    "transport",
+  ],
   sources: ["api/client-file", "api/folders", "connect/graph", "links", "package", "tidy"],
 };
 

@@ -1,5 +1,6 @@
-/** Real nodes: as many values as a client writes at once are gone soon after they have expired, everywhere. */
+/** As many values as a client writes at once are gone soon after they have expired, everywhere. */
 import test from "ava";
+import { NodeHere } from "./node-here.ts";
 import { allUp, createCluster, waitFor } from "./support.ts";
 
 const COUNT = 20_000;
@@ -9,7 +10,7 @@ const WITHIN_MS = 35_000;
 
 test.serial("20,000 sessions that expire together are gone from both nodes, and from the storage", async (t) => {
   t.timeout(180_000);
-  const { nodes } = await createCluster(t, { count: 2, memory: true });
+  const { nodes } = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
   await Promise.all(nodes.map((node) => node.start()));
   await allUp(nodes);
   const [first] = nodes;
