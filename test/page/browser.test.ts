@@ -468,6 +468,8 @@ test("a class sees two nodes cut apart, both written to, and joined again", asyn
   await card("node2").getByRole("button", { name: "Really?" }).click();
   await button(page, "It stays, and fills the empty node").click();
   await button(page, "Now see it happen").click();
+  // That it is up is also the sentence from before.
+  await comesTo("node2 has lost its disk.");
   await comesTo("node2 is up.");
   await page.getByRole("link", { name: "Keys" }).click();
   await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
