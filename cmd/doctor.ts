@@ -6,7 +6,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../lib/connect/client.ts";
-import { looksOf, type Look } from "../lib/page/run/looks.ts";
+import { findingsIn, type Finding } from "../lib/page/run/findings.ts";
 import { verdictOf } from "../lib/page/run/verdict.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../lib/page/status.ts";
 import { listed } from "../lib/page/words.ts";
@@ -70,10 +70,11 @@ export const doctor = createCommand({
       return [node.address, await tryDoors(url, ca)] as const;
     });
     const examination = { cluster, doors: new Map(await Promise.all(probed)) };
-    const looks = findingsOf(examination);
-    if (json) stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks }, undefined, 2)}\n`);
-    else stdout.write(render(examination, looks, stdout));
-    return looks.some(({ isBad }) => isBad) ? EXIT.needsPerson : EXIT.done;
+    const findings = findingsOf(examination);
+    if (json)
+      stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks: findings }, undefined, 2)}\n`);
+    else stdout.write(render(examination, findings, stdout));
+    return findings.some(({ isBad }) => isBad) ? EXIT.needsPerson : EXIT.done;
   },
 });
 
@@ -99,16 +100,16 @@ async function tryDoors(node: string, ca: string | undefined): Promise<Doors> {
 }
 
 /** What is worth a look, the worst first. */
-export function findingsOf({ cluster, doors }: Examination): Look[] {
+export function findingsOf({ cluster, doors }: Examination): Finding[] {
   const nodes = cluster.nodes as readonly Examined[];
-  const looks = [...looksOf(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openDoors(nodes, doors)];
-  return [...looks.filter(({ isBad }) => isBad), ...looks.filter(({ isBad }) => !isBad)];
+  const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openDoors(nodes, doors)];
+  return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 
 /** What all nodes should have in common. */
-function disagreements(nodes: readonly Examined[]): Look[] {
+function disagreements(nodes: readonly Examined[]): Finding[] {
   const told = nodes.filter(({ status }) => status !== undefined);
-  const of = (what: string, say: (node: Examined) => string, text: string): Look[] => {
+  const of = (what: string, say: (node: Examined) => string, text: string): Finding[] => {
     const kinds = [...new Set(told.map(say))];
     if (kinds.length < 2) return [];
     const parts = kinds.map((kind) => `${listed(told.filter((node) => say(node) === kind).map(nameOf))}: ${kind}`);
@@ -124,7 +125,7 @@ function disagreements(nodes: readonly Examined[]): Look[] {
   ];
 }
 
-function oneSided(nodes: readonly Examined[]): Look[] {
+function oneSided(nodes: readonly Examined[]): Finding[] {
   return nodes.flatMap((node) =>
     (node.status?.peers ?? []).flatMap(({ name, address, connects }) => {
       if (connects !== "this-node") return [];
@@ -135,7 +136,7 @@ function oneSided(nodes: readonly Examined[]): Look[] {
   );
 }
 
-function openDoors(nodes: readonly Examined[], doors: Examination["doors"]): Look[] {
+function openDoors(nodes: readonly Examined[], doors: Examination["doors"]): Finding[] {
   const open = nodes.filter(({ address }) => doors.get(address)?.writes === "open" && !isOwnMachine(address));
   if (open.length === 0) return [];
   const text = "Whoever reaches them as this machine does may change everything. Start them with --token-file, or without --insecure.";
@@ -174,7 +175,7 @@ function rowsOf({ cluster, doors }: Examination): Row[] {
   });
 }
 
-function render(examination: Examination, looks: readonly Look[], output: Output): string {
+function render(examination: Examination, findings: readonly Finding[], output: Output): string {
   const paint = createPaint(output);
   const width = widthOf(output);
   const heading = ["NODE", "ADDRESS", "STATE", "READING", "WRITING", "CERTIFICATE UNTIL", "DISK FREE"];
@@ -185,8 +186,8 @@ function render(examination: Examination, looks: readonly Look[], output: Output
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
   lines.push("", ...wrap("Reading and writing were tried without a token, from this machine.", width), "");
-  if (looks.length === 0) lines.push(paint("green", "Nothing needs a look."));
-  for (const { what, text, isBad } of looks) {
+  if (findings.length === 0) lines.push(paint("green", "Nothing needs a look."));
+  for (const { what, text, isBad } of findings) {
     const mark = isBad ? "! " : "- ";
     const [head = "", ...rest] = wrap(`${mark}${printable(what)}`, width);
     lines.push(paint(isBad ? "red" : "yellow", head), ...[...rest, ...wrap(printable(text), width - 2)].map((line) => `  ${line}`));

@@ -7,7 +7,7 @@ import { CLIENT_FLAGS, withClient } from "./client.ts";
 import { createCommand } from "./command.ts";
 import { EXIT, usageFailure } from "./exit.ts";
 import { LESSONS, type Lesson } from "./lesson/course.ts";
-import { lookAt, type Missing } from "./lesson/look.ts";
+import { viewOf, type Missing } from "./lesson/cluster-view.ts";
 import { checkOwnRule, OWN_RULE_GOALS } from "./lesson/own-rule.ts";
 import { createPaint, printable, table, type Paint } from "./terminal.ts";
 
@@ -51,9 +51,9 @@ export const lesson = createCommand({
   },
 });
 
-async function checkAll(exercises: NonNullable<Lesson["exercises"]>, client: Parameters<typeof lookAt>[0]): Promise<Missing[]> {
-  const look = await lookAt(client);
-  return Promise.all(exercises.map(({ check }) => check(look)));
+async function checkAll(exercises: NonNullable<Lesson["exercises"]>, client: Parameters<typeof viewOf>[0]): Promise<Missing[]> {
+  const view = await viewOf(client);
+  return Promise.all(exercises.map(({ check }) => check(view)));
 }
 
 function list(paint: Paint): string[] {

@@ -5,23 +5,23 @@
 import { nameOf } from "../../lib/page/status.ts";
 import { listed } from "../../lib/page/words.ts";
 import type { Why } from "../why.ts";
-import { differing, startedSince, together, type Look, type Missing } from "./look.ts";
+import { differing, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
 
 export interface Exercise {
   /** A sentence that is true when it is reached. */
   readonly goal: string;
-  readonly check: (look: Look) => Promise<Missing>;
+  readonly check: (view: ClusterView) => Promise<Missing>;
 }
 
 export const SEE_IT: readonly Exercise[] = [
   { goal: "cherry has three values, one written at each node.", check: async ({ why }) => oneFromEach(await why("cherry")) },
   {
     goal: "pear was deleted while a node was stopped, and is gone there too.",
-    async check(look) {
-      const pear = await look.why("pear");
+    async check(view) {
+      const pear = await view.why("pear");
       if (pear.writes.length > 0) return "pear is there: stop a node, and delete pear at another one";
-      if (pear.gone.length === 0) return `${nameOf(look.nodes[0]!)} remembers no pear: write one, and stop another node than this`;
-      if (startedSince(look, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
+      if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no pear: write one, and stop another node than this`;
+      if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
       return differing(pear);
     },
   },
@@ -50,14 +50,14 @@ export const THREE_NODES: readonly Exercise[] = [
 export const A_NODE_DIES: readonly Exercise[] = [
   {
     goal: "alone was written while two of three nodes were down, and all of them have it.",
-    async check(look) {
-      const alone = await look.why("alone");
+    async check(view) {
+      const alone = await view.why("alone");
       if (alone.writes.length === 0) return "there is no key alone yet";
-      const since = startedSince(look, alone).length;
+      const since = startedSince(view, alone).length;
       return since < 2 ? `since alone was written ${since === 0 ? "no node was" : "only one node was"} started` : differing(alone);
     },
   },
-  { goal: "A fourth node holds what the others hold.", check: async (look) => together(look, 4) },
+  { goal: "A fourth node holds what the others hold.", check: async (view) => together(view, 4) },
 ];
 
 export const WRITTEN_APART: readonly Exercise[] = [
@@ -113,11 +113,11 @@ export const DELETES: readonly Exercise[] = [
   },
   {
     goal: "memo was deleted, and did not come back with the backup of a node that still had it.",
-    async check(look) {
-      const memo = await look.why("memo");
+    async check(view) {
+      const memo = await view.why("memo");
       if (memo.writes.length > 0) return "memo is there";
-      if (memo.gone.length === 0) return `${nameOf(look.nodes[0]!)} remembers no memo: write it, and restore another node than this`;
-      return startedSince(look, memo).length === 0 ? "no node was started since memo was written" : differing(memo);
+      if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no memo: write it, and restore another node than this`;
+      return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : differing(memo);
     },
   },
 ];
@@ -165,13 +165,13 @@ export const WATCH: readonly Exercise[] = [
 ];
 
 export const EMBEDDING: readonly Exercise[] = [
-  { goal: "A third branch has the same prices.", check: async (look) => together(look, 3) },
+  { goal: "A third branch has the same prices.", check: async (view) => together(view, 3) },
   {
     goal: "coffee got its price while another branch was closed, and costs the same there.",
-    async check(look) {
-      const coffee = await look.why("price/coffee");
+    async check(view) {
+      const coffee = await view.why("price/coffee");
       if (coffee.writes.length === 0) return "coffee has no price yet";
-      return startedSince(look, coffee).length === 0 ? "no branch was opened since coffee got its price" : differing(coffee);
+      return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : differing(coffee);
     },
   },
 ];
@@ -179,20 +179,20 @@ export const EMBEDDING: readonly Exercise[] = [
 export const ONE_KEY: readonly Exercise[] = [
   {
     goal: "key1 to key10 say changed, on both nodes.",
-    async check(look) {
+    async check(view) {
       for (let i = 1; i <= 10; i++) {
-        const value = (await look.read(`key${i}`))?.value;
+        const value = (await view.read(`key${i}`))?.value;
         if (value !== "changed") return `key${i} is ${JSON.stringify(value)}`;
       }
-      return together(look, 2);
+      return together(view, 2);
     },
   },
   {
     goal: "key55555 is deleted, and the other 99,999 are on both nodes.",
-    async check(look) {
-      if ((await look.read("key55555")) !== undefined) return "key55555 is there";
-      const keys = await look.count("key");
-      return keys === 99_999 ? together(look, 2) : `there are ${keys} keys`;
+    async check(view) {
+      if ((await view.read("key55555")) !== undefined) return "key55555 is there";
+      const keys = await view.count("key");
+      return keys === 99_999 ? together(view, 2) : `there are ${keys} keys`;
     },
   },
 ];

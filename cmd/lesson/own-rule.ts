@@ -1,7 +1,7 @@
 /** The exercises of the lesson in which one writes a merge rule. No node runs there: the simulator judges the file. */
 import { judge, weigh } from "../../lib/sim/rule/judge.ts";
 import { loadRule, SCHEDULES } from "../simulate-rule.ts";
-import type { Missing } from "./look.ts";
+import type { Missing } from "./cluster-view.ts";
 
 /** Room for a few values and how far each node was heard. */
 const KEPT_MAX = 400;

@@ -163,8 +163,8 @@ export class Reads {
     const { exchange, entry } = answer;
     const outputs: Output[] = [];
     try {
-      const looked = this.#holderQueries.onAnswer(from, answer);
-      if (looked !== undefined) return { outputs: looked, merged: [] };
+      const held = this.#holderQueries.onAnswer(from, answer);
+      if (held !== undefined) return { outputs: held, merged: [] };
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.asked.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");

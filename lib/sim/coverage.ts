@@ -36,7 +36,7 @@ const PATHS = [
     "repair-behind",
   ],
   ...["dropped", "new-incarnation", "incarnation-renounced", "push-dropped", "swept"],
-  ...["clock-far-ahead", "rebuilt", "peer-down", "peer-learned", "deletion-forgotten", "lost-for-good", "audited"],
+  ...["clock-far-ahead", "rebuilt", "peer-down", "peer-learned", "deletion-forgotten", "lost-for-good", "store-checked"],
   ...["visited", "told-visitor"],
   ...["healed-at-open", "scrubbed", "damage-touched", "set-apart", "read-refused", "refused-damaged", "all-refilled"],
 ] as const;

@@ -118,7 +118,7 @@ function keepTicking(world: World, machine: Machine): void {
     if (ticks % LIMITS_EVERY_TICKS === 0) checkLimits(world, machine);
     if (ticks % CHECK_EVERY_TICKS !== 0) return;
     machine.checkStore();
-    world.coverage.count("audited");
+    world.coverage.count("store-checked");
   };
   world.events.after(world.prng.fork(`ticks of ${machine.name}`).between(1, 1_000), tick);
 }

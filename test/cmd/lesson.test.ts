@@ -15,7 +15,7 @@ import {
   WRITTEN_APART,
   type Exercise,
 } from "../../cmd/lesson/exercises.ts";
-import type { Look } from "../../cmd/lesson/look.ts";
+import type { ClusterView } from "../../cmd/lesson/cluster-view.ts";
 import { OWN_RULE_GOALS } from "../../cmd/lesson/own-rule.ts";
 import type { Why } from "../../cmd/why.ts";
 import { readText } from "../tidy/tree.ts";
@@ -55,7 +55,10 @@ const by = (node: string, secondsAgo = 5, value: unknown = 1): Why["writes"][num
 };
 
 /** Two nodes that have run for ten seconds. */
-function looking(keys: Readonly<Record<string, Writes>>, read: Readonly<Record<string, { value: unknown; ttl?: number }>> = {}): Look {
+function viewWith(
+  keys: Readonly<Record<string, Writes>>,
+  read: Readonly<Record<string, { value: unknown; ttl?: number }>> = {},
+): ClusterView {
   const names = ["node1", "node2"];
   return {
     nodes: names.map((name) => ({ name, address: name, state: "up" })),
@@ -69,45 +72,45 @@ function looking(keys: Readonly<Record<string, Writes>>, read: Readonly<Record<s
 const away = [{ name: "node2", address: "node2", holds: "away" }];
 const gone = [{ dot: "x", time: time(5), by: ["y"] }];
 
-const MISSING: readonly (readonly [Exercise, Look, string])[] = [
+const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
   [
     SEE_IT[0]!,
-    looking({ cherry: { writes: [by("node1"), by("node2")] } }),
+    viewWith({ cherry: { writes: [by("node1"), by("node2")] } }),
     "cherry holds what was written at node1 and node2: who writes last must not have seen the others",
   ],
-  [SEE_IT[1]!, looking({ pear: { writes: [by("node1")] } }), "pear is there: stop a node, and delete pear at another one"],
-  [SEE_IT[1]!, looking({ pear: { gone } }), "pear is gone, but no node was stopped since it was written"],
-  [THREE_NODES[0]!, looking({ me: { writes: [by("node1")] } }), "me was taken by node1"],
+  [SEE_IT[1]!, viewWith({ pear: { writes: [by("node1")] } }), "pear is there: stop a node, and delete pear at another one"],
+  [SEE_IT[1]!, viewWith({ pear: { gone } }), "pear is gone, but no node was stopped since it was written"],
+  [THREE_NODES[0]!, viewWith({ me: { writes: [by("node1")] } }), "me was taken by node1"],
   [
     THREE_NODES[0]!,
-    looking({ me: { writes: [by("node2")], holders: away } }),
+    viewWith({ me: { writes: [by("node2")], holders: away } }),
     "node2 cannot be reached: start what is stopped, and join what is cut",
   ],
-  [THREE_NODES[1]!, looking({}), "there was no user: write one, and delete it"],
-  [A_NODE_DIES[0]!, looking({ alone: { writes: [by("node1")] } }), "since alone was written no node was started"],
-  [WRITTEN_APART[0]!, looking({}), "there is no size: the deletion had seen it"],
+  [THREE_NODES[1]!, viewWith({}), "there was no user: write one, and delete it"],
+  [A_NODE_DIES[0]!, viewWith({ alone: { writes: [by("node1")] } }), "since alone was written no node was started"],
+  [WRITTEN_APART[0]!, viewWith({}), "there is no size: the deletion had seen it"],
   [
     WRITTEN_APART[1]!,
-    looking({ drink: { value: "tea", writes: [by("node1")] } }),
+    viewWith({ drink: { value: "tea", writes: [by("node1")] } }),
     "drink was written once: the other side has to write it as well, before they meet",
   ],
   [
     CONFLICTS[1]!,
-    looking({ "best:game": { value: 9, writes: [by("node1", 5, 7), by("node2", 4, 9)] } }),
+    viewWith({ "best:game": { value: 9, writes: [by("node1", 5, 7), by("node2", 4, 9)] } }),
     "the highest score was also the last one",
   ],
-  [EXPIRY[0]!, looking({}, { invitation: { value: "x", ttl: 30 } }), "invitation ends in 30 s"],
-  [EXPIRY[1]!, looking({}, { tries: { value: 3 } }), "tries is 3, and stays for good"],
-  [NOT_PROMISED[0]!, looking({ "seat/2": { writes: [by("node1"), by("node2")] } }), "seat/2 has several owners: two nodes were asked"],
+  [EXPIRY[0]!, viewWith({}, { invitation: { value: "x", ttl: 30 } }), "invitation ends in 30 s"],
+  [EXPIRY[1]!, viewWith({}, { tries: { value: 3 } }), "tries is 3, and stays for good"],
+  [NOT_PROMISED[0]!, viewWith({ "seat/2": { writes: [by("node1"), by("node2")] } }), "seat/2 has several owners: two nodes were asked"],
   [
     NOT_PROMISED[1]!,
-    looking({ "seat/1": { value: "ben", writes: [by("node1")] } }, { "refund/seat/1": { value: "ben" } }),
+    viewWith({ "seat/1": { value: "ben", writes: [by("node1")] } }, { "refund/seat/1": { value: "ben" } }),
     '"ben" has the seat, and the money',
   ],
 ];
 
-for (const [{ goal, check }, look, expected] of MISSING) {
+for (const [{ goal, check }, view, expected] of MISSING) {
   test(`${goal} Missing: ${expected}`, async (t) => {
-    t.is(await check(look), expected);
+    t.is(await check(view), expected);
   });
 }

@@ -9,7 +9,7 @@ import { drawingOf } from "../../lib/page/keys/history.ts";
 import { problemIn, setOut } from "../../lib/page/keys/json-form.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/page/keys/rows.ts";
 import { printsOf } from "../../lib/page/print.ts";
-import { looksOf } from "../../lib/page/run/looks.ts";
+import { findingsIn } from "../../lib/page/run/findings.ts";
 import { verdictOf } from "../../lib/page/run/verdict.ts";
 import { guessFor } from "../../lib/page/see/guesses.ts";
 import { edgeTowards, overlap, placeButtons, ringOf, type Place } from "../../lib/page/see/layout.ts";
@@ -214,15 +214,15 @@ test("what is worth a look comes with its reason, the worst first", (t) => {
     ),
     node("c", { state: "down", sinceMs: NOW_MS - 1_000, why: "connection refused" }),
   ];
-  const looks = looksOf({ nowMs: NOW_MS, nodes });
+  const findings = findingsIn({ nowMs: NOW_MS, nodes });
   t.deepEqual(
-    looks.map(({ what, isBad }) => `${isBad ? "bad: " : ""}${what}`),
+    findings.map(({ what, isBad }) => `${isBad ? "bad: " : ""}${what}`),
     ["bad: The disk of a is nearly full", "bad: c is down since 11:59:59", "b holds other data since 5 s", "Some keys hold several values"],
   );
-  t.regex(looks[0]!.text, /^1\.0 GB are free\. At the pace of the last 3 d it is full in 3 d\./);
-  t.regex(looks[1]!.text, /^Connection refused\. Start it again/);
-  t.is(looks[2]!.text, "A repair runs: 41,200 of about 68,000 entries have come, 6.6 MB.");
-  t.deepEqual(looksOf({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
+  t.regex(findings[0]!.text, /^1\.0 GB are free\. At the pace of the last 3 d it is full in 3 d\./);
+  t.regex(findings[1]!.text, /^Connection refused\. Start it again/);
+  t.is(findings[2]!.text, "A repair runs: 41,200 of about 68,000 entries have come, 6.6 MB.");
+  t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
 });
 
 /** A node that holds these, as `concord up` tells of it. */

@@ -1,4 +1,4 @@
-/** Looks: every peer that is up is asked, who does not answer is not waited for, and what is no answer to a look is left to others. */
+/** Asking who holds a key: every peer that is up is asked, who does not answer is not waited for, and answers to other questions are left to others. */
 import test from "ava";
 import { encodeSiblings } from "../../lib/core/data/codec.ts";
 import type { Dot } from "../../lib/core/data/dot.ts";
@@ -17,18 +17,18 @@ async function record(): Promise<{ record: Uint8Array; dot: Dot }> {
   return { record: encodeSiblings(store.read(KEY)), dot };
 }
 
-function createLooks(): { looks: HolderQueries; begin: (...peers: string[]) => Output[] } {
+function createQueries(): { queries: HolderQueries; begin: (...peers: string[]) => Output[] } {
   let exchange = 0;
-  const looks = new HolderQueries(() => ++exchange);
-  return { looks, begin: (...peers) => looks.begin({ type: "holders", ticket: 7, key: KEY }, [], peers, 2_000) };
+  const queries = new HolderQueries(() => ++exchange);
+  return { queries, begin: (...peers) => queries.begin({ type: "holders", ticket: 7, key: KEY }, [], peers, 2_000) };
 }
 
 function answer(exchange: number, bytes: Uint8Array = new Uint8Array(0), key = KEY): ReadAnswer {
   return { kind: "read-answer", exchange, entry: { key, record: bytes, gone: [] } };
 }
 
-test("each peer is asked once, and the look is over with the last answer", async (t) => {
-  const { looks, begin } = createLooks();
+test("each peer is asked once, and the query is over with the last answer", async (t) => {
+  const { queries, begin } = createQueries();
   const { record: held, dot } = await record();
   t.deepEqual(
     begin("b", "c").map((output) => output.type === "send" && [output.to, output.message]),
@@ -37,30 +37,30 @@ test("each peer is asked once, and the look is over with the last answer", async
       ["c", { kind: "read-request", exchange: 2, key: KEY, held: [] }],
     ],
   );
-  t.deepEqual(looks.onAnswer("b", answer(1, held)), []);
+  t.deepEqual(queries.onAnswer("b", answer(1, held)), []);
   const result = { ok: true, dots: [], copies: 3, held: [{ peer: "b", dots: [dot] }, { peer: "c", dots: [] }] } as const; // prettier-ignore
-  t.deepEqual(looks.onAnswer("c", answer(2)), [{ type: "answer-client", ticket: 7, result }]);
-  t.is(looks.waitingCount, 0);
+  t.deepEqual(queries.onAnswer("c", answer(2)), [{ type: "answer-client", ticket: 7, result }]);
+  t.is(queries.waitingCount, 0);
 });
 
 test("who fails or is silent is left out, and answers that come later are nobody's", (t) => {
-  const { looks, begin } = createLooks();
+  const { queries, begin } = createQueries();
   begin("b", "c", "d");
-  t.deepEqual(looks.onAnswer("d", answer(3)), []);
-  t.deepEqual(looks.onPeerFailed("c"), []);
-  t.deepEqual(looks.onTick(at(1_999)), []);
+  t.deepEqual(queries.onAnswer("d", answer(3)), []);
+  t.deepEqual(queries.onPeerFailed("c"), []);
+  t.deepEqual(queries.onTick(at(1_999)), []);
   const result = { ok: true, dots: [], copies: 2, held: [{ peer: "d", dots: [] }] } as const;
-  t.deepEqual(looks.onTick(at(2_000)), [{ type: "answer-client", ticket: 7, result }]);
-  t.is(looks.onAnswer("b", answer(1)), undefined);
+  t.deepEqual(queries.onTick(at(2_000)), [{ type: "answer-client", ticket: 7, result }]);
+  t.is(queries.onAnswer("b", answer(1)), undefined);
 });
 
 test("a stranger, another exchange and another key are no answer; without peers it is over at once", (t) => {
-  const { looks, begin } = createLooks();
+  const { queries, begin } = createQueries();
   begin("b");
-  t.is(looks.onAnswer("c", answer(1)), undefined);
-  t.is(looks.onAnswer("b", answer(2)), undefined);
-  t.is(looks.onAnswer("b", answer(1, undefined, keyToBytes("other"))), undefined);
-  t.is(looks.waitingCount, 1);
-  const alone = createLooks();
+  t.is(queries.onAnswer("c", answer(1)), undefined);
+  t.is(queries.onAnswer("b", answer(2)), undefined);
+  t.is(queries.onAnswer("b", answer(1, undefined, keyToBytes("other"))), undefined);
+  t.is(queries.waitingCount, 1);
+  const alone = createQueries();
   t.deepEqual(alone.begin(), [{ type: "answer-client", ticket: 7, result: { ok: true, dots: [], copies: 1, held: [] } }]);
 });

@@ -87,7 +87,7 @@ const layers: Readonly<Record<string, Layer>> = {
       // Files are written and read where the command runs.
       ...["lib/storage/backup-format.ts", "lib/storage/restore.ts", "lib/storage/whole-file.ts"],
       // What is worth a look is the same on the page and in a terminal.
-      ...["lib/page/run/looks.ts", "lib/page/run/verdict.ts", "lib/page/status.ts", "lib/page/words.ts"],
+      ...["lib/page/run/findings.ts", "lib/page/run/verdict.ts", "lib/page/status.ts", "lib/page/words.ts"],
     ],
     node: true,
   },

@@ -6,8 +6,8 @@ import { nameOf, type Cluster, type ClusterNode, type Minute } from "../status.t
 import { duration, size } from "../words.ts";
 import { AgreementCard } from "./agreement-card.tsx";
 import { Curve, type CurvePoint } from "./curve.tsx";
-import { LooksCard } from "./looks-card.tsx";
-import { fullInMs } from "./looks.ts";
+import { FindingsCard } from "./findings-card.tsx";
+import { fullInMs } from "./findings.ts";
 import { NodesCard } from "./nodes-card.tsx";
 import { useRates, type Rate } from "./rates.tsx";
 import { RepairsCard } from "./repairs-card.tsx";
@@ -31,7 +31,7 @@ export function RunView({ asker }: { readonly asker: Asker }) {
       <p class="unseen" role="status">
         {verdict.replace(/ for \d+ \w+/g, "")}
       </p>
-      <LooksCard asker={asker} cluster={cluster} />
+      <FindingsCard asker={asker} cluster={cluster} />
       <DiskCard nodes={cluster.nodes} />
       <NodesCard cluster={cluster} rates={rates} />
       <RequestsCard node={asked!} nowMs={cluster.nowMs} rates={rates.get(asked!.address) ?? []} />

@@ -7,7 +7,7 @@ import { nameOf, type Cluster, type ClusterNode } from "../../lib/page/status.ts
 import { listed } from "../../lib/page/words.ts";
 import type { Why } from "../why.ts";
 
-export interface Look {
+export interface ClusterView {
   /** The one first that was asked. */
   readonly nodes: readonly ClusterNode[];
   readonly why: (key: string) => Promise<Why>;
@@ -18,7 +18,7 @@ export interface Look {
   readonly startedMs: (node: ClusterNode) => number | undefined;
 }
 
-export async function lookAt(client: Client): Promise<Look> {
+export async function viewOf(client: Client): Promise<ClusterView> {
   const ask = async (path: string): Promise<unknown> => JSON.parse((await client.request("GET", path)).text);
   const { nowMs, nodes } = (await ask("/v1/cluster")) as Cluster;
   return {
@@ -45,7 +45,7 @@ export function differing({ key, holders }: Why): Missing {
 }
 
 /** All that are known are up and hold the same, and there are so many. */
-export function together({ nodes }: Look, atLeast: number): Missing {
+export function together({ nodes }: ClusterView, atLeast: number): Missing {
   const up = nodes.filter(({ state, status }) => state === "up" && status !== undefined);
   const [asked] = nodes;
   if (up.length < atLeast) return `${nameOf(asked!)} sees ${up.length} nodes that are up, itself included, and not ${atLeast}`;
@@ -54,7 +54,7 @@ export function together({ nodes }: Look, atLeast: number): Missing {
 }
 
 /** How many nodes were started after the key was written, or after the last of its values that is gone. */
-export function startedSince(look: Look, { writes, gone }: Why): ClusterNode[] {
+export function startedSince(view: ClusterView, { writes, gone }: Why): ClusterNode[] {
   const writtenMs = Math.max(...[...writes, ...gone].map(({ time }) => (time === undefined ? -Infinity : Date.parse(time))));
-  return look.nodes.filter((node) => (look.startedMs(node) ?? -Infinity) > writtenMs);
+  return view.nodes.filter((node) => (view.startedMs(node) ?? -Infinity) > writtenMs);
 }

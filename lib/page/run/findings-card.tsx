@@ -5,16 +5,16 @@ import { hrefOf } from "../hooks.tsx";
 import { Curl, Problem } from "../parts.tsx";
 import type { Cluster } from "../status.ts";
 import { plural, visible } from "../words.ts";
-import { looksOf } from "./looks.ts";
+import { findingsIn } from "./findings.ts";
 
-export function LooksCard({ asker, cluster }: { readonly asker: Asker; readonly cluster: Cluster }) {
-  const looks = looksOf(cluster);
+export function FindingsCard({ asker, cluster }: { readonly asker: Asker; readonly cluster: Cluster }) {
+  const findings = findingsIn(cluster);
   return (
     <section class="card" aria-label="Worth a look">
       <h2>Worth a look</h2>
-      {looks.length === 0 && <p class="ok">✓ Nothing. All is as it should be.</p>}
-      <ul class="looks">
-        {looks.map(({ what, isBad, text, button }) => (
+      {findings.length === 0 && <p class="ok">✓ Nothing. All is as it should be.</p>}
+      <ul class="findings">
+        {findings.map(({ what, isBad, text, button }) => (
           <li key={what.replace(/\d.*/, "")}>
             <div>
               <p class={isBad ? "bad" : "warn"}>

@@ -3,7 +3,7 @@ import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../stat
 import { clockTime, count, duration, plural, size, visible } from "../words.ts";
 import { isUp, oddOnes } from "./verdict.ts";
 
-export interface Look {
+export interface Finding {
   readonly what: string;
   /** Something does not work, or soon will not. */
   readonly isBad: boolean;
@@ -16,12 +16,12 @@ export interface Look {
 const DAY_MS = 86_400_000;
 const CLOCK_MS_MAX = 2_000;
 
-export function looksOf(cluster: Cluster): Look[] {
-  const looks = [...cluster.nodes.flatMap((node) => ofNode(node, cluster)), ...differences(cluster), ...severalValues(cluster)];
-  return [...looks.filter(({ isBad }) => isBad), ...looks.filter(({ isBad }) => !isBad)];
+export function findingsIn(cluster: Cluster): Finding[] {
+  const findings = [...cluster.nodes.flatMap((node) => ofNode(node, cluster)), ...differences(cluster), ...severalValues(cluster)];
+  return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 
-function ofNode(node: ClusterNode, { nowMs }: Cluster): Look[] {
+function ofNode(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
   if (state === "down") {
@@ -31,9 +31,9 @@ function ofNode(node: ClusterNode, { nowMs }: Cluster): Look[] {
   if (state === "unknown")
     return [{ what: `${name} has not been heard yet`, isBad: false, text: "Is it started, and is its address right?" }];
   if (status === undefined) return [{ what: `${name} does not say how it is`, isBad: false, text: sentence(why ?? "no answer") }];
-  const looks: Look[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
-  if (status.stopped !== undefined) looks.unshift({ what: `${name} takes no writes`, isBad: true, text: sentence(status.stopped) });
-  return [...looks, ...diskOf(name, status), ...refusalsOf(name, status, nowMs), ...clockOf(name, status)];
+  const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
+  if (status.stopped !== undefined) findings.unshift({ what: `${name} takes no writes`, isBad: true, text: sentence(status.stopped) });
+  return [...findings, ...diskOf(name, status), ...refusalsOf(name, status, nowMs), ...clockOf(name, status)];
 }
 
 /** Where nothing listens, its machine has said so: then the network is well. */
@@ -41,7 +41,7 @@ function remedyFor(why: string | undefined): string {
   return why === "connection refused" ? "Start it again." : "Does it run, and does the network lead there?";
 }
 
-function diskOf(name: string, { disk, uptimeMs }: NodeReport): Look[] {
+function diskOf(name: string, { disk, uptimeMs }: NodeReport): Finding[] {
   if (disk === undefined) return [];
   const fullMs = fullInMs(disk, uptimeMs);
   const isShort = disk.freeBytes < disk.sizeBytes / 20;
@@ -57,7 +57,7 @@ export function fullInMs({ freeBytes, grownBytes }: NonNullable<NodeReport["disk
   return (freeBytes / grownBytes) * uptimeMs;
 }
 
-function refusalsOf(name: string, { history }: NodeReport, nowMs: number): Look[] {
+function refusalsOf(name: string, { history }: NodeReport, nowMs: number): Finding[] {
   const [last] = history?.refusals ?? [];
   if (history === undefined || last === undefined) return [];
   const { length } = history.refusals;
@@ -66,16 +66,16 @@ function refusalsOf(name: string, { history }: NodeReport, nowMs: number): Look[
   return [{ what: `${name} refused ${plural(length, "request")} in the last hour`, isBad: false, text }];
 }
 
-function clockOf(name: string, { clock }: NodeReport): Look[] {
+function clockOf(name: string, { clock }: NodeReport): Finding[] {
   const offMs = Math.abs(clock?.aheadMs ?? 0);
   if (offMs < CLOCK_MS_MAX) return [];
   const text = "Values are not harmed, but the times in its log are wrong. Let the machine set its clock by the network.";
   return [{ what: `The clock of ${name} is ${duration(offMs)} off`, isBad: false, text }];
 }
 
-function differences({ nodes }: Cluster): Look[] {
+function differences({ nodes }: Cluster): Finding[] {
   const { odd, forMs } = oddOnes(nodes);
-  return odd.map((node): Look => {
+  return odd.map((node): Finding => {
     // A node compares itself with its peers: when it is the odd one, any of them will do.
     const peer = node.asked === true ? nodes.find((other) => other.asked !== true && isUp(other))! : node;
     const what = `${nameOf(node)} holds other data since ${duration(forMs)}`;
@@ -94,7 +94,7 @@ function progressOf({ status, address }: ClusterNode, nodes: readonly ClusterNod
   return "The next pings begin a repair.";
 }
 
-function severalValues({ nodes: [asked] }: Cluster): Look[] {
+function severalValues({ nodes: [asked] }: Cluster): Finding[] {
   const { count: values = 0, keys = 0 } = asked?.status ?? {};
   if (values <= keys) return [];
   const text = "They were written on nodes that did not hear of each other. All values are kept until somebody decides.";
