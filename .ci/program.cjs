@@ -1,5 +1,5 @@
 /**
- * Starts the program in `npm test`, where it lies beside main.cjs (compile.mjs). V8 has kept what it compiled of it, which saves each of some
+ * Starts the program in `npm test`, where it lies beside main.function, the text of main.cjs as a function (compile.mjs). V8 has kept what it compiled of it, which saves each of some
  * hundred processes a quarter of its start.
  */
 const { readFileSync, writeFileSync } = require("node:fs");

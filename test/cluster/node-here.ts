@@ -5,9 +5,9 @@
  */
 import { createCommand } from "../../cmd/command.ts";
 import { readOptions, SERVE_ARGS } from "../../cmd/serve.ts";
-import type { Log } from "../../lib/core/ports.ts";
 import { startNode, type RunningNode } from "../../lib/serve/serve.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { logInto } from "../support/nodes.ts";
 import { TestNode, type Exit, type LaunchOptions } from "./support.ts";
 
 export class NodeHere extends TestNode {
@@ -15,11 +15,10 @@ export class NodeHere extends TestNode {
 
   override async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {
     if (wrap.length > 0) throw new Error(`${this.name} has no process to put ${wrap[0]} before`);
-    const log: Log = { write: (level, line) => void (level === "debug" || this.lines.push(line)) };
     const serve = createCommand({
       ...{ name: "serve", summary: "", details: [], examples: [], args: SERVE_ARGS },
       run: async (values) => {
-        this.#running = await startNode({ ...readOptions(values), log });
+        this.#running = await startNode({ ...readOptions(values), log: logInto(this.lines) });
         return 0;
       },
     });

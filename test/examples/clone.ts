@@ -4,12 +4,12 @@
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { BUILT_MAIN, LOADER_URL } from "../support/launch.ts";
+import { listenOn } from "../support/ports.ts";
 import { PORTS } from "./compare.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -186,15 +186,6 @@ async function takePorts(): Promise<Ports> {
     if (others.every((other) => other !== undefined)) return { first: before + 2, release: () => void held.close() };
     held.close();
   }
-}
-
-/** Undefined when the port is taken. */
-function listenOn(port: number): Promise<Server | undefined> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", () => resolve(undefined));
-    server.listen(port, "127.0.0.1", () => resolve(server));
-  });
 }
 
 export function pause(ms: number): Promise<void> {

@@ -13,9 +13,14 @@ export interface TestNode extends RunningNode {
 /** Pings at each tick, and repairs without waiting for chance. */
 const TUNING = { pingEveryMs: 1, jitterMs: 0 };
 
+/** Keeps the lines that a node would show. */
+export function logInto(lines: string[]): Log {
+  return { write: (level, line) => void (level === "debug" || lines.push(line)) };
+}
+
 export async function startTestNode(t: ExecutionContext, options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const lines: string[] = [];
-  const log: Log = { write: (level, line) => void (level === "debug" || lines.push(line)) };
+  const log = logInto(lines);
   const createTicker = () => ({ stop: () => undefined });
   const port = options.port ?? (await freePorts(1))[0]!;
   const node = await startNode({ port, peers: [], log, createTicker, tuning: TUNING, timeoutMs: 2_000, ...options });

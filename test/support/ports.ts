@@ -37,7 +37,8 @@ async function claimBlock(): Promise<number> {
   throw new Error(`${BLOCKS} processes of tests run already`);
 }
 
-function listenOn(port: number): Promise<Server | undefined> {
+/** Undefined when the port is taken. */
+export function listenOn(port: number): Promise<Server | undefined> {
   return new Promise((resolve) => {
     const server = createServer((socket) => socket.destroy());
     server.once("error", () => resolve(undefined));
