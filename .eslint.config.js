@@ -29,8 +29,8 @@ export default tseslint.config(
     },
   },
   {
-    files: ["lib/page/**/*.ts", "lib/page/**/*.tsx"],
-    languageOptions: { parserOptions: { project: "./lib/page/tsconfig.json", tsconfigRootDir: import.meta.dirname } },
+    files: ["lib/web/**/*.ts", "lib/web/**/*.tsx"],
+    languageOptions: { parserOptions: { project: "./lib/web/tsconfig.json", tsconfigRootDir: import.meta.dirname } },
   },
   {
     files: ["lib/**/*.ts", "lib/**/*.tsx", "cmd/**/*.ts"],

@@ -11,7 +11,7 @@ import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const dist = join(root, "dist");
-const exported = ["lib/index", "lib/connect/connect", "lib/adapters/keyv", "lib/adapters/unstorage"];
+const exported = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
 
 // What an earlier version had, and this one has not, would be packed as well.
 rmSync(dist, { recursive: true, force: true });
@@ -19,9 +19,9 @@ compile(".tsconfig.build.json");
 compile(".ci/tsconfig.commonjs.json");
 writeFileSync(join(dist, "commonjs/package.json"), '{"type":"commonjs"}\n');
 keepDeclarations(exported.map((path) => join(dist, `${path}.d.ts`)));
-// For pages: GET /client.js (lib/api/client-file.ts).
+// For pages: GET /client.js (lib/api/http/client-file.ts).
 run(".ci/client-file.mjs", "write", join(dist, "client"));
-// For people: GET / (lib/api/page-route.ts).
+// For people: GET / (lib/api/http/page-route.ts).
 run(".ci/page-file.mjs", "write", join(dist, "page/index.html"));
 
 function compile(project) {

@@ -10,7 +10,7 @@ import { build } from "esbuild";
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /** Each with the files of its folder that only it imports. */
-const entries = ["dist/lib/grpc/server.js", "dist/lib/runtime/metrics.js", "dist/lib/portable/csv/rows.js"];
+const entries = ["dist/lib/api/grpc/server.js", "dist/lib/runtime/metrics.js", "dist/lib/client/formats/csv/rows.js"];
 
 /** Libraries in the older form ask for Node's modules in this way. */
 const banner =
@@ -42,7 +42,7 @@ for (const entry of entries) {
   for (const [path] of used) inputs.add(path);
   writeFileSync(join(root, entry), outputFiles[0].text);
 }
-rmSync(join(root, "dist/lib/grpc/generated"), { recursive: true });
+rmSync(join(root, "dist/lib/api/grpc/generated"), { recursive: true });
 writeFileSync(join(root, "dist/LICENSES.txt"), licensesOf([...inputs].filter((path) => path.includes("node_modules/"))));
 
 /** Of each library its licence, and what its files say of who wrote them. */

@@ -1,10 +1,10 @@
 /**
- * Makes the client for browsers: lib/connect/connect.ts with all that it imports as one module, client.js, and its types, client.d.ts.
+ * Makes the client for browsers: lib/client/sdk/connect.ts with all that it imports as one module, client.js, and its types, client.d.ts.
  *
  *   node .ci/client-file.mjs write FOLDER      both, as `npm run build` does for the package
  *   node .ci/client-file.mjs print client.js   one of them, for a node that runs from the sources
  *
- * The types are what the compiler declares of each module, and of that only what can be reached from what lib/connect/connect.ts exports.
+ * The types are what the compiler declares of each module, and of that only what can be reached from what lib/client/sdk/connect.ts exports.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -13,7 +13,7 @@ import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const entry = join(root, "lib/connect/connect.ts");
+const entry = join(root, "lib/client/sdk/connect.ts");
 const { version, license } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const title = `// The client of Concord ${version}, for browsers and everything else that has fetch. License: ${license}.`;
 

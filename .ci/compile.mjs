@@ -65,8 +65,8 @@ async function buildProgram(outdir) {
   // In the first line, so that the numbers of all lines stay.
   const head = "(function (exports, require, module, __filename, __dirname, importModule) {";
   writeFileSync(join(outdir, "main.function"), `${head} ${text.replace(/^#!.*/, "")}\n})`);
-  await build({ ...common, entryPoints: ["cmd/up/wire-cutter.ts"], format: "esm" });
-  // The child that looks at a data file finds it there (lib/storage/probe-child.ts).
+  await build({ ...common, entryPoints: ["cmd/commands/up/wire-cutter.ts"], format: "esm" });
+  // The child that looks at a data file finds it there (lib/storage/lmdb/probe-child.ts).
   await build({ ...common, entryPoints: [LMDB], outdir: join(outdir, "node_modules/lmdb"), format: "cjs", plugins: [lmdbAtHome] });
   copyFileSync(new URL("program.cjs", import.meta.url), join(outdir, "program.cjs"));
   await keepCompiled(join(outdir, "program.cjs"));

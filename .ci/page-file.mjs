@@ -1,5 +1,5 @@
 /**
- * Makes the page that a node shows in a browser: lib/page/main.tsx with all that it imports, and the styles, as one HTML file.
+ * Makes the page that a node shows in a browser: lib/web/main.tsx with all that it imports, and the styles, as one HTML file.
  *
  *   node .ci/page-file.mjs write FILE      as `npm run build` does for the package
  *   node .ci/page-file.mjs print           for a node that runs from the sources
@@ -24,8 +24,8 @@ const elements = {
 };
 
 function makePage() {
-  const style = bundle("lib/page/style.css", {});
-  const script = bundle("lib/page/main.tsx", { format: "esm", target: "es2022", ...elements });
+  const style = bundle("lib/web/style.css", {});
+  const script = bundle("lib/web/main.tsx", { format: "esm", target: "es2022", ...elements });
   return [
     "<!doctype html>",
     `<!-- The page of Concord ${version}.\n${licences()}\n-->`,

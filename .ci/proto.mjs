@@ -1,5 +1,5 @@
 /**
- * `npm run proto`: makes lib/grpc/generated/ of lib/grpc/proto/, after a change there. A test holds that they agree (test/grpc/proto.test.ts).
+ * `npm run proto`: makes lib/api/grpc/generated/ of lib/grpc/proto/, after a change there. A test holds that they agree (test/api/grpc/proto.test.ts).
  *
  * What it takes is a hundred megabytes, and needed once in a while: npx loads it for this run alone.
  */
@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const folder = join(root, "lib/grpc");
+const folder = join(root, "lib/api/grpc");
 const generated = join(folder, "generated");
 const packages = ["@bufbuild/buf@1.76.0", "@bufbuild/protoc-gen-es@2.12.1"];
 const template = { version: "v2", plugins: [{ local: "protoc-gen-es", out: "generated", opt: ["target=ts"] }] };
@@ -20,7 +20,7 @@ run("npx", [
   ...packages.flatMap((name) => ["--package", name]),
   "buf",
   "generate",
-  "proto",
+  "../../grpc/proto",
   "--template",
   JSON.stringify(template),
 ]);

@@ -44,7 +44,7 @@ const texts = [
 const simulations = [
   {
     name: "simulation",
-    onlyIf: "cmd/simulate.ts",
+    onlyIf: "cmd/commands/simulate.ts",
     arguments: [...shortLived.ROOMY, `${built}/program/main/program.cjs`, "simulate", "--seeds", "500"],
     tell: true,
   },

@@ -6,12 +6,12 @@
  * error and an exit code (exit.ts); a fault of ours shows its stack, because somebody has to find it.
  */
 import { createRequire } from "node:module";
-import { linesOfStrangers } from "./arguments.ts";
-import type { Command, Terminal } from "./command.ts";
-import { EXIT, Failure } from "./exit.ts";
-import { definitions, widthOf } from "./help.ts";
-import { suggest } from "./suggest.ts";
-import { createPaint, wrap } from "./terminal.ts";
+import { linesOfStrangers } from "./cli/arguments.ts";
+import type { Command, Terminal } from "./cli/command.ts";
+import { EXIT, Failure } from "./cli/exit.ts";
+import { definitions, widthOf } from "./cli/help.ts";
+import { suggest } from "./cli/suggest.ts";
+import { createPaint, wrap } from "./cli/terminal.ts";
 
 interface Listed {
   readonly summary: string;
@@ -21,45 +21,58 @@ interface Listed {
 }
 
 const commands: Readonly<Record<string, Listed>> = {
-  up: { summary: "a local cluster in one command", stays: true, load: async () => (await import("./up.ts")).up },
-  serve: { summary: "one node", stays: true, load: async () => (await import("./serve.ts")).serve },
-  put: { summary: "writes a value", load: async () => (await import("./kv.ts")).put },
-  get: { summary: "reads a value", load: async () => (await import("./kv.ts")).get },
-  del: { summary: "deletes a key", load: async () => (await import("./kv.ts")).del },
-  ls: { summary: "lists the keys", load: async () => (await import("./kv.ts")).ls },
-  export: { summary: "writes keys with all that they hold into one file", load: async () => (await import("./export.ts")).exportCommand },
+  up: { summary: "a local cluster in one command", stays: true, load: async () => (await import("./commands/up/up.ts")).up },
+  serve: { summary: "one node", stays: true, load: async () => (await import("./commands/serve.ts")).serve },
+  put: { summary: "writes a value", load: async () => (await import("./commands/kv.ts")).put },
+  get: { summary: "reads a value", load: async () => (await import("./commands/kv.ts")).get },
+  del: { summary: "deletes a key", load: async () => (await import("./commands/kv.ts")).del },
+  ls: { summary: "lists the keys", load: async () => (await import("./commands/kv.ts")).ls },
+  export: {
+    summary: "writes keys with all that they hold into one file",
+    load: async () => (await import("./commands/files/export.ts")).exportCommand,
+  },
   import: {
     summary: "reads keys from a file of any usual form, or from Redis",
-    load: async () => (await import("./import.ts")).importCommand,
+    load: async () => (await import("./commands/files/import.ts")).importCommand,
   },
-  increment: { summary: "adds to a number", load: async () => (await import("./increment.ts")).increment },
-  conflicts: { summary: "lists the keys that hold several values", load: async () => (await import("./conflicts.ts")).conflicts },
-  resolve: { summary: "settles a key that holds several values", load: async () => (await import("./conflicts.ts")).resolve },
-  why: { summary: "why a key shows what it shows", load: async () => (await import("./why.ts")).why },
-  console: { summary: "a node with a prompt", stays: true, load: async () => (await import("./console.ts")).consoleCommand },
-  watch: { summary: "prints what changes, as it happens", load: async () => (await import("./watch.ts")).watch },
-  status: { summary: "a node, its peers, and whether they hold the same", load: async () => (await import("./status.ts")).status },
-  members: { summary: "lists the members of the cluster", load: async () => (await import("./members.ts")).members },
-  leave: { summary: "a member leaves the cluster in order", load: async () => (await import("./members.ts")).leave },
-  forget: { summary: "forgets a member that will not come back", load: async () => (await import("./members.ts")).forget },
-  doctor: { summary: "looks at all nodes from outside, and says what to mend", load: async () => (await import("./doctor.ts")).doctor },
-  keygen: { summary: "makes a cluster key, or tokens for clients", load: async () => (await import("./keygen.ts")).keygen },
-  certs: { summary: "makes a CA and certificates for nodes", load: async () => (await import("./certs.ts")).certs },
+  increment: { summary: "adds to a number", load: async () => (await import("./commands/increment.ts")).increment },
+  conflicts: { summary: "lists the keys that hold several values", load: async () => (await import("./commands/conflicts.ts")).conflicts },
+  resolve: { summary: "settles a key that holds several values", load: async () => (await import("./commands/conflicts.ts")).resolve },
+  why: { summary: "why a key shows what it shows", load: async () => (await import("./commands/why.ts")).why },
+  console: {
+    summary: "a node with a prompt",
+    stays: true,
+    load: async () => (await import("./commands/console/console.ts")).consoleCommand,
+  },
+  watch: { summary: "prints what changes, as it happens", load: async () => (await import("./commands/watch.ts")).watch },
+  status: { summary: "a node, its peers, and whether they hold the same", load: async () => (await import("./commands/status.ts")).status },
+  members: { summary: "lists the members of the cluster", load: async () => (await import("./commands/members.ts")).members },
+  leave: { summary: "a member leaves the cluster in order", load: async () => (await import("./commands/members.ts")).leave },
+  forget: { summary: "forgets a member that will not come back", load: async () => (await import("./commands/members.ts")).forget },
+  doctor: {
+    summary: "looks at all nodes from outside, and says what to mend",
+    load: async () => (await import("./commands/doctor.ts")).doctor,
+  },
+  keygen: { summary: "makes a cluster key, or tokens for clients", load: async () => (await import("./commands/keygen.ts")).keygen },
+  certs: { summary: "makes a CA and certificates for nodes", load: async () => (await import("./commands/certs.ts")).certs },
   repair: {
     summary: "repairs a node from a peer now, or tells what that would do",
-    load: async () => (await import("./repair.ts")).repair,
+    load: async () => (await import("./commands/repair.ts")).repair,
   },
   scrub: {
     summary: "has a node read all that it has stored, and put right what its disk has damaged",
-    load: async () => (await import("./scrub.ts")).scrub,
+    load: async () => (await import("./commands/scrub.ts")).scrub,
   },
-  backup: { summary: "takes a backup from a running node into a file", load: async () => (await import("./backup.ts")).backup },
-  restore: { summary: "makes a data folder out of a backup", load: async () => (await import("./restore.ts")).restore },
-  compact: { summary: "has a node make its data file smaller", load: async () => (await import("./compact.ts")).compact },
-  lesson: { summary: "the lessons, and whether you have solved their exercises", load: async () => (await import("./lesson.ts")).lesson },
+  backup: { summary: "takes a backup from a running node into a file", load: async () => (await import("./commands/backup.ts")).backup },
+  restore: { summary: "makes a data folder out of a backup", load: async () => (await import("./commands/restore.ts")).restore },
+  compact: { summary: "has a node make its data file smaller", load: async () => (await import("./commands/compact.ts")).compact },
+  lesson: {
+    summary: "the lessons, and whether you have solved their exercises",
+    load: async () => (await import("./commands/lesson/lesson.ts")).lesson,
+  },
   simulate: {
     summary: "looks for broken promises in simulated clusters",
-    load: async () => (await import("./simulate.ts")).simulateCommand,
+    load: async () => (await import("./commands/simulate.ts")).simulateCommand,
   },
 };
 

@@ -25,7 +25,7 @@ test("each page with commands has a test file, which runs it", (t) => {
 });
 
 /** The pages whose programs are run. */
-const programs = ["lib/README.md", "lib/connect/README.md"].map(readText).join("\n");
+const programs = ["lib/README.md", "lib/client/README.md"].map(readText).join("\n");
 
 /** Their block of that name, to be run in a clone. */
 function programIn(name: string, clone: Clone): string {

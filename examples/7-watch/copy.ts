@@ -4,7 +4,7 @@
  *
  *   node --import=tsx examples/7-watch/copy.ts http://localhost:8001 http://localhost:8002
  */
-import { connect } from "../../lib/connect/connect.ts";
+import { connect } from "../../lib/client/sdk/connect.ts";
 
 interface Order {
   readonly dish: string;

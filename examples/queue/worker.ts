@@ -6,7 +6,7 @@
  * In a program of your own the import is "concord/client".
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ClientError, connect } from "../../lib/connect/connect.ts";
+import { ClientError, connect } from "../../lib/client/sdk/connect.ts";
 
 interface Job {
   readonly amount: number;

@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto";
 import { serve } from "@hono/node-server";
 import { Hono, type Context } from "hono";
 import { deleteCookie, getCookie, setCookie } from "hono/cookie";
-import { ClientError, connect } from "../../lib/connect/connect.ts";
+import { ClientError, connect } from "../../lib/client/sdk/connect.ts";
 
 interface Session {
   readonly user: string;

@@ -10,7 +10,7 @@
 import { readFile } from "node:fs/promises";
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
-import { connect } from "../../lib/connect/connect.ts";
+import { connect } from "../../lib/client/sdk/connect.ts";
 import { createNode } from "../../lib/index.ts";
 
 const [name = "laptop", port = "8001", here = `http://localhost:${port}`, ...others] = process.argv.slice(2);

@@ -1,6 +1,6 @@
 /** Many seeds one after the other, until one fails: what was covered, and how soon the nodes were equal. */
 import { Coverage } from "./coverage.ts";
-import { generatePlan, type PlanLimits } from "./generate.ts";
+import { generatePlan, type PlanLimits } from "./generate/generate.ts";
 import type { Plan } from "./plan.ts";
 import { shrink } from "./shrink.ts";
 import { simulate, type Outcome } from "./simulate.ts";

@@ -1,8 +1,8 @@
 /** Checked every few seconds: whatever is bounded is within its bound. */
-import { INBOX_MAX } from "../node/node.ts";
-import { REPLICA_DEFAULTS } from "../config.ts";
-import type { Machine } from "./machine.ts";
-import type { World } from "./world.ts";
+import { INBOX_MAX } from "../cluster/node/node.ts";
+import { REPLICA_DEFAULTS } from "../cluster/config.ts";
+import type { Machine } from "./world/machine.ts";
+import type { World } from "./world/world.ts";
 
 export function checkLimits(world: World, machine: Machine): void {
   if (machine.life === undefined) return;

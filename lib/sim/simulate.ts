@@ -5,17 +5,17 @@
  * The product uses promises in two places only, around a batch on its way to the disk and around a client's write. After each event
  * that resolves one, what awaits it runs to its end before the next event begins.
  */
-import { Clients } from "./clients.ts";
-import { areEqual, checkConvergence } from "./convergence.ts";
+import { Clients } from "./world/clients.ts";
+import { areEqual, checkConvergence } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
-import { Faults } from "./faults.ts";
+import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./limits.ts";
-import { Machine } from "./machine.ts";
-import { Network } from "./network.ts";
-import { checkAllKnown, checkPeers, expectMeeting, haveFormedApart } from "./peers.ts";
-import { machineAt } from "./spelling.ts";
+import { Machine } from "./world/machine.ts";
+import { Network } from "./world/network.ts";
+import { checkAllKnown, checkPeers, expectMeeting, haveFormedApart } from "./checks/peers.ts";
+import { machineAt } from "./world/spelling.ts";
 import type { Plan } from "./plan.ts";
-import { World, type Failure } from "./world.ts";
+import { World, type Failure } from "./world/world.ts";
 
 /**
  * The stated number: after the last fault and the last write all nodes are equal within this many rounds of pings.

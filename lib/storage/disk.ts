@@ -4,15 +4,15 @@ import { join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
 import type { Storage } from "../core/ports.ts";
-import type { CompactableStorage, Compaction } from "./compaction.ts";
+import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, wayOut } from "./failure.ts";
-import { hasFreeSpace, roomFor } from "./free-space.ts";
-import { JOURNAL_FILE, journalFile } from "./journal-file.ts";
-import { JOURNAL_LIMITS } from "./journal-half.ts";
-import { openJournaled } from "./journaled.ts";
-import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb.ts";
-import { DATA_FILE } from "./probe.ts";
-import { journalHalfBytes, reservedBytes } from "./reserve.ts";
+import { hasFreeSpace, roomFor } from "./lmdb/free-space.ts";
+import { JOURNAL_FILE, journalFile } from "./wal/wal-file.ts";
+import { JOURNAL_LIMITS } from "./wal/wal-segment.ts";
+import { openJournaled } from "./wal/wal-storage.ts";
+import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
+import { DATA_FILE } from "./lmdb/probe.ts";
+import { journalHalfBytes, reservedBytes } from "./lmdb/reserve.ts";
 
 export interface DiskStorage extends Storage, Pick<CompactableStorage, "compact" | "usage"> {}
 

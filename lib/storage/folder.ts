@@ -12,7 +12,7 @@ import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { damagedStore, lockedFolder } from "./failure.ts";
-import { DATA_FILE } from "./probe.ts";
+import { DATA_FILE } from "./lmdb/probe.ts";
 
 /** The format this program writes. 1: keys and records. 2: the same, and a journal, without which a program would miss the newest writes. */
 export const STORAGE_FORMAT = 2;

@@ -5,16 +5,16 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { REPLICA_DEFAULTS } from "../../lib/config.ts";
+import { REPLICA_DEFAULTS } from "../../lib/cluster/config.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import type { Storage } from "../../lib/core/ports.ts";
 import { RECENT_DELETIONS_MAX } from "../../lib/core/store/recent.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
-import { createKv, type NodeKv } from "../../lib/node/kv.ts";
-import { Node } from "../../lib/node/node.ts";
-import { Replica } from "../../lib/replica/replica.ts";
+import { createKv, type NodeKv } from "../../lib/cluster/node/kv.ts";
+import { Node } from "../../lib/cluster/node/node.ts";
+import { Replica } from "../../lib/cluster/replica/replica.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../lib/transport/memory.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "../../lib/net/transport/memory.ts";
 import { line } from "./measure.ts";
 
 const KEYS = 100_000;

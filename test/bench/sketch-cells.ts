@@ -5,9 +5,9 @@
  * `fails` is the share of differences that cellsFor(d) cells do not decode: what it costs to ask for cellsFor(d) cells once.
  * A thousand trials (the default) take about two minutes, most of them for 10,000 differences.
  */
-import { cellsFor, createSketchTables, type SketchTables } from "../../lib/repair/sketch.ts";
+import { cellsFor, createSketchTables, type SketchTables } from "../../lib/cluster/repair/sketch.ts";
 import { median } from "./measure.ts";
-import { cellsNeeded, createDice, randomDifference, randomKey, statistics } from "../repair/sketch-trials.ts";
+import { cellsNeeded, createDice, randomDifference, randomKey, statistics } from "../cluster/repair/sketch-trials.ts";
 
 const DIFFERENCES = [1, 2, 3, 5, 10, 20, 30, 50, 70, 100, 200, 300, 500, 1000, 2000, 3000, 5000, 10_000];
 const WRITES = 500_000;

@@ -7,8 +7,8 @@
  */
 import { PINGS, sumOf } from "../support/reading-proxy.ts";
 import { Wire, type Counted } from "../support/wire.ts";
-import type { TestNode } from "../cluster/support.ts";
-import type { Teardown } from "../cluster/support.ts";
+import type { TestNode } from "../e2e/support.ts";
+import type { Teardown } from "../e2e/support.ts";
 import { healTogether } from "../support/wire-many.ts";
 import type { TurnFigures } from "./turns.ts";
 

@@ -1,8 +1,8 @@
 import { homedir } from "node:os";
 import test from "ava";
-import { environmentName, linesOfStrangers, normalise, type ArgumentRules } from "../../cmd/arguments.ts";
-import { Failure } from "../../cmd/exit.ts";
-import { editDistance, suggest } from "../../cmd/suggest.ts";
+import { environmentName, linesOfStrangers, normalise, type ArgumentRules } from "../../cmd/cli/arguments.ts";
+import { Failure } from "../../cmd/cli/exit.ts";
+import { editDistance, suggest } from "../../cmd/cli/suggest.ts";
 
 const rules: ArgumentRules = {
   args: {

@@ -5,10 +5,10 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { backup } from "../../cmd/backup.ts";
-import { compact } from "../../cmd/compact.ts";
-import { restore } from "../../cmd/restore.ts";
-import { PieceWriter } from "../../lib/storage/backup-format.ts";
+import { backup } from "../../cmd/commands/backup.ts";
+import { compact } from "../../cmd/commands/compact.ts";
+import { restore } from "../../cmd/commands/restore.ts";
+import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 

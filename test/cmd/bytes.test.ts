@@ -1,13 +1,13 @@
 /** Everyday files, by every way in and every way out: what comes back is what went in. */
 import { setTimeout as pause } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
-import { execute } from "../../cmd/console/commands.ts";
-import { backendOfClient, backendOfNode } from "../../cmd/console/backends.ts";
-import { get, ls, put } from "../../cmd/kv.ts";
-import { createClient } from "../../lib/connect/client.ts";
-import { writtenOut } from "../../cmd/values.ts";
-import type { StoredValue } from "../../cmd/values.ts";
-import type { RunningNode } from "../../lib/serve/serve.ts";
+import { execute } from "../../cmd/commands/console/commands.ts";
+import { backendOfClient, backendOfNode } from "../../cmd/commands/console/backends.ts";
+import { get, ls, put } from "../../cmd/commands/kv.ts";
+import { createClient } from "../../lib/client/sdk/client.ts";
+import { writtenOut } from "../../cmd/cli/values.ts";
+import type { StoredValue } from "../../cmd/cli/values.ts";
+import type { RunningNode } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runApart, type RunOptions, type Written } from "./terminal.ts";

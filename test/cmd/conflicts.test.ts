@@ -1,7 +1,7 @@
 /** `concord conflicts`, `resolve` and `why` against a node. */
 import test from "ava";
-import { conflicts, resolve } from "../../cmd/conflicts.ts";
-import { renderWhy, why, type Why } from "../../cmd/why.ts";
+import { conflicts, resolve } from "../../cmd/commands/conflicts.ts";
+import { renderWhy, why, type Why } from "../../cmd/commands/why.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 

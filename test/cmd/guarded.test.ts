@@ -2,12 +2,12 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import test from "ava";
-import { linesOfAccess } from "../../cmd/access-lines.ts";
-import { certs } from "../../cmd/certs.ts";
-import { doctor } from "../../cmd/doctor.ts";
-import { keygen } from "../../cmd/keygen.ts";
-import { del, get, ls, put } from "../../cmd/kv.ts";
-import { status } from "../../cmd/status.ts";
+import { linesOfAccess } from "../../cmd/cli/access-lines.ts";
+import { certs } from "../../cmd/commands/certs.ts";
+import { doctor } from "../../cmd/commands/doctor.ts";
+import { keygen } from "../../cmd/commands/keygen.ts";
+import { del, get, ls, put } from "../../cmd/commands/kv.ts";
+import { status } from "../../cmd/commands/status.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, secretFile, secretFolder, TOKEN_LINES } from "../support/secrets.ts";
 import { runApart, runCommand } from "./terminal.ts";

@@ -1,6 +1,6 @@
 /** `concord increment` against a node. */
 import test from "ava";
-import { increment } from "../../cmd/increment.ts";
+import { increment } from "../../cmd/commands/increment.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 

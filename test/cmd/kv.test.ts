@@ -1,9 +1,9 @@
 /** The client's commands against a node in this process. */
 import test, { type ExecutionContext } from "ava";
-import { del, get, ls, put } from "../../cmd/kv.ts";
-import { serve } from "../../cmd/serve.ts";
-import { status } from "../../cmd/status.ts";
-import { startNode, type RunningNode } from "../../lib/serve/serve.ts";
+import { del, get, ls, put } from "../../cmd/commands/kv.ts";
+import { serve } from "../../cmd/commands/serve.ts";
+import { status } from "../../cmd/commands/status.ts";
+import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { runCommand, type Run, type RunOptions } from "./terminal.ts";
 
 const commands = { put, get, del, ls, status };

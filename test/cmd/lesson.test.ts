@@ -3,8 +3,8 @@
  * lessons' own commands (test/examples/).
  */
 import test from "ava";
-import { lesson } from "../../cmd/lesson.ts";
-import { LESSONS } from "../../cmd/lesson/course.ts";
+import { lesson } from "../../cmd/commands/lesson/lesson.ts";
+import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import {
   A_NODE_DIES,
   CONFLICTS,
@@ -14,10 +14,10 @@ import {
   THREE_NODES,
   WRITTEN_APART,
   type Exercise,
-} from "../../cmd/lesson/exercises.ts";
-import type { ClusterView } from "../../cmd/lesson/cluster-view.ts";
-import { OWN_RULE_GOALS } from "../../cmd/lesson/own-rule.ts";
-import type { Why } from "../../cmd/why.ts";
+} from "../../cmd/commands/lesson/exercises.ts";
+import type { ClusterView } from "../../cmd/commands/lesson/cluster-view.ts";
+import { OWN_RULE_GOALS } from "../../cmd/commands/lesson/own-rule.ts";
+import type { Why } from "../../cmd/commands/why.ts";
 import { readText } from "../tidy/tree.ts";
 import { runCommand } from "./terminal.ts";
 

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "ava";
-import { startNode } from "../../lib/serve/serve.ts";
+import { startNode } from "../../lib/server/serve.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 
 const concord = [process.execPath, ...MAIN].join(" ");

@@ -1,8 +1,8 @@
 /** `concord repair` against real nodes of this process: what it prints, what it refuses, and that a dry run changes nothing. */
 import test, { type ExecutionContext } from "ava";
-import { renderComparison, repair, repairToEnd } from "../../cmd/repair.ts";
-import { createClient, type Comparison, type NodeReport, type RepairReceipt } from "../../lib/connect/client.ts";
-import { startNode, type RunningNode } from "../../lib/serve/serve.ts";
+import { renderComparison, repair, repairToEnd } from "../../cmd/commands/repair.ts";
+import { createClient, type Comparison, type NodeReport, type RepairReceipt } from "../../lib/client/sdk/client.ts";
+import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
 import { freePorts, until } from "../support/nodes.ts";
 import { runCommand, type Run } from "./terminal.ts";

@@ -1,5 +1,5 @@
 import test from "ava";
-import { Failure } from "../../cmd/exit.ts";
+import { Failure } from "../../cmd/cli/exit.ts";
 import {
   isWildcard,
   readBytes,
@@ -11,7 +11,7 @@ import {
   readPeerUrls,
   readPort,
   readSeconds,
-} from "../../cmd/settings.ts";
+} from "../../cmd/cli/settings.ts";
 
 test("what is right comes back in its form", (t) => {
   t.is(readPort("port", "8001", 0), 8001);

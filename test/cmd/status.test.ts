@@ -1,7 +1,7 @@
 import test from "ava";
-import { bytesText, durationText, renderStatus } from "../../cmd/status.ts";
-import { printable, table, wrap } from "../../cmd/terminal.ts";
-import type { NodeReport } from "../../lib/connect/client.ts";
+import { bytesText, durationText, renderStatus } from "../../cmd/commands/status.ts";
+import { printable, table, wrap } from "../../cmd/cli/terminal.ts";
+import type { NodeReport } from "../../lib/client/sdk/client.ts";
 
 const plain = { write: () => true };
 const coloured = { isTTY: true, hasColors: () => true, write: () => true };

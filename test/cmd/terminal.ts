@@ -1,8 +1,8 @@
 /** A terminal for tests: what a command reads is given, what it writes is kept. */
 import { closeSync, openSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import type { Command, Terminal } from "../../cmd/command.ts";
-import { Failure } from "../../cmd/exit.ts";
+import type { Command, Terminal } from "../../cmd/cli/command.ts";
+import { Failure } from "../../cmd/cli/exit.ts";
 
 export interface Run {
   readonly exitCode: number;

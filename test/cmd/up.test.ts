@@ -1,7 +1,7 @@
 /** What the page of `concord up` is told, without processes: the story with its states, and the short names of writes. */
 import test from "ava";
-import { createLetters } from "../../cmd/up/letters.ts";
-import { createStory, type Change, type ClusterView, type NodeView } from "../../cmd/up/story.ts";
+import { createLetters } from "../../cmd/commands/up/letters.ts";
+import { createStory, type Change, type ClusterView, type NodeView } from "../../cmd/commands/up/story.ts";
 
 const node = (name: string): NodeView => {
   return { name, api: `${name}/`, url: "", state: "up", ours: true, folder: undefined, letter: name };

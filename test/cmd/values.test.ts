@@ -1,7 +1,7 @@
 /** A file is stored in a form that makes the same file again, whatever is in it. */
 import test from "ava";
 import fc from "fast-check";
-import { almostJson, valueOfFile, writtenOut } from "../../cmd/values.ts";
+import { almostJson, valueOfFile, writtenOut } from "../../cmd/cli/values.ts";
 import { anyCharacter } from "../support/property.ts";
 
 const space = fc.constantFrom("", " ", "\n", "\r\n", "\n\n", "\t");

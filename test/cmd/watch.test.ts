@@ -1,8 +1,8 @@
 /** `concord watch` as a process, against a node in this one that goes away and comes back. */
 import { spawn } from "node:child_process";
 import test from "ava";
-import { textLine, watch } from "../../cmd/watch.ts";
-import { startNode } from "../../lib/serve/serve.ts";
+import { textLine, watch } from "../../cmd/commands/watch.ts";
+import { startNode } from "../../lib/server/serve.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { until } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";

@@ -5,7 +5,7 @@ import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { StorageReader } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { STORAGE_KEY_BYTES_MAX } from "../../lib/storage/record.ts";
+import { STORAGE_KEY_BYTES_MAX } from "../../lib/storage/lmdb/record.ts";
 import { bytes, codeOf, put, rejection, remove, rowsOf, text, type StorageEngine } from "./storage-engine.ts";
 import { testModel } from "./storage-model.ts";
 

@@ -7,7 +7,7 @@ import { Context } from "../../lib/core/data/context.ts";
 import { formatDot, type Dot } from "../../lib/core/data/dot.ts";
 import { RecentDeletions } from "../../lib/core/store/recent.ts";
 import { RecentRemovals } from "../../lib/core/store/removals.ts";
-import { Ring } from "../../lib/core/data/ring.ts";
+import { Ring } from "../../lib/core/data/ring-buffer.ts";
 import { holds } from "../support/property.ts";
 import { dots } from "../support/stores.ts";
 

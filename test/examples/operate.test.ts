@@ -1,6 +1,6 @@
 import test from "ava";
-import { flagNames } from "../../cmd/arguments.ts";
-import { SERVE_ARGS } from "../../cmd/serve.ts";
+import { flagNames } from "../../cmd/cli/arguments.ts";
+import { SERVE_ARGS } from "../../cmd/commands/serve.ts";
 import { readText, testPage } from "./test-lesson.ts";
 
 testPage("examples/operate/README.md", { section: "Rehearsal" });
@@ -16,7 +16,9 @@ test("the files for three machines and for containers name flags and metrics tha
     );
   }
   const metrics = new Set(
-    [...(readText("lib/serve/metrics.ts") + readText("lib/serve/upkeep.ts")).matchAll(/"(concord_\w+)"/g)].map(([, name]) => name),
+    [
+      ...(readText("lib/server/observability/metrics.ts") + readText("lib/server/maintenance/maintenance.ts")).matchAll(/"(concord_\w+)"/g),
+    ].map(([, name]) => name),
   );
   const used = [...readText("examples/operate/concord-alerts.yml").matchAll(/concord_\w+/g)].map(([name]) => name);
   t.true(used.length > 5);

@@ -3,7 +3,7 @@ import test from "ava";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
 import { askAll } from "./answers.ts";
-import { unmeant } from "./meant.ts";
+import { unmeant } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 import { losses } from "./seen.ts";
 

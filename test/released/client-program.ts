@@ -1,8 +1,8 @@
 /** A program as somebody wrote it with `concord/client`, `concord/keyv` and `concord/unstorage` at a release: see node-program.ts. */
 import Keyv from "keyv";
 import { createStorage } from "unstorage";
-import { KeyvConcord, type KeyvConcordOptions } from "../../lib/adapters/keyv.ts";
-import { concordDriver, type ConcordDriverOptions } from "../../lib/adapters/unstorage.ts";
+import { KeyvConcord, type KeyvConcordOptions } from "../../lib/client/adapters/keyv.ts";
+import { concordDriver, type ConcordDriverOptions } from "../../lib/client/adapters/unstorage.ts";
 import {
   ClientError,
   connect,
@@ -27,7 +27,7 @@ import {
   type Watch,
   type WatchOptions,
   type WriteOptions,
-} from "../../lib/connect/connect.ts";
+} from "../../lib/client/sdk/connect.ts";
 
 interface Schema {
   readonly config: { readonly dark: boolean };

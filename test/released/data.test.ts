@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
-import { startNode } from "../../lib/serve/serve.ts";
-import { readMerge } from "../../cmd/settings.ts";
+import { startNode } from "../../lib/server/serve.ts";
+import { readMerge } from "../../cmd/cli/settings.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { MERGE, readData, writeData, type DataSeen } from "./data.ts";
 import { readRecorded, releases, unpacked } from "./releases.ts";

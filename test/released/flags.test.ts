@@ -2,10 +2,10 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
-import type { Command, Terminal } from "../../cmd/command.ts";
+import type { Command, Terminal } from "../../cmd/cli/command.ts";
 import { ROOT } from "../support/launch.ts";
 import { flagsLost, takenBy, type Commands } from "./flags.ts";
-import { unmeant } from "./meant.ts";
+import { unmeant } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 
 test("every command, flag and default is still there, and nothing more is required", async (t) => {

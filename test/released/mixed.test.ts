@@ -2,9 +2,9 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { allDown, allUp, freePorts, sameHash, temporaryFolder, TestNode, waitFor } from "../cluster/support.ts";
-import { runElsewhere } from "../../lib/redis/elsewhere.ts";
-import { openGate } from "../cluster/gate.ts";
+import { allDown, allUp, freePorts, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { runElsewhere } from "../../lib/api/redis/remote-command.ts";
+import { openGate } from "../e2e/gate.ts";
 import { send } from "../support/http.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { releasedProgram, releases } from "./releases.ts";

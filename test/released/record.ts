@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { format } from "prettier";
-import { allUp, freePorts, plainEnvironment, TestNode, waitFor, type NodeOptions, type Teardown } from "../cluster/support.ts";
+import { allUp, freePorts, plainEnvironment, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
 import { askAll } from "./answers.ts";

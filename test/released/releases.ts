@@ -10,7 +10,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
-import { temporaryFolder, type Teardown } from "../cluster/support.ts";
+import { temporaryFolder, type Teardown } from "../e2e/support.ts";
 import { ROOT, SHORT_LIVED } from "../support/launch.ts";
 import { unpack, writeFiles } from "./pack.ts";
 

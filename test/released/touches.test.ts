@@ -1,7 +1,7 @@
 /** What today's nodes make of touches is read, shown and held by released ones. */
 import test from "ava";
-import { connect, type Connection } from "../../lib/connect/connect.ts";
-import { allUp, freePorts, sameHash, TestNode, waitFor } from "../cluster/support.ts";
+import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
+import { allUp, freePorts, sameHash, TestNode, waitFor } from "../e2e/support.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 for (const release of releases)

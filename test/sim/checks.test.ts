@@ -9,14 +9,14 @@ import type { Storage } from "../../lib/core/ports.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
 import type { Store } from "../../lib/core/store/store.ts";
 import { Tally } from "../../lib/core/data/tally.ts";
-import { EPOCH_MS, MachineClock } from "../../lib/sim/clock.ts";
-import { areEqual } from "../../lib/sim/convergence.ts";
-import { Disk } from "../../lib/sim/disk.ts";
-import { generatePlan } from "../../lib/sim/generate.ts";
-import { Network } from "../../lib/sim/network.ts";
+import { EPOCH_MS, MachineClock } from "../../lib/sim/world/clock.ts";
+import { areEqual } from "../../lib/sim/checks/convergence.ts";
+import { Disk } from "../../lib/sim/world/disk.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
+import { Network } from "../../lib/sim/world/network.ts";
 import { Prng } from "../../lib/sim/prng.ts";
-import { View } from "../../lib/sim/view.ts";
-import { World } from "../../lib/sim/world.ts";
+import { View } from "../../lib/sim/checks/view.ts";
+import { World } from "../../lib/sim/world/world.ts";
 
 interface Bench {
   readonly world: World;

@@ -1,6 +1,6 @@
 /** Rare schedules that long campaigns have found. The few hundred seeds of `npm test` would not come upon them. */
 import test from "ava";
-import { generatePlan } from "../../lib/sim/generate.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 
 const FOUND: Record<string, readonly number[]> = {

@@ -19,14 +19,14 @@ export type { Mutant } from "./mutants-of-repair.ts";
 const durability: readonly Mutant[] = [
   {
     name: "acknowledges before the batch is durable",
-    file: "lib/node/node.ts",
+    file: "lib/cluster/node/node.ts",
     find: "if (batch.length === 0) this.#finish(turn);",
     replace: `if (batch.length === 0) return this.#finish(turn);
     for (const [output] of turn.outputs) if (output.type === "answer-client") this.#waiting.answer(output.ticket, output.result);`,
   },
   {
     name: "sends before the batch is durable",
-    file: "lib/node/node.ts",
+    file: "lib/cluster/node/node.ts",
     find: "if (batch.length === 0) this.#finish(turn);",
     replace: `if (batch.length === 0) return this.#finish(turn);
     for (const [output] of turn.outputs) if (output.type === "send") this.#deps.transport.send(output.to, output.message);`,
@@ -34,7 +34,7 @@ const durability: readonly Mutant[] = [
   {
     name: "what has gathered is acknowledged together with the batch before it",
     from: 2,
-    file: "lib/node/node.ts",
+    file: "lib/cluster/node/node.ts",
     find: "this.#durable = turn.outputs;",
     replace: `this.#durable = turn.outputs;
     for (const [output] of this.#open.outputs) if (output.type === "answer-client") this.#waiting.answer(output.ticket, output.result);`,
@@ -42,13 +42,13 @@ const durability: readonly Mutant[] = [
   {
     name: "a batch that takes no more inputs waits for returning clients",
     from: 772,
-    file: "lib/node/node.ts",
+    file: "lib/cluster/node/node.ts",
     find: "!this.#batchWaits && this.#waitsForReturning()",
     replace: "this.#waitsForReturning()",
   },
   {
     name: "goes on after a failed batch",
-    file: "lib/node/node.ts",
+    file: "lib/cluster/node/node.ts",
     find: "(error: unknown) => this.#fail(error),",
     replace: `() => {
         this.replica.store.markDurable();
@@ -94,7 +94,7 @@ const visibility: readonly Mutant[] = [
   {
     name: "a reader is shown what is not yet durable",
     from: 3,
-    file: "lib/node/kv.ts",
+    file: "lib/cluster/node/kv.ts",
     find: "return storage.get(entryToFind(key));",
     replace: "return store.reader.get(entryToFind(key));",
   },
@@ -214,7 +214,7 @@ const expiry: readonly Mutant[] = [
 const operations: readonly Mutant[] = [
   {
     name: "what a client demands is not looked at",
-    file: "lib/replica/operations.ts",
+    file: "lib/cluster/replica/operations.ts",
     find: "if (isDemanded && !isMet(",
     replace: 'if (isDemanded && condition.kind === "present" && !isMet(',
   },
@@ -228,7 +228,7 @@ const operations: readonly Mutant[] = [
   {
     name: "a touch settles conflicts",
     from: 10,
-    file: "lib/replica/operations.ts",
+    file: "lib/cluster/replica/operations.ts",
     find: "observed: dotsOf(touches), isStored: true, touches }",
     replace: "observed: touches.length > 0 ? undefined : dotsOf(touches), isStored: true, touches }",
   },
@@ -237,20 +237,20 @@ const operations: readonly Mutant[] = [
 const reads: readonly Mutant[] = [
   {
     name: "a read counts a node too many",
-    file: "lib/replica/reads.ts",
+    file: "lib/cluster/replica/reads.ts",
     find: "if (1 + read.answered >= read.copies",
     replace: "if (2 + read.answered >= read.copies",
   },
   {
     name: "a read is answered before what it brought is merged",
-    file: "lib/replica/reads.ts",
+    file: "lib/cluster/replica/reads.ts",
     find: 'const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");',
     replace: "const outcome = { ...this.#store.merge({ ...entry, record: new Uint8Array(0), gone: [] }, new Context(), now.wallMs) };",
     from: 43,
   },
   {
     name: "what the answerer of a read never heard of counts as deleted there",
-    file: "lib/replica/reads.ts",
+    file: "lib/cluster/replica/reads.ts",
     find: "held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot))",
     replace: "held.filter((dot) => !includesDot(live, dot))",
     from: 30,

@@ -24,14 +24,14 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lost key is shown as one that nobody wrote",
-    file: "lib/node/kv.ts",
+    file: "lib/cluster/node/kv.ts",
     find: "if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);",
     replace: "",
     from: 13,
   },
   {
     name: "a record that cannot be read is shown as one that is not there",
-    file: "lib/node/kv.ts",
+    file: "lib/cluster/node/kv.ts",
     find: "      throw afterDamage(node, error);",
     replace: "      afterDamage(node, error);",
     from: 28,

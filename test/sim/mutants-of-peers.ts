@@ -4,21 +4,21 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const PEER_MUTANTS: readonly Mutant[] = [
   {
     name: "two addresses of one node are two members",
-    file: "lib/peers/membership.ts",
+    file: "lib/cluster/membership/membership.ts",
     find: "if (known !== undefined) {",
     replace: "if (known !== undefined && known.listed !== asked.listed) {",
     faults: ["spelled-peers"],
   },
   {
     name: "a copied folder goes on under the id of its original",
-    file: "lib/replica/identity.ts",
+    file: "lib/cluster/replica/identity.ts",
     find: "this.#id = newIncarnation(this.#random);",
     replace: "",
     faults: ["restart-twin"],
   },
   {
     name: "the list of members is told to nobody",
-    file: "lib/replica/member-exchange.ts",
+    file: "lib/cluster/replica/member-exchange.ts",
     find: "if (known === hash) return",
     replace: "if (known !== undefined || hash !== undefined) return",
     faults: ["different-peers"],
@@ -26,7 +26,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   {
     name: "a node forms a cluster before it has met those that it was told of",
     from: 149,
-    file: "lib/replica/member-exchange.ts",
+    file: "lib/cluster/replica/member-exchange.ts",
     find: "if (this.#belonging.hasId || this.#isWaiting) return;",
     replace: "if (this.#belonging.hasId) return;",
     faults: ["different-peers", "late-start", "split"],

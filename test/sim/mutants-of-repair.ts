@@ -16,7 +16,7 @@ const repair: readonly Mutant[] = [
   {
     name: "the context is joined after a part of the exchange",
     from: 2,
-    file: "lib/repair/pull.ts",
+    file: "lib/cluster/repair/pull.ts",
     find: "if (answer.more && answer.found === undefined) this.#requests.cover(answer);",
     replace: `if (answer.more && answer.found === undefined) {
       this.#requests.cover(answer);
@@ -25,7 +25,7 @@ const repair: readonly Mutant[] = [
   },
   {
     name: "a delta is not verified",
-    file: "lib/repair/verification.ts",
+    file: "lib/cluster/repair/verification.ts",
     find: "#conclude(): CheckResult {\n    this.stop();",
     replace: `#conclude(): CheckResult {
     this.stop();
@@ -34,13 +34,13 @@ const repair: readonly Mutant[] = [
   },
   {
     name: "a full push removes whatever it did not name",
-    file: "lib/repair/verification.ts",
+    file: "lib/cluster/repair/verification.ts",
     find: "if (live && this.#theirs.has(dot)) this.#drops.push(dot);",
     replace: "if (live) this.#drops.push(dot);",
   },
   {
     name: "what a full push dropped stays",
-    file: "lib/repair/finish.ts",
+    file: "lib/cluster/repair/finish.ts",
     find: "const outcome = this.#store.drop(dot);",
     replace: "const outcome = counts.dropped < 0 ? this.#store.drop(dot) : undefined;",
     from: 7,
@@ -61,21 +61,21 @@ const repair: readonly Mutant[] = [
   },
   {
     name: "a page claims an entry that it did not hold",
-    file: "lib/repair/answer-page.ts",
+    file: "lib/cluster/repair/answer-page.ts",
     find: "if (this.pauses) return counter - 1;",
     replace: "if (this.pauses) return counter;",
     from: 11,
   },
   {
     name: "a page that was made in several turns tells what was seen when it was finished",
-    file: "lib/repair/answer.ts",
+    file: "lib/cluster/repair/answer.ts",
     find: "context: this.#began?.context ?? this.#bound() };",
     replace: "context: relativeTo(seen, this.#store.context) };",
     from: 79,
   },
   {
     name: "a page is the last although something was written while it was made",
-    file: "lib/repair/answer.ts",
+    file: "lib/cluster/repair/answer.ts",
     find: "(this.#began !== undefined && !sameSummary(this.#began.summary, summary))",
     replace: "false",
     from: 217,
@@ -83,7 +83,7 @@ const repair: readonly Mutant[] = [
   {
     name: "nodes that are both behind wait for each other",
     from: 59,
-    file: "lib/repair/puller.ts",
+    file: "lib/cluster/repair/puller.ts",
     find: "const patient = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
     replace: "const patient = (this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
   },
@@ -93,33 +93,33 @@ const sketch: readonly Mutant[] = [
   {
     name: "a sketch drifts: what goes stays in it",
     from: 2,
-    file: "lib/repair/sketches.ts",
+    file: "lib/cluster/repair/sketches.ts",
     find: "else this.#tables.remove(incarnationLow32(dot.incarnation), dot.counter);",
     replace: "",
   },
   {
     name: "a sketch drifts: only one of its tables follows",
     from: 2,
-    file: "lib/repair/sketch.ts",
+    file: "lib/cluster/repair/sketch.ts",
     find: "large.put(mapping, low, high, sign);",
     replace: "if (sign > 0) large.put(mapping, low, high, sign);",
   },
   {
     name: "a sketch folds onto the wrong cells",
-    file: "lib/repair/sketch.ts",
+    file: "lib/cluster/repair/sketch.ts",
     find: "combineCells(words, begin, end, half, 1);",
     replace: "combineCells(words, begin, end, half >> 1, 1);",
   },
   {
     name: "what a sketch shows is dropped without verification",
-    file: "lib/repair/pull.ts",
+    file: "lib/cluster/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
     from: 218,
   },
   {
     name: "the context is joined when a sketch is decoded, before what it shows to be missing has come",
-    file: "lib/repair/pull.ts",
+    file: "lib/cluster/repair/pull.ts",
     find: "this.#requests.fetch(missing, theirs);",
     replace: "this.#requests.fetch(missing, theirs);\n      this.#store.joinContext(theirs);",
     from: 7,
@@ -130,7 +130,7 @@ const messages: readonly Mutant[] = [
   {
     name: "an acknowledgement that arrives twice counts for the next push",
     from: 15,
-    file: "lib/repair/push.ts",
+    file: "lib/cluster/repair/push.ts",
     find: "if (this.#inFlight?.exchange !== exchange) return undefined;",
     replace: "if (this.#inFlight === undefined || exchange < 0) return undefined;",
   },
@@ -144,7 +144,7 @@ const messages: readonly Mutant[] = [
   {
     name: "a push queue without a limit",
     from: 8,
-    file: "lib/repair/push.ts",
+    file: "lib/cluster/repair/push.ts",
     find: "if (this.size >= this.#keysMax) givenUp",
     replace: "if (this.size >= 1e6 * this.#keysMax) givenUp",
   },

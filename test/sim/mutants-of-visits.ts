@@ -5,7 +5,7 @@ export const VISIT_MUTANTS: readonly Mutant[] = [
   {
     name: "a peer that cannot connect is not visited",
     from: 5,
-    file: "lib/node/visits.ts",
+    file: "lib/cluster/node/reverse-poll.ts",
     find: "this.#deps.later(DOUBT_MS, () => isSilent() && this.#ask(peer));",
     replace: "this.#deps.later(DOUBT_MS, () => !isSilent() && this.#ask(peer));",
     faults: ["one-side", "crash", "split"],
@@ -13,7 +13,7 @@ export const VISIT_MUTANTS: readonly Mutant[] = [
   {
     name: "the reply to what a visitor was told is thrown away",
     from: 5,
-    file: "lib/node/visits.ts",
+    file: "lib/cluster/node/reverse-poll.ts",
     find: "if (reply !== undefined && !this.#isClosed) this.#deps.visit(peer, reply, false, () => undefined);",
     replace: "if (reply !== undefined && this.#isClosed) this.#deps.visit(peer, reply, false, () => undefined);",
     faults: ["one-side", "crash", "split"],

@@ -1,6 +1,6 @@
 /** The shrinker, on planted failures: what they need stays, all else goes. */
 import test from "ava";
-import { generatePlan } from "../../lib/sim/generate.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import type { Plan } from "../../lib/sim/plan.ts";
 import { shrink, sizeOf } from "../../lib/sim/shrink.ts";
 import { simulate } from "../../lib/sim/simulate.ts";

@@ -2,7 +2,7 @@
 import test from "ava";
 import { runSeeds } from "../../lib/sim/campaign.ts";
 import { Coverage } from "../../lib/sim/coverage.ts";
-import { generatePlan } from "../../lib/sim/generate.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { FAULT_NAMES, type PlannedNode } from "../../lib/sim/plan.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { ROUNDS_MAX, simulate } from "../../lib/sim/simulate.ts";

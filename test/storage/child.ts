@@ -10,7 +10,7 @@
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { openDiskStorage, type DiskStorage } from "../../lib/storage/disk.ts";
-import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
+import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { fill, type FullDiskReport } from "../contract/full-disk.ts";
 
 /** The tree alone, or all of the data folder's storage. */

@@ -5,7 +5,7 @@ import test, { type ExecutionContext } from "ava";
 import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
-import { JOURNAL_FILE } from "../../lib/storage/journal-file.ts";
+import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { scratch, startChild } from "./disk.ts";
 
 async function refused(t: ExecutionContext, folder: string, code: ErrorCode, message: RegExp): Promise<void> {

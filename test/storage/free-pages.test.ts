@@ -3,8 +3,8 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
-import { readFreePages } from "../../lib/storage/free-pages.ts";
-import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
+import { readFreePages } from "../../lib/storage/lmdb/free-pages.ts";
+import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { scratch } from "./disk.ts";
 
 for (const seed of [1, 2, 3]) {

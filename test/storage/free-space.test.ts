@@ -2,8 +2,8 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
-import { checkFreeSpace, hasFreeSpace, roomFor } from "../../lib/storage/free-space.ts";
-import { temporaryFolder } from "../cluster/support.ts";
+import { checkFreeSpace, hasFreeSpace, roomFor } from "../../lib/storage/lmdb/free-space.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 
 test("whoever only asks whether there is room is never thrown at; the write is, when the disk is gone", async (t) => {
   const folder = await temporaryFolder(t);

@@ -2,7 +2,7 @@
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
-import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
+import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { testStorage } from "../contract/storage.ts";
 import { fillUnderLimit, folderEngine, scratch } from "./disk.ts";
 

@@ -1,7 +1,7 @@
 /** The contract on the engine in memory, and what it does with values that are parts of something large. */
 import test from "ava";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { createMemoryStorage } from "../../lib/storage/memory.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { fill } from "../contract/full-disk.ts";
 import { testStorage } from "../contract/storage.ts";
 

@@ -6,11 +6,11 @@ import { indexAt } from "../../lib/core/data/layout.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Expected } from "../../lib/core/rows/row-table.ts";
-import { handOver } from "../../lib/storage/hand-over.ts";
-import { Memtable } from "../../lib/storage/memtable.ts";
-import { createMemoryStorage } from "../../lib/storage/memory.ts";
-import { Overlaid } from "../../lib/storage/overlaid.ts";
-import { RowOrder } from "../../lib/storage/row-order.ts";
+import { handOver } from "../../lib/storage/wal/checkpoint.ts";
+import { Memtable } from "../../lib/storage/wal/memtable.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { Overlaid } from "../../lib/storage/wal/overlaid.ts";
+import { RowOrder } from "../../lib/storage/wal/row-order.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { holds, holdsAsync } from "../support/property.ts";
 

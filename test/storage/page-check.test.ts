@@ -3,8 +3,8 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
-import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
-import { checkPages } from "../../lib/storage/page-check.ts";
+import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
+import { checkPages } from "../../lib/storage/lmdb/page-check.ts";
 import { scratch, startChild } from "./disk.ts";
 
 const FOREVER_MS = 1e9;

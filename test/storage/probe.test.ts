@@ -3,7 +3,7 @@ import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
-import { openLmdbStorage } from "../../lib/storage/lmdb.ts";
+import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { hexOf } from "../support/bytes.ts";
 import { scratch } from "./disk.ts";
 

@@ -1,7 +1,7 @@
 /** The shards of the map in memory: which keys they get, and that they do not grow all at once. */
 import test from "ava";
 import { dotKey } from "../../lib/core/data/dot.ts";
-import { shardOf, ShardedMap } from "../../lib/storage/sharded-map.ts";
+import { shardOf, ShardedMap } from "../../lib/storage/memory/sharded-map.ts";
 
 const KEYS = 200_000;
 /** Of the whole: a batch of a join has some six thousand rows, and a million keys some two million. */

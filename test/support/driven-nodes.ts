@@ -1,14 +1,14 @@
 /** Replicas and nodes for tests: driven by hand, with a clock that stands still and a storage that is durable when the test says so. */
 import type { Message } from "../../lib/core/wire/message.ts";
 import { parsePolicyRule, Policies, type PolicyRule } from "../../lib/core/policy/names.ts";
-import type { Output, ReplicaEvent } from "../../lib/core/face/output.ts";
+import type { Output, ReplicaEvent } from "../../lib/core/interface/output.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
-import { REPLICA_DEFAULTS } from "../../lib/config.ts";
-import { createKv, type NodeKv } from "../../lib/node/kv.ts";
-import { Node, type NodeDeps } from "../../lib/node/node.ts";
-import { Replica, type ReplicaOptions } from "../../lib/replica/replica.ts";
-import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory.ts";
-import { createMemoryNetwork, type MemoryNetwork } from "../../lib/transport/memory.ts";
+import { REPLICA_DEFAULTS } from "../../lib/cluster/config.ts";
+import { createKv, type NodeKv } from "../../lib/cluster/node/kv.ts";
+import { Node, type NodeDeps } from "../../lib/cluster/node/node.ts";
+import { Replica, type ReplicaOptions } from "../../lib/cluster/replica/replica.ts";
+import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "../../lib/net/transport/memory.ts";
 import { at, createClock, createRandom, type ManualClock } from "./chance.ts";
 import { openTestStore } from "./stores.ts";
 

@@ -1,7 +1,7 @@
 /** Requests over HTTP/2, several on one connection. */
 import { once } from "node:events";
 import { connect, type ClientHttp2Session, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
-import type { Teardown } from "../cluster/support.ts";
+import type { Teardown } from "../e2e/support.ts";
 import type { Answer, Sent } from "./http.ts";
 
 export interface Http2Client {

@@ -2,9 +2,9 @@
  * Machines for tests of the time: each has a clock that may be wrong and may be set, sleeps, is halted, goes off and on again, and runs one node's time.
  * The world's own time is known to the test alone.
  */
-import { ClusterTime } from "../../lib/core/shared-time/cluster-time.ts";
+import { ClusterTime } from "../../lib/core/time/cluster-time.ts";
 import type { BootReading, Now } from "../../lib/core/ports.ts";
-import { decodeKept, encodeKept } from "../../lib/core/shared-time/told-time.ts";
+import { decodeKept, encodeKept } from "../../lib/core/time/time-report.ts";
 
 export const WORLD_MS = 1_800_000_000_000;
 

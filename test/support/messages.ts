@@ -8,8 +8,8 @@ import type { Extras } from "../../lib/core/wire/extras.ts";
 import type { Message, RepairAnswer, RepairRequest, SketchFound, Summary, WireEntry } from "../../lib/core/wire/message.ts";
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 import { STAMP_MS_MAX } from "../../lib/core/data/time.ts";
-import { TRUST } from "../../lib/core/shared-time/time-votes.ts";
-import type { ToldTime } from "../../lib/core/shared-time/told-time.ts";
+import { TRUST } from "../../lib/core/time/time-votes.ts";
+import type { ToldTime } from "../../lib/core/time/time-report.ts";
 
 /** Without null prototypes, which strict equality tells from plain objects. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record<T>(model, { noNullPrototype: true });

@@ -1,7 +1,7 @@
 /** Nodes in this process, on free ports, with memory storage, a log that is kept, and time that is driven by hand. */
 import type { ExecutionContext } from "ava";
 import type { Log } from "../../lib/core/ports.ts";
-import { startNode, type RunningNode, type ServeOptions } from "../../lib/serve/serve.ts";
+import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
 import { freePorts } from "./ports.ts";
 
 export { freePorts };

@@ -8,8 +8,8 @@ import { Policies, type PolicyName } from "../../lib/core/policy/names.ts";
 import { show } from "../../lib/core/policy/policy.ts";
 import { dotsSeenIn } from "../../lib/core/policy/stored.ts";
 import type { Store } from "../../lib/core/store/store.ts";
-import { carryOutOperation } from "../../lib/replica/operations.ts";
-import type { Operation } from "../../lib/replica/input.ts";
+import { carryOutOperation } from "../../lib/cluster/replica/operations.ts";
+import type { Operation } from "../../lib/cluster/replica/input.ts";
 import { openTestStore, type TestStore } from "./stores.ts";
 
 export const KEY = "k";

@@ -4,7 +4,7 @@
  */
 import { createServer, type Server } from "node:net";
 
-/** Below those of the benches, of the nodes that are processes (test/cluster/support.ts), and of the system. */
+/** Below those of the benches, of the nodes that are processes (test/e2e/support.ts), and of the system. */
 const FIRST_PORT = 10_000;
 const BLOCK_PORTS = 500;
 const BLOCKS = 16;

@@ -1,10 +1,10 @@
 /**
- * Stands in for lib/storage/probe-child.ts in the processes of `npm test` (.ci/test-processes.mjs), which open some hundred folders each: one child looks at all of
+ * Stands in for lib/storage/lmdb/probe-child.ts in the processes of `npm test` (.ci/test-processes.mjs), which open some hundred folders each: one child looks at all of
  * them, in turn, and another one goes on when a file has killed it. To start one for each took half of the time of the tests of the storage. A node does.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { createRequire } from "node:module";
-import { CHILD, type Ending } from "../../lib/storage/probe-child.ts";
+import { CHILD, type Ending } from "../../lib/storage/lmdb/probe-child.ts";
 
 /** Each line names a folder. What was opened for it is closed before the answer, as when a process ends. */
 const CHILD_FOR_ALL = `

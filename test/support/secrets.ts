@@ -2,10 +2,10 @@
 import { copyFile, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fillCertificateFolder, OWN_NAMES } from "../../lib/auth/certificate-folder.ts";
-import { createClusterKey } from "../../lib/auth/cluster-key.ts";
-import type { TlsPaths } from "../../lib/auth/tls-files.ts";
-import type { Teardown } from "../cluster/support.ts";
+import { fillCertificateFolder, OWN_NAMES } from "../../lib/net/auth/certificate-folder.ts";
+import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
+import type { TlsPaths } from "../../lib/net/auth/tls-files.ts";
+import type { Teardown } from "../e2e/support.ts";
 
 export const READ_TOKEN = "a-token-that-may-read";
 export const WRITE_TOKEN = "a-token-that-may-write";

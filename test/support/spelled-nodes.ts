@@ -2,9 +2,9 @@
  * Nodes that are reached by several addresses, as far as pings go: real membership and real pings, and a network that delivers them in any order.
  */
 import type { Ping, Summary } from "../../lib/core/wire/message.ts";
-import type { Output } from "../../lib/core/face/output.ts";
-import { createStaticMembership, type Membership } from "../../lib/peers/membership.ts";
-import { Pinger } from "../../lib/peers/pinger.ts";
+import type { Output } from "../../lib/core/interface/output.ts";
+import { createStaticMembership, type Membership } from "../../lib/cluster/membership/membership.ts";
+import { Pinger } from "../../lib/cluster/membership/pinger.ts";
 import { at } from "./chance.ts";
 
 /** Leads to whoever asks: what a node calls itself that listens on its own machine only. */

@@ -10,7 +10,7 @@ import type { Random, StorageReader } from "../../lib/core/ports.ts";
 import type { StoreOptions, Store } from "../../lib/core/store/store.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
 import { readPastDamage } from "../../lib/core/rows/walk.ts";
-import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory.ts";
+import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { createRandom } from "./chance.ts";
 
 export interface TestStore {

@@ -1,6 +1,6 @@
 /** Several real nodes, each behind a counting proxy, of which some come back at once: how often is each entry sent? */
 import { join } from "node:path";
-import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { openReadingProxy, sumOf, type ReadingProxy } from "./reading-proxy.ts";
 
 export interface ManyOptions {

@@ -1,13 +1,13 @@
 /**
  * Two real nodes that know each other under the addresses of counting proxies, and the cases whose bytes are counted: by
- * test/cluster/wire.test.ts with small stores, by test/bench/wire.ts with large ones.
+ * test/e2e/wire.test.ts with small stores, by test/bench/wire.ts with large ones.
  */
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { META } from "../../lib/core/data/layout.ts";
-import type { RepairReceipt } from "../../lib/core/face/output.ts";
+import type { RepairReceipt } from "../../lib/core/interface/output.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type Crossing, type Sums } from "./reading-proxy.ts";
 
 export interface Counted {

@@ -11,9 +11,9 @@ import { dotsOf } from "../../lib/core/data/entry.ts";
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/wire/message.ts";
 import type { Store } from "../../lib/core/store/store.ts";
-import { EntriesAnswer, answerRequest } from "../../lib/repair/answer.ts";
-import { Pull, type PullOptions, type PullResult } from "../../lib/repair/pull.ts";
-import { PushQueue } from "../../lib/repair/push.ts";
+import { EntriesAnswer, answerRequest } from "../../lib/cluster/repair/answer.ts";
+import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
+import { PushQueue } from "../../lib/cluster/repair/push.ts";
 import { START_MS } from "./chance.ts";
 import { contradictions, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
 

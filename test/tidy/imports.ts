@@ -14,7 +14,7 @@ interface Layer {
   readonly node: boolean | Readonly<Record<string, readonly string[]>>;
 }
 
-/** A layer is the first name below lib, file or folder ("lib/node/node.ts" and "lib/node/inbox.ts" are both `node`), or cmd. */
+/** A layer is the first name below lib, file or folder ("lib/cluster/node/node.ts" and "lib/node/inbox.ts" are both `node`), or cmd. */
 const layers: Readonly<Record<string, Layer>> = {
   core: {
     from: [],
@@ -34,29 +34,29 @@ const layers: Readonly<Record<string, Layer>> = {
   transport: { from: ["core", "auth"], node: true },
   runtime: { from: ["core"], node: true },
   api: { from: ["core", "auth"], node: true },
-  redis: { from: ["core", "lib/api/http/hand-over.ts", "lib/runtime/install-command.ts"], node: true },
+  redis: { from: ["core", "lib/net/listener/hand-off.ts", "lib/runtime/install-command.ts"], node: true },
   grpc: { from: ["core", "api", "redis"], node: true },
-  mqtt: { from: ["core", "auth", "lib/api/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
+  mqtt: { from: ["core", "auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
   config: { from: ["core"], typesFrom: ["replica"], node: true },
-  // Runs in browsers too, but for client.ts and what only that imports (test/connect/graph.test.ts).
+  // Runs in browsers too, but for client.ts and what only that imports (test/client/sdk/graph.test.ts).
   connect: {
-    from: ["lib/auth/tls-reason.ts", "lib/core/errors.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
+    from: ["lib/net/auth/tls-reason.ts", "lib/core/errors.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
     typesFrom: ["core"],
-    node: { "lib/connect/http.ts": ["node:http", "node:https"] },
+    node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
   },
   adapters: { from: ["connect"], node: false },
   // Texts in, texts out.
   portable: {
     from: ["lib/core/json/json.ts", "lib/core/json/json-parts.ts"],
     node: {
-      "lib/portable/encoding.ts": ["node:buffer"],
-      "lib/portable/other-stores.ts": ["node:buffer"],
-      "lib/portable/own-form.ts": ["node:crypto"],
-      "lib/portable/values.ts": ["node:buffer"],
+      "lib/client/formats/encoding.ts": ["node:buffer"],
+      "lib/client/formats/other-stores.ts": ["node:buffer"],
+      "lib/client/formats/native-format.ts": ["node:crypto"],
+      "lib/client/formats/values.ts": ["node:buffer"],
     },
   },
   // Runs in browsers alone: it knows a node by what that answers.
-  page: { from: ["lib/connect/json-text.ts", "lib/connect/watch.ts"], node: false },
+  page: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"], node: false },
   serve: {
     from: [
       "core",
@@ -82,12 +82,12 @@ const layers: Readonly<Record<string, Layer>> = {
   cmd: {
     from: [
       ...["serve", "api", "connect", "auth", "config", "sim", "portable", "lib/core/errors.ts", "lib/core/policy/names.ts"],
-      ...["lib/core/json/json.ts", "lib/core/json/text.ts", "lib/redis/typed.ts", "lib/redis/elsewhere.ts"],
+      ...["lib/core/json/json.ts", "lib/core/json/text.ts", "lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts"],
       ...["lib/runtime/install-command.ts", "lib/runtime/log.ts"],
       // Files are written and read where the command runs.
-      ...["lib/storage/backup-format.ts", "lib/storage/restore.ts", "lib/storage/whole-file.ts"],
+      ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
       // What is worth a look is the same on the page and in a terminal.
-      ...["lib/page/run/findings.ts", "lib/page/run/verdict.ts", "lib/page/status.ts", "lib/page/words.ts"],
+      ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/words.ts"],
     ],
     node: true,
   },
@@ -98,37 +98,37 @@ const layers: Readonly<Record<string, Layer>> = {
  * files share the library's idiom (routes, commands). A library without a line here may not be imported by lib or cmd.
  */
 export const libraries: Readonly<Record<string, string>> = {
-  "@peculiar/x509": "lib/auth/certificates.ts",
-  "@valibot/to-json-schema": "lib/api/v1/openapi.ts",
+  "@peculiar/x509": "lib/net/auth/certificates.ts",
+  "@valibot/to-json-schema": "lib/api/http/v1/openapi/openapi.ts",
   citty: "cmd/",
   consola: "lib/runtime/log.ts",
-  hono: "lib/api/mounted.ts",
-  lmdb: "lib/storage/lmdb.ts",
+  hono: "lib/api/http/mounted.ts",
+  lmdb: "lib/storage/lmdb/lmdb.ts",
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
-  undici: "lib/transport/",
-  valibot: "lib/api/v1/",
+  undici: "lib/net/transport/",
+  valibot: "lib/api/http/v1/",
 };
 
 /** What is used of them is put into the build (.ci/bundle.mjs), so that they are not installed with the package. */
 export const bundledLibraries: Readonly<Record<string, string>> = {
-  "@bufbuild/protobuf": "lib/grpc/",
-  "@connectrpc/connect": "lib/grpc/",
-  "@connectrpc/connect-node": "lib/grpc/server.ts",
-  papaparse: "lib/portable/csv/rows.ts",
+  "@bufbuild/protobuf": "lib/api/grpc/",
+  "@connectrpc/connect": "lib/api/grpc/",
+  "@connectrpc/connect-node": "lib/api/grpc/server.ts",
+  papaparse: "lib/client/formats/csv/rows.ts",
   "prom-client": "lib/runtime/metrics.ts",
 };
 
 /** They do not come with the package: who wants what they are for installs them, and they are loaded only then. */
 export const optionalLibraries: Readonly<Record<string, string>> = {
-  aedes: "lib/mqtt/packages.ts",
-  fengari: "lib/redis/lua.ts",
-  mqtt: "lib/mqtt/packages.ts",
-  redis: "cmd/files/redis.ts",
+  aedes: "lib/net/mqtt/packages.ts",
+  fengari: "lib/api/commands/scripting/lua.ts",
+  mqtt: "lib/net/mqtt/packages.ts",
+  redis: "cmd/commands/files/redis.ts",
 };
 
 /** The same of those that are built into the page: whoever installs the package has no need of them. */
-export const librariesOfPage: Readonly<Record<string, string>> = { preact: "lib/page/" };
+export const librariesOfPage: Readonly<Record<string, string>> = { preact: "lib/web/" };
 
 /** They come with the package though it does not use them: lib/README.md shows programs that import them. */
 export const librariesForPrograms: readonly string[] = ["@hono/node-server"];
@@ -151,10 +151,10 @@ export function checkImports(sources: readonly Source[]): Finding[] {
 /** What the package exports, the page, and the program. */
 const roots: readonly string[] = [
   "lib/index.ts",
-  "lib/connect/connect.ts",
-  "lib/adapters/keyv.ts",
-  "lib/adapters/unstorage.ts",
-  "lib/page/main.tsx",
+  "lib/client/sdk/connect.ts",
+  "lib/client/adapters/keyv.ts",
+  "lib/client/adapters/unstorage.ts",
+  "lib/web/main.tsx",
   "cmd/main.ts",
 ];
 

@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
-import { sleep, temporaryFolder, waitFor } from "../cluster/support.ts";
+import { sleep, temporaryFolder, waitFor } from "../e2e/support.ts";
 import { startClients } from "./clients.ts";
 import { createSetClock, type SetClock } from "./clock-wrap.ts";
 import { agreedContents, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";

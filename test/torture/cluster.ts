@@ -1,7 +1,7 @@
 /** Three real nodes for the suites, each behind a faulty proxy that is its address, and what may be done to them. */
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { readKey, type Shown } from "./clients.ts";
 import { openFaultyProxy, type FaultyProxy } from "./faulty-proxy.ts";
 

@@ -4,7 +4,7 @@
  */
 import { createInterface } from "node:readline";
 import { ConcordError } from "../../lib/core/errors.ts";
-import { startNode, type RunningNode } from "../../lib/serve/serve.ts";
+import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { contentsOf } from "./damage-data.ts";
 
 export interface DamageTask {

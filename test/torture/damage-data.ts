@@ -1,5 +1,5 @@
 /** The data that is damaged: a few hundred keys with all that a store knows (replaced, deleted, expiring, concurrent, large values). */
-import type { Kv, KvOperation } from "../../lib/core/face/kv.ts";
+import type { Kv, KvOperation } from "../../lib/core/interface/kv.ts";
 
 const KEYS = 400;
 const HOUR_MS = 3_600_000;

@@ -8,7 +8,7 @@ import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { startNode, type RunningNode } from "../../lib/serve/serve.ts";
+import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { LineChild } from "./child.ts";
 import type { DamageReport, DamageTask } from "./damage-child.ts";
 import { contentsOf, fill } from "./damage-data.ts";

@@ -1,7 +1,7 @@
 /** What a disk may do to a node, as strace carries it out: which calls, on which files of the folder, end how. */
 import { join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
-import { JOURNAL_FILE } from "../../lib/storage/journal-file.ts";
+import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 
 export interface DiskFault {
   readonly what: string;

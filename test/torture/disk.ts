@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { cp, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { ask } from "./clients.ts";
 import { LineChild } from "./child.ts";
 import { withTeardown } from "./cluster.ts";

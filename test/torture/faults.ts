@@ -1,6 +1,6 @@
 /** What a seed does to a cluster: one fault, from its beginning to its end. */
 import { Prng } from "../../lib/sim/prng.ts";
-import { sleep } from "../cluster/support.ts";
+import { sleep } from "../e2e/support.ts";
 import type { TortureCluster } from "./cluster.ts";
 import type { NetworkFault } from "./faulty-proxy.ts";
 

@@ -6,7 +6,7 @@
  */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import type { Teardown } from "../cluster/support.ts";
+import type { Teardown } from "../e2e/support.ts";
 
 export type NetworkFault =
   | { readonly kind: "reset" }

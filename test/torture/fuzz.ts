@@ -3,7 +3,7 @@
  * the client's, and what is refused changes nothing (the store's hash says so).
  */
 import { connect } from "node:net";
-import { freePorts, sleep, TestNode } from "../cluster/support.ts";
+import { freePorts, sleep, TestNode } from "../e2e/support.ts";
 import { ask } from "./clients.ts";
 import { withTeardown } from "./cluster.ts";
 import { fuzzInput } from "./fuzz-inputs.ts";

@@ -1,7 +1,7 @@
 /** Starts a node on one image after the other and says what it holds, a line of JSON each; a process of its own, because an image may kill it. */
 import { createInterface } from "node:readline";
 import { ConcordError } from "../../lib/core/errors.ts";
-import { startNode } from "../../lib/serve/serve.ts";
+import { startNode } from "../../lib/server/serve.ts";
 
 export interface ImageTask {
   readonly folder: string;

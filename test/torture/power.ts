@@ -7,7 +7,7 @@ import { mkdir, realpath, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Prng } from "../../lib/sim/prng.ts";
-import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../cluster/support.ts";
+import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { LineChild } from "./child.ts";
 import { withTeardown } from "./cluster.ts";
 import type { ImageReport, ImageTask } from "./power-child.ts";

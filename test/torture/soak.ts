@@ -2,7 +2,7 @@
  * A long run: three nodes, clients that overwrite and delete, a fault every half minute, and after each round all its keys deleted, so that the store
  * is empty again. What one node takes meanwhile (the one that is never killed) is to stay level: memory, descriptors, the data file.
  */
-import { sleep } from "../cluster/support.ts";
+import { sleep } from "../e2e/support.ts";
 import { ask, startClients, type ClientsOptions } from "./clients.ts";
 import { agreedContents, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
 import { faultOf } from "./faults.ts";

@@ -6,7 +6,7 @@
  */
 import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
-import { parsedLately } from "../data/parsed-lately.ts";
+import { parsedLately } from "../data/parse-cache.ts";
 import type { Stamp } from "../data/time.ts";
 import { addShare, decodeShares, encodeShares, foundNumber, integerOf, joinShares, totalOf, type Shares } from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";

@@ -10,7 +10,7 @@ import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
 import { INDEX_KEY_BYTES, indexAt, putIndexKey, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
-import { hasDiskRoom } from "./disk-room.ts";
+import { hasDiskRoom } from "./disk-space.ts";
 import type { StorageBatch, StorageKey, StoragePage, StorageReader } from "../ports.ts";
 import { ROW_HEAD_BYTES, type RowValue } from "./row-pack.ts";
 import { RowTable } from "./row-table.ts";

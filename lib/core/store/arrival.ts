@@ -12,7 +12,7 @@ import type { Dot, Incarnation } from "../data/dot.ts";
 import { NO_SIBLINGS, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { WireEntry } from "../wire/message.ts";
-import { MERGED_BYTES_MAX } from "./room.ts";
+import { MERGED_BYTES_MAX } from "./capacity.ts";
 import { isFarAhead, type Stamp } from "../data/time.ts";
 
 export class Arrival implements MergeOutcome {

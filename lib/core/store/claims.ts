@@ -17,7 +17,7 @@ import { PeerFault } from "../wire/fault.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { WireEntry } from "../wire/message.ts";
 import type { RemovalGuard, RenounceGuard } from "./guards.ts";
-import { checkMergeRoom } from "./room.ts";
+import { checkMergeRoom } from "./capacity.ts";
 
 /** The store, as far as it is needed to check an entry. */
 export interface ClaimStore {

@@ -23,7 +23,7 @@ import {
 } from "../policy/policy.ts";
 import { policyHeld } from "../policy/stored.ts";
 import type { Policies, PolicyName } from "../policy/names.ts";
-import { checkMergingRoom, checkRoom } from "./room.ts";
+import { checkMergingRoom, checkRoom } from "./capacity.ts";
 import { allSeenDots } from "../data/token.ts";
 import type { Stamp } from "../data/time.ts";
 

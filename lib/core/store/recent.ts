@@ -6,7 +6,7 @@
 import type { Context } from "../data/context.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { Ring } from "../data/ring.ts";
+import { Ring } from "../data/ring-buffer.ts";
 
 /** Some 2 MB of keys. */
 export const RECENT_DELETIONS_MAX = 16_384;

@@ -11,7 +11,7 @@ import { firstDotIn, firstHeadIn, valueAfter } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { Ring } from "../data/ring.ts";
+import { Ring } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
 import type { StoredValue } from "./plain-write.ts";
 

@@ -21,7 +21,7 @@ import { takesUpAll } from "../policy/policy.ts";
 import { isMergingType, isPlain, PlainChange, PlainRecords, type StoredValue } from "./plain-write.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RenounceGuard } from "./guards.ts";
-import { checkJoinRoom } from "./room.ts";
+import { checkJoinRoom } from "./capacity.ts";
 import { contentHash, contentHashIn, type Digest, type DigestKey } from "../data/digest.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";

@@ -24,7 +24,7 @@ import type { Policies } from "../policy/names.ts";
 import type { RecentRemovals, Written } from "./removals.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import { ByteReader, ByteWriter, NAME_BYTES_MAX } from "../data/codec.ts";
-import { Ring } from "../data/ring.ts";
+import { Ring } from "../data/ring-buffer.ts";
 import type { StorageKey } from "../ports.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { WireEntry } from "../wire/message.ts";

@@ -9,8 +9,8 @@
  * (transport/http.ts).
  */
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
-import { readTime, writeTime, type ToldTime } from "../shared-time/told-time.ts";
-import { readCluster, readMembers, writeCluster, writeMembers, type ToldCluster, type ToldMembers } from "./told-members.ts";
+import { readTime, writeTime, type ToldTime } from "../time/time-report.ts";
+import { readCluster, readMembers, writeCluster, writeMembers, type ToldCluster, type ToldMembers } from "./member-gossip.ts";
 
 export interface Extras {
   /** Of a ping: eight random bytes, one a character, drawn when the node's data folder was made: what it is known by for good. */

@@ -8,7 +8,7 @@
  * the difference only with its next ping, within ten seconds by default.
  */
 import { subscribe } from "node:diagnostics_channel";
-import { startNode, type RunningNode } from "../../../lib/serve/serve.ts";
+import { startNode, type RunningNode } from "../../../lib/server/serve.ts";
 import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
 import { freePorts } from "../../support/nodes.ts";
 import { parts, startWatch, until, untilQuiet, type Measured, type System } from "./system.ts";

@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
 import type { StorageReader } from "../../../lib/core/ports.ts";
-import { createMemoryStorage } from "../../../lib/storage/memory.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { holds } from "../../support/property.ts";
 
 /** Few keys, so that changes hide rows, stand between them and lie beyond them. */

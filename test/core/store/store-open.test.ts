@@ -10,7 +10,7 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import { contextAt, ENTRY, entryAt, EXPIRY, INDEX, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { Storage, StorageChange } from "../../../lib/core/ports.ts";
 import { SCRUB_AT_OPEN_MAX, openStore } from "../../../lib/core/store/store-open.ts";
-import type { MemoryStorage } from "../../../lib/storage/memory.ts";
+import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { START_MS } from "../../support/chance.ts";
 import {
   contradictions,

@@ -14,7 +14,7 @@ import type { LocalWrite } from "../../../lib/core/store/change.ts";
 import { checkWrite } from "../../../lib/core/store/local-write.ts";
 import { EARLY_DELETIONS_MAX } from "../../../lib/core/store/touches.ts";
 import { DELETED, META } from "../../../lib/core/data/layout.ts";
-import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/room.ts";
+import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { createRandom, START_MS } from "../../support/chance.ts";
 import { contradictions, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
 

@@ -2,7 +2,7 @@
 import test from "ava";
 import { EarlyDeletions } from "../../../lib/core/store/touches.ts";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
-import { createMemoryStorage } from "../../../lib/storage/memory.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createSibling } from "../../support/states.ts";
 
 const at = (ms: number) => ({ stamp: { ms, tick: 0 }, expiresAtMs: 1_000 });

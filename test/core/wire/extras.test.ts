@@ -1,4 +1,4 @@
-/** Extras: what a reader does not know it passes over, and released nodes are never sent any (test/transport/extras.test.ts). */
+/** Extras: what a reader does not know it passes over, and released nodes are never sent any (test/net/transport/extras.test.ts). */
 import test from "ava";
 import { ByteReader, ByteWriter } from "../../../lib/core/data/bytes.ts";
 import { readExtras, writeExtras } from "../../../lib/core/wire/extras.ts";

@@ -1,0 +1,77 @@
+/** What a console talks to: the node of its own process, or one that runs elsewhere. */
+import type { Client } from "../../../lib/client/sdk/client.ts";
+import type { NodeStatus, RunningNode } from "../../../lib/server/serve.ts";
+import type { ShownToNode } from "../../cli/client.ts";
+import { isText, jsonOf, sizeOf, storedOf, type StoredValue } from "../../cli/values.ts";
+import type { Backend, Version } from "./commands.ts";
+
+/** A peer is there or it is not: what is neither yet counts as not. */
+function nodesOf(self: string, peers: NodeStatus["peers"]): { readonly name: string; readonly status: string }[] {
+  const others = peers.map(({ name, address, status }) => {
+    return { name: name === "" ? address.replace(/^https?:\/\//, "") : name, status: status === "alive" ? "alive" : "dead" };
+  });
+  return [{ name: self, status: "alive" }, ...others];
+}
+
+function versionOf(dot: string, node: string): Version {
+  return { node, counter: Number(dot.slice(dot.indexOf(":") + 1)) };
+}
+
+/** JSON on one line, a text as a string, and of other bytes how many. */
+function shownOf(value: StoredValue): string {
+  return isText(value) ? jsonOf(value) : sizeOf(value);
+}
+
+export function backendOfNode({ kv, name, command }: Pick<RunningNode, "kv" | "name" | "command">): Backend {
+  return {
+    get(key) {
+      const value = kv.get(key);
+      if (value === undefined) return Promise.resolve(undefined);
+      const versions = kv
+        .why(key)
+        .writes.filter(({ isExpired }) => !isExpired)
+        .map(({ value: { dot, writer } }) => versionOf(dot, writer));
+      return Promise.resolve({ text: shownOf({ contentType: value.contentType, bytes: value.value }), versions });
+    },
+    async put(key, text) {
+      await kv.write([{ key, value: Buffer.from(text, "utf8") }]);
+    },
+    async delete(key) {
+      return (await kv.write([{ key, value: undefined }])).changed[0] === true;
+    },
+    nodes: () => Promise.resolve(nodesOf(name, kv.status().peers)),
+    run: command,
+    keys: (prefix, limit) => Promise.resolve(kv.list({ prefix, limit }).entries.map(({ key }) => key)),
+  };
+}
+
+export function backendOfClient(client: Client, name: string, shown: ShownToNode): Backend {
+  return {
+    async get(key) {
+      const found = await client.read(key);
+      if (found === undefined) return undefined;
+      const why = await client.request("GET", `/v1/why/${encodeURIComponent(key)}`);
+      const { writes } = JSON.parse(why.text) as {
+        readonly writes: readonly { readonly dot: string; readonly node: string; readonly expired?: boolean }[];
+      };
+      return {
+        text: shownOf(storedOf(found)),
+        versions: writes.filter(({ expired }) => expired !== true).map(({ dot, node }) => versionOf(dot, node)),
+      };
+    },
+    put: (key, text) => client.putText(key, text).then(() => undefined),
+    delete: (key) => client.delete(key),
+    async nodes() {
+      return nodesOf(name, (await client.status()).peers);
+    },
+    async run(line) {
+      const { runElsewhere } = await import("../../../lib/api/redis/remote-command.ts");
+      return runElsewhere(shown, line);
+    },
+    async keys(prefix, limit) {
+      const keys: string[] = [];
+      for await (const { key } of client.store.list({ prefix, limit, values: false })) keys.push(key);
+      return keys;
+    },
+  };
+}

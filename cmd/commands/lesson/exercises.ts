@@ -1,0 +1,226 @@
+/**
+ * The goals of the exercises of the lessons that have nodes, each with what tells whether it is reached. The text of a goal stands in the lesson as well
+ * (test/cmd/lesson.test.ts); how to get there stands only there.
+ */
+import { nameOf } from "../../../lib/web/status.ts";
+import { listed } from "../../../lib/web/words.ts";
+import type { Why } from "../why.ts";
+import { differing, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
+
+export interface Exercise {
+  /** A sentence that is true when it is reached. */
+  readonly goal: string;
+  readonly check: (view: ClusterView) => Promise<Missing>;
+}
+
+export const SEE_IT: readonly Exercise[] = [
+  { goal: "cherry has three values, one written at each node.", check: async ({ why }) => oneFromEach(await why("cherry")) },
+  {
+    goal: "pear was deleted while a node was stopped, and is gone there too.",
+    async check(view) {
+      const pear = await view.why("pear");
+      if (pear.writes.length > 0) return "pear is there: stop a node, and delete pear at another one";
+      if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no pear: write one, and stop another node than this`;
+      if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
+      return differing(pear);
+    },
+  },
+];
+
+export const THREE_NODES: readonly Exercise[] = [
+  {
+    goal: "me is your name, node 2 took the write, and all nodes have it.",
+    async check({ why }) {
+      const me = await why("me");
+      const [write] = me.writes;
+      if (write === undefined) return "there is no key me yet";
+      return write.node === "node2" ? differing(me) : `me was taken by ${write.node}`;
+    },
+  },
+  {
+    goal: "user was deleted, and no node has it.",
+    async check({ why }) {
+      const user = await why("user");
+      if (user.writes.length > 0) return `user is still ${JSON.stringify(user.value)}`;
+      return user.gone.length === 0 ? "there was no user: write one, and delete it" : differing(user);
+    },
+  },
+];
+
+export const A_NODE_DIES: readonly Exercise[] = [
+  {
+    goal: "alone was written while two of three nodes were down, and all of them have it.",
+    async check(view) {
+      const alone = await view.why("alone");
+      if (alone.writes.length === 0) return "there is no key alone yet";
+      const since = startedSince(view, alone).length;
+      return since < 2 ? `since alone was written ${since === 0 ? "no node was" : "only one node was"} started` : differing(alone);
+    },
+  },
+  { goal: "A fourth node holds what the others hold.", check: async (view) => together(view, 4) },
+];
+
+export const WRITTEN_APART: readonly Exercise[] = [
+  {
+    goal: "size was deleted at node 1 and changed at node 2 while the wire was cut, and both show the same.",
+    async check({ why }) {
+      const size = await why("size");
+      if (size.writes.length === 0) return "there is no size: the deletion had seen it";
+      const living = size.writes.map(({ dot }) => dot);
+      const deleted = size.gone.some(({ by }) => by.some((dot) => !living.includes(dot)));
+      return deleted ? differing(size) : `size is ${JSON.stringify(size.value)}, and nobody has deleted what was there before`;
+    },
+  },
+  {
+    goal: "drink is tea on both sides, written on each while the wire was cut.",
+    async check({ why }) {
+      const drink = await why("drink");
+      if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
+      return drink.writes.length < 2
+        ? "drink was written once: the other side has to write it as well, before they meet"
+        : differing(drink);
+    },
+  },
+];
+
+export const CONFLICTS: readonly Exercise[] = [
+  { goal: "party holds three values, one from each node.", check: async ({ why }) => oneFromEach(await why("party")) },
+  {
+    goal: "best:game shows the highest score, though a lower one came later.",
+    async check({ why }) {
+      const best = await why("best:game");
+      const scores = best.writes.map(({ time, value }) => ({ time, value: Number(value) }));
+      if (scores.length === 0) return "there is no best:game yet";
+      if (scores.length === 1) return "best:game holds one score: whoever wrote the last one had seen the others";
+      const latest = scores.reduce((a, b) => (a.time > b.time ? a : b));
+      if (best.value !== Math.max(...scores.map(({ value }) => value))) return `best:game shows ${JSON.stringify(best.value)}`;
+      return latest.value === best.value ? "the highest score was also the last one" : differing(best);
+    },
+  },
+];
+
+export const DELETES: readonly Exercise[] = [
+  {
+    goal: "last was written after at least 500 writes and deletions at its node, which holds no more than ten keys.",
+    async check({ why, nodes }) {
+      const [write] = (await why("last")).writes;
+      if (write === undefined) return "there is no key last yet";
+      const before = Number(write.dot.split(":")[1]) - 1;
+      if (before < 500) return `${write.node} had taken ${before} since it was started`;
+      const { keys } = nodes[0]!.status!;
+      return keys > 10 ? `there are ${keys} keys` : undefined;
+    },
+  },
+  {
+    goal: "memo was deleted, and did not come back with the backup of a node that still had it.",
+    async check(view) {
+      const memo = await view.why("memo");
+      if (memo.writes.length > 0) return "memo is there";
+      if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no memo: write it, and restore another node than this`;
+      return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : differing(memo);
+    },
+  },
+];
+
+export const EXPIRY: readonly Exercise[] = [
+  {
+    goal: "invitation was written for a minute, and has an hour now, without a second write.",
+    async check({ read }) {
+      const { ttl, value } = (await read("invitation")) ?? {};
+      if (value === undefined) return "there is no invitation, or no more";
+      if (ttl === undefined) return "invitation stays for good";
+      return ttl > 60 && ttl <= 3_600 ? undefined : `invitation ends in ${Math.round(ttl)} s`;
+    },
+  },
+  {
+    goal: "tries counts three logins that failed, and ends a minute after the first.",
+    async check({ read }) {
+      const { ttl, value } = (await read("tries")) ?? {};
+      if (value === undefined) return "there are no tries, or no more";
+      if (ttl === undefined) return `tries is ${JSON.stringify(value)}, and stays for good`;
+      if (ttl > 60) return `tries ends in ${Math.round(ttl)} s`;
+      return Number(value) >= 3 ? undefined : `tries is ${JSON.stringify(value)}`;
+    },
+  },
+];
+
+export const WATCH: readonly Exercise[] = [
+  {
+    goal: "orders says how many orders there are, by itself.",
+    async check({ read, count }) {
+      const [orders, there] = [await read("orders"), await count("order/")];
+      if (orders === undefined) return "there is no key orders yet";
+      return Number(orders.value) === there ? undefined : `orders is ${JSON.stringify(orders.value)}, and there are ${there}`;
+    },
+  },
+  {
+    goal: "order/tea was there for a second, and is not counted any more.",
+    async check({ read, count, why }) {
+      const tea = await why("order/tea");
+      if (tea.writes.length > 0) return "order/tea is there";
+      if (tea.gone.length === 0) return "there was no order/tea";
+      return Number((await read("orders"))?.value) === (await count("order/")) ? undefined : "orders counts something else than there is";
+    },
+  },
+];
+
+export const EMBEDDING: readonly Exercise[] = [
+  { goal: "A third branch has the same prices.", check: async (view) => together(view, 3) },
+  {
+    goal: "coffee got its price while another branch was closed, and costs the same there.",
+    async check(view) {
+      const coffee = await view.why("price/coffee");
+      if (coffee.writes.length === 0) return "coffee has no price yet";
+      return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : differing(coffee);
+    },
+  },
+];
+
+export const ONE_KEY: readonly Exercise[] = [
+  {
+    goal: "key1 to key10 say changed, on both nodes.",
+    async check(view) {
+      for (let i = 1; i <= 10; i++) {
+        const value = (await view.read(`key${i}`))?.value;
+        if (value !== "changed") return `key${i} is ${JSON.stringify(value)}`;
+      }
+      return together(view, 2);
+    },
+  },
+  {
+    goal: "key55555 is deleted, and the other 99,999 are on both nodes.",
+    async check(view) {
+      if ((await view.read("key55555")) !== undefined) return "key55555 is there";
+      const keys = await view.count("key");
+      return keys === 99_999 ? together(view, 2) : `there are ${keys} keys`;
+    },
+  },
+];
+
+export const NOT_PROMISED: readonly Exercise[] = [
+  {
+    goal: "seat/2 has one owner, though two wanted it at the same time.",
+    async check({ why }) {
+      const seat = await why("seat/2");
+      if (seat.writes.length === 0) return "nobody has seat/2 yet";
+      return seat.writes.length > 1 ? "seat/2 has several owners: two nodes were asked" : differing(seat);
+    },
+  },
+  {
+    goal: "seat/1 has one owner again, and refund/seat/1 names the other one.",
+    async check({ why, read }) {
+      const [seat, refund] = [await why("seat/1"), await read("refund/seat/1")];
+      if (seat.writes.length !== 1) return `seat/1 has ${seat.writes.length} owners`;
+      if (refund === undefined) return "there is no refund/seat/1: somebody has paid for nothing";
+      const isOwner = JSON.stringify(refund.value) === JSON.stringify(seat.value);
+      return isOwner ? `${JSON.stringify(refund.value)} has the seat, and the money` : differing(seat);
+    },
+  },
+];
+
+function oneFromEach(why: Why): Missing {
+  const writers = [...new Set(why.writes.map(({ node }) => node))].sort();
+  if (writers.length === 0) return `there is no ${why.key} yet`;
+  if (writers.length < 3) return `${why.key} holds what was written at ${listed(writers)}: who writes last must not have seen the others`;
+  return differing(why);
+}

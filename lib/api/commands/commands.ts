@@ -1,0 +1,25 @@
+/** The one table of commands. */
+import type { Command } from "./command.ts";
+import { PUBLISH } from "./channels-commands.ts";
+import { FIELD_TIME_COMMANDS } from "./field-expiry.ts";
+import { KEY_COMMANDS } from "./keys.ts";
+import { NUMBER_COMMANDS } from "./numbers.ts";
+import { HASH_COMMANDS, SET_COMMANDS } from "./collections.ts";
+import { scriptCommands } from "./scripting/scripts.ts";
+import { SEVERAL_COMMANDS } from "./multi-key.ts";
+import { STRING_COMMANDS } from "./strings.ts";
+
+/** By name, in capitals. */
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  [
+    ...STRING_COMMANDS,
+    ...NUMBER_COMMANDS,
+    ...KEY_COMMANDS,
+    ...HASH_COMMANDS,
+    ...FIELD_TIME_COMMANDS,
+    ...SET_COMMANDS,
+    ...SEVERAL_COMMANDS,
+    PUBLISH,
+    ...scriptCommands(() => COMMANDS),
+  ].map((command) => [command.name, command]),
+);

@@ -1,0 +1,271 @@
+/** Commands of keys, whatever they hold: when they expire, and which there are. */
+import type { KvValue } from "../../core/interface/kv.ts";
+import {
+  ALL_KEYS,
+  MANY,
+  mayExpire,
+  NO_KEYS,
+  ONE_KEY,
+  syntaxError,
+  timeToLive,
+  wholeNumber,
+  wordOf,
+  type Command,
+  type Store,
+} from "./command.ts";
+import { parseGlob, type Glob } from "./glob.ts";
+import { OK, Refused, Status, type Reply } from "./reply.ts";
+import { keyOf } from "./values.ts";
+
+export const KEY_COMMANDS: readonly Command[] = [
+  deleting("DEL"),
+  deleting("UNLINK"),
+  counting("EXISTS"),
+  counting("TOUCH"),
+  {
+    name: "TYPE",
+    takes: "key",
+    count: [1, 1],
+    effect: "read",
+    keys: ONE_KEY,
+    about: "Says what a key holds: string, hash, set or none",
+    run({ values }, [key]) {
+      const held = values.get(key!);
+      return new Status(held === undefined ? "none" : values.kindOf(keyOf(key!), held));
+    },
+  },
+  expiring("EXPIRE", "seconds", "EX"),
+  expiring("PEXPIRE", "milliseconds", "PX"),
+  expiring("EXPIREAT", "seconds", "EXAT"),
+  expiring("PEXPIREAT", "milliseconds", "PXAT"),
+  telling("TTL", "Tells the seconds that are left", ({ expiresInMs }) => Math.round(expiresInMs! / 1000)),
+  telling("PTTL", "Tells the milliseconds that are left", ({ expiresInMs }) => Math.ceil(expiresInMs!)),
+  telling("EXPIRETIME", "Tells when it expires, in seconds since 1970", ({ expiresAtMs }) => Math.round(expiresAtMs / 1000)),
+  telling("PEXPIRETIME", "Tells when it expires, in milliseconds since 1970", ({ expiresAtMs }) => expiresAtMs),
+  {
+    name: "PERSIST",
+    takes: "key",
+    count: [1, 1],
+    effect: "change",
+    keys: ONE_KEY,
+    about: "Lets a key stay for ever",
+    run: ({ changes }, [key]) =>
+      changes.change(key!, (held) =>
+        held?.expiresInMs === undefined ? { reply: 0 } : { write: { value: undefined, touch: true }, reply: 1 },
+      ),
+  },
+  {
+    name: "SCAN",
+    takes: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+    count: [1, 7],
+    effect: "read",
+    keys: NO_KEYS,
+    looksAtAll: true,
+    about: "Gives some keys, and a cursor for the next",
+    run: scan,
+  },
+  {
+    name: "KEYS",
+    takes: "pattern",
+    count: [1, 1],
+    effect: "read",
+    keys: NO_KEYS,
+    looksAtAll: true,
+    about: "Gives all keys that match",
+    run: allKeys,
+  },
+  {
+    name: "DBSIZE",
+    takes: "",
+    count: [0, 0],
+    effect: "read",
+    keys: NO_KEYS,
+    looksAtAll: true,
+    about: "Counts the keys",
+    run: ({ values }) => values.kv.status().keys,
+  },
+  {
+    name: "RANDOMKEY",
+    takes: "",
+    count: [0, 0],
+    effect: "read",
+    keys: NO_KEYS,
+    looksAtAll: true,
+    about: "Gives some key, not each as often as the others",
+    run: someKey,
+  },
+  {
+    name: "TIME",
+    takes: "",
+    count: [0, 0],
+    effect: "read",
+    keys: NO_KEYS,
+    about: "Tells the time by which keys expire: seconds since 1970, and microseconds",
+    run: ({ nowMs }) => [String(Math.floor(nowMs() / 1000)), String(Math.floor((nowMs() % 1000) * 1000))],
+  },
+  {
+    name: "MEMORY",
+    takes: "USAGE key [SAMPLES count]",
+    count: [2, 4],
+    effect: "read",
+    keys: [2, 2, 1],
+    about: "Tells how many bytes a key and its value have",
+    run({ values }, [what, key, ...options]) {
+      if (wordOf(what) !== "USAGE" || (options.length > 0 && (wordOf(options[0]) !== "SAMPLES" || options.length !== 2)))
+        throw syntaxError("MEMORY takes USAGE key [SAMPLES count]");
+      const held = values.get(key!);
+      return held === undefined ? null : key!.length + held.value.length;
+    },
+  },
+  flushing("FLUSHDB"),
+  flushing("FLUSHALL"),
+];
+
+/** Keys of one look, after which others have their turn. */
+const PAGE_KEYS = 1_000;
+
+/** More belong into SCAN. */
+const KEYS_MAX = 100_000;
+
+function counting(name: string): Command {
+  return {
+    name,
+    takes: "key [key ...]",
+    count: [1, MANY],
+    effect: "read",
+    keys: ALL_KEYS,
+    about: "Counts the keys that are there",
+    run: ({ values }, keys) => keys.filter((key) => values.get(key) !== undefined).length,
+  };
+}
+
+function deleting(name: string): Command {
+  return {
+    name,
+    takes: "key [key ...]",
+    count: [1, MANY],
+    effect: "write",
+    keys: ALL_KEYS,
+    about: "Deletes keys and counts those that were there",
+    async run({ values }, keys) {
+      const { changed } = await values.kv.write(keys.map((key) => ({ key: keyOf(key), value: undefined })));
+      return changed.filter(Boolean).length;
+    },
+  };
+}
+
+function flushing(name: string): Command {
+  return {
+    name,
+    takes: "[ASYNC | SYNC]",
+    count: [0, 1],
+    effect: "change",
+    keys: NO_KEYS,
+    looksAtAll: true,
+    about: "Deletes all keys that this node holds, and so they go everywhere",
+    async run({ values: { kv } }, [mode]) {
+      if (!["", "ASYNC", "SYNC"].includes(wordOf(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
+      let after: string | undefined;
+      do {
+        const { entries, cursor } = kv.list({ limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
+        if (entries.length > 0) await kv.write(entries.map(({ key }) => ({ key, value: undefined })));
+        after = cursor;
+      } while (after !== undefined);
+      return OK;
+    },
+  };
+}
+
+function telling(name: string, about: string, tell: (value: KvValue) => number): Command {
+  return {
+    name,
+    takes: "key",
+    count: [1, 1],
+    effect: "read",
+    keys: ONE_KEY,
+    about: `${about}: -1 when it never does, -2 without the key`,
+    run({ values }, [key]) {
+      const held = values.get(key!);
+      if (held === undefined) return -2;
+      return held.expiresInMs === undefined ? -1 : tell(held);
+    },
+  };
+}
+
+function expiring(name: string, time: string, unit: string): Command {
+  return {
+    name,
+    takes: `key ${time} [NX | XX | GT | LT]`,
+    count: [2, 4],
+    effect: "change",
+    keys: ONE_KEY,
+    about: "Sets when a key expires",
+    run({ changes, nowMs }, [key, given, ...options]) {
+      const ttlMs = timeToLive(unit, given, nowMs(), name);
+      const words = options.map(wordOf);
+      const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
+      if (unknown !== undefined) throw new Refused(`ERR Unsupported option ${unknown.slice(0, 40)}`);
+      if (words.includes("GT") && words.includes("LT")) throw new Refused("ERR GT and LT options at the same time are not compatible");
+      if (words.includes("NX") && words.length > 1) {
+        throw new Refused("ERR NX and XX, GT or LT options at the same time are not compatible");
+      }
+      return changes.change(key!, (held) => {
+        if (held === undefined || !words.every((word) => mayExpire(word, held.expiresInMs, ttlMs))) return { reply: 0 };
+        return { write: ttlMs > 0 ? { value: undefined, touch: true, ttlMs } : { value: undefined }, reply: 1 };
+      });
+    },
+  };
+}
+
+function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[]): Reply {
+  let glob: Glob | undefined;
+  let limit = 10;
+  let kind: string | undefined;
+  for (let at = 0; at < options.length; at += 2) {
+    const [word, value] = [wordOf(options[at]), options[at + 1]];
+    if (value === undefined) throw syntaxError(`${word.slice(0, 40)} is followed by a value`);
+    if (word === "MATCH") glob = parseGlob(value.toString("utf8"));
+    else if (word === "COUNT") limit = wholeNumber(value);
+    else if (word === "TYPE") kind = value.toString("latin1").toLowerCase();
+    else throw syntaxError("SCAN takes MATCH, COUNT and TYPE");
+  }
+  if (limit < 1) throw syntaxError("COUNT is 1 or more");
+  const after = cursors.take(cursor!.toString("latin1"));
+  const page = values.kv.list({
+    limit: Math.min(limit, PAGE_KEYS),
+    ...(after === undefined ? {} : { after }),
+    ...(glob === undefined ? {} : { prefix: glob.prefix }),
+  });
+  const wanted = page.entries.filter(({ key, value }) => {
+    return glob?.matches(key) !== false && (kind === undefined || values.kindOf(key, value) === kind);
+  });
+  return [cursors.give(page.cursor), wanted.map(({ key }) => key)];
+}
+
+async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
+  const glob = parseGlob(pattern!.toString("utf8"));
+  const keys: string[] = [];
+  let after: string | undefined;
+  do {
+    const page = values.kv.list({ prefix: glob.prefix, limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
+    for (const { key } of page.entries) if (glob.matches(key)) keys.push(key);
+    if (keys.length > KEYS_MAX) throw new Refused(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
+    after = page.cursor;
+    if (after !== undefined) await new Promise((resolve) => setImmediate(resolve));
+  } while (after !== undefined);
+  return keys;
+}
+
+/** One of those that follow a place between the first key and the last. */
+function someKey({ values: { kv } }: Store): Reply {
+  const first = kv.list({ limit: 1 }).entries[0]?.key;
+  const last = kv.list({ limit: 1, reverse: true }).entries[0]?.key;
+  if (first === undefined || last === undefined) return null;
+  let shared = 0;
+  while (shared < first.length && first[shared] === last[shared]) shared++;
+  const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
+  const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
+  const start = shared === first.length ? first : first.slice(0, shared) + place;
+  const { entries } = kv.list({ start, limit: 100 });
+  return entries[Math.floor(Math.random() * entries.length)]?.key ?? first;
+}

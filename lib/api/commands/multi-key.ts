@@ -1,0 +1,115 @@
+/** Commands that read some keys and write another: each is one batch on this node. */
+import type { KvValue } from "../../core/interface/kv.ts";
+import { ALL_KEYS, MANY, syntaxError, wordOf, type Command, type Store } from "./command.ts";
+import { SET_COMMANDS } from "./collections.ts";
+import { OK, Refused, type Reply } from "./reply.ts";
+import { runTogether } from "./transactions/atomic.ts";
+import { keyOf } from "./values.ts";
+
+const TWO_KEYS = [1, 2, 1] as const;
+
+export const SEVERAL_COMMANDS: readonly Command[] = [
+  {
+    name: "COPY",
+    takes: "source destination [DB 0] [REPLACE]",
+    count: [2, 5],
+    effect: "change",
+    keys: TWO_KEYS,
+    about: "Writes what a key holds to another one",
+    run(store, [source, destination, ...options]) {
+      const words = options.map(wordOf);
+      const replaces = words.at(-1) === "REPLACE";
+      const rest = (replaces ? words.slice(0, -1) : words).join(" ");
+      if (rest !== "" && rest !== "DB 0") throw syntaxError("COPY takes DB 0 and REPLACE");
+      return runTogether(store, (draft) => copy(draft, source!, destination!, replaces));
+    },
+  },
+  {
+    name: "RENAME",
+    takes: "key new",
+    count: [2, 2],
+    effect: "change",
+    keys: TWO_KEYS,
+    about: "Writes what a key holds to another one, and deletes it",
+    run: (store, [key, other]) =>
+      runTogether(store, async (draft) => {
+        await rename(draft, key!, other!, true);
+        return OK;
+      }),
+  },
+  {
+    name: "RENAMENX",
+    takes: "key new",
+    count: [2, 2],
+    effect: "change",
+    keys: TWO_KEYS,
+    about: "The same, if this node holds nothing under the new name",
+    run: (store, [key, other]) => runTogether(store, (draft) => rename(draft, key!, other!, false)),
+  },
+  {
+    name: "SMOVE",
+    takes: "source destination element",
+    count: [3, 3],
+    effect: "change",
+    keys: TWO_KEYS,
+    about: "Takes an element out of a set and puts it into another one",
+    run: (store, [source, destination, element]) =>
+      runTogether(store, async (draft) => {
+        await runOn(draft, "SCARD", destination!);
+        if ((await runOn(draft, "SREM", source!, element!)) === 0) return 0;
+        await runOn(draft, "SADD", destination!, element!);
+        return 1;
+      }),
+  },
+  storing("SUNIONSTORE", "SUNION"),
+  storing("SINTERSTORE", "SINTER"),
+  storing("SDIFFSTORE", "SDIFF"),
+];
+
+function storing(name: string, from: string): Command {
+  return {
+    name,
+    takes: "destination key [key ...]",
+    count: [2, MANY],
+    effect: "change",
+    keys: ALL_KEYS,
+    about: `Writes what ${from} gives to a key, and counts it`,
+    run: (store, [destination, ...keys]) =>
+      runTogether(store, async (draft) => {
+        const elements = [...((await runOn(draft, from, ...keys)) as ReadonlySet<string>)];
+        await draft.values.kv.write([{ key: keyOf(destination!), value: undefined }]);
+        if (elements.length > 0) await runOn(draft, "SADD", destination!, ...elements.map((one) => Buffer.from(one)));
+        return elements.length;
+      }),
+  };
+}
+
+async function runOn(store: Store, name: string, ...given: readonly Buffer[]): Promise<Reply> {
+  return SET_COMMANDS.find((command) => command.name === name)!.run(store, given);
+}
+
+async function copy({ values }: Store, source: Buffer, destination: Buffer, replaces: boolean): Promise<number> {
+  const held = values.get(source);
+  if (source.equals(destination)) throw new Refused("ERR source and destination objects are the same");
+  if (held === undefined || (!replaces && values.get(destination) !== undefined)) return 0;
+  await write(values, keyOf(source), keyOf(destination), held);
+  return 1;
+}
+
+async function rename({ values }: Store, key: Buffer, other: Buffer, replaces: boolean): Promise<number> {
+  const held = values.get(key);
+  if (held === undefined) throw new Refused("ERR no such key");
+  if (key.equals(other)) return Number(replaces);
+  if (!replaces && values.get(other) !== undefined) return 0;
+  await write(values, keyOf(key), keyOf(other), held);
+  await values.kv.write([{ key: keyOf(key), value: undefined }]);
+  return 1;
+}
+
+const PARTS = { hash: "fields", set: "union", string: undefined } as const;
+
+async function write(values: Store["values"], from: string, to: string, held: KvValue): Promise<void> {
+  const { value, contentType, expiresInMs } = held;
+  const parts = PARTS[values.kindOf(from, held)];
+  await values.kv.write([{ key: to, value, contentType, parts, ttlMs: expiresInMs === undefined ? undefined : Math.max(1, expiresInMs) }]);
+}

@@ -1,0 +1,175 @@
+/**
+ * What a command answers, and its bytes in both versions of the protocol: RESP2, which every client speaks, and RESP3, which a client asks for with
+ * HELLO 3 and which has forms of its own for nothing, for maps and for sets.
+ */
+import { Memory } from "../../core/data/byte-views.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+
+/** Letters without a length, such as OK. */
+export class Status {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** Two by two: RESP3 has an array for each pair, RESP2 one for all. */
+export class Pairs {
+  readonly pairs: readonly (readonly [string, string])[];
+
+  constructor(pairs: readonly (readonly [string, string])[]) {
+    this.pairs = pairs;
+  }
+}
+
+/** What a client is told without having asked just now. */
+export class Push {
+  readonly parts: readonly Reply[];
+
+  constructor(parts: readonly Reply[]) {
+    this.parts = parts;
+  }
+}
+
+/** Several answers to one command. */
+export class Several {
+  readonly replies: readonly Reply[];
+
+  constructor(replies: readonly Reply[]) {
+    this.replies = replies;
+  }
+}
+
+export const OK = new Status("OK");
+
+/** Thrown or answered. The first word tells programs what kind it is, the rest tells people what to do. */
+export class Refused extends Error {}
+
+/** A string is sent as its UTF-8 bytes. Null: there is nothing. */
+export type Reply =
+  | null
+  | number
+  | string
+  | Uint8Array
+  | Status
+  | Refused
+  | Pairs
+  | Push
+  | Several
+  | readonly Reply[]
+  | ReadonlyMap<string, Reply>
+  | ReadonlySet<Reply>;
+
+export type Protocol = 2 | 3;
+
+/** What Redis calls these, where it has a word that clients look for. */
+const WORDS: { readonly [code in ErrorCode]?: string } = {
+  "disk-full": "MISCONF",
+  "storage-failed": "MISCONF",
+  overloaded: "BUSY",
+  stopping: "LOADING",
+  "too-few-copies": "NOREPLICAS",
+};
+
+/** Undefined for an error that is not meant for the client. */
+export function refusedBy(error: unknown): Refused | undefined {
+  if (error instanceof Refused) return error;
+  return error instanceof ConcordError ? new Refused(`${WORDS[error.code] ?? "ERR"} ${error.message}`) : undefined;
+}
+
+/** One for all connections. What large answers make it grow to is given back. */
+const kept = new Memory(Buffer.allocUnsafeSlow(512 * 1024));
+let scratch = kept.bytes;
+let at = 0;
+
+export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Buffer {
+  return Buffer.from(encodeForNow(replies, protocol));
+}
+
+/** The same in memory that the next call writes over. */
+export function encodeForNow(replies: readonly Reply[], protocol: Protocol): Buffer {
+  at = 0;
+  for (const reply of replies) write(reply, protocol);
+  const bytes = scratch === kept.bytes ? kept.view(0, at) : scratch.subarray(0, at);
+  scratch = kept.bytes;
+  return bytes;
+}
+
+function write(reply: Reply, protocol: Protocol): void {
+  if (reply instanceof Uint8Array) return writeBytes(reply);
+  if (reply === OK) return writeOk();
+  if (reply === null) return writeLine(protocol === 3 ? "_" : "$-1");
+  if (typeof reply === "number") return writeLine(`:${reply}`);
+  if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
+  if (reply instanceof Status) return writeLine(`+${reply.text}`);
+  // A line end in it would begin another answer.
+  if (reply instanceof Refused) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);
+  if (reply instanceof Several) return reply.replies.forEach((one) => write(one, protocol));
+  if (reply instanceof Push) {
+    writeLine(`${protocol === 3 ? ">" : "*"}${reply.parts.length}`);
+    return reply.parts.forEach((one) => write(one, protocol));
+  }
+  if (reply instanceof Pairs) return write(protocol === 3 ? reply.pairs : reply.pairs.flat(), protocol);
+  if (reply instanceof Map) {
+    writeLine(protocol === 3 ? `%${reply.size}` : `*${reply.size * 2}`);
+    for (const [name, value] of reply as ReadonlyMap<string, Reply>) {
+      write(name, protocol);
+      write(value, protocol);
+    }
+    return;
+  }
+  const isSet = reply instanceof Set;
+  const parts = [...(reply as Iterable<Reply>)];
+  writeLine(`${isSet && protocol === 3 ? "~" : "*"}${parts.length}`);
+  for (const part of parts) write(part, protocol);
+}
+
+function writeLine(text: string): void {
+  reserve(text.length * 3 + 2);
+  at += scratch.write(text, at, "utf8");
+  endLine();
+}
+
+function writeOk(): void {
+  reserve(5);
+  scratch[at++] = 0x2b;
+  scratch[at++] = 0x4f;
+  scratch[at++] = 0x4b;
+  endLine();
+}
+
+function writeBytes(bytes: Uint8Array): void {
+  reserve(DIGITS_MAX + bytes.length + 5);
+  scratch[at++] = 0x24;
+  writeDigits(bytes.length);
+  endLine();
+  scratch.set(bytes, at);
+  at += bytes.length;
+  endLine();
+}
+
+/** Of a length. */
+const DIGITS_MAX = 16;
+
+function writeDigits(number: number): void {
+  let scale = 1;
+  while (scale * 10 <= number) scale *= 10;
+  for (let rest = number; scale >= 1; scale = Math.floor(scale / 10)) {
+    const digit = Math.floor(rest / scale);
+    scratch[at++] = 0x30 + digit;
+    rest -= digit * scale;
+  }
+}
+
+function endLine(): void {
+  scratch[at++] = 0x0d;
+  scratch[at++] = 0x0a;
+}
+
+function reserve(bytes: number): void {
+  if (at + bytes <= scratch.length) return;
+  const larger = Buffer.allocUnsafeSlow(Math.max(scratch.length * 2, at + bytes));
+  scratch.copy(larger, 0, 0, at);
+  scratch = larger;
+}

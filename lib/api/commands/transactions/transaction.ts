@@ -1,0 +1,111 @@
+/**
+ * MULTI and EXEC: commands that are carried out together or not at all, and between which nothing else comes, on the node that is asked. Other nodes
+ * may show a part of it for a moment.
+ *
+ * They become one batch (together.ts).
+ */
+import type { Command, Store } from "../command.ts";
+import { OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
+import { runTogether } from "./atomic.ts";
+import { keyOf } from "../values.ts";
+
+interface Queued {
+  readonly command: Pick<Command, "run">;
+  readonly given: readonly Buffer[];
+}
+
+const QUEUED = new Status("QUEUED");
+
+const QUEUED_MAX = 10_000;
+
+export class Transaction {
+  readonly #store: Store;
+  #queue: Queued[] | undefined;
+  /** A command was refused before it was queued. */
+  #isBroken = false;
+  /** Of each key that is watched the tag that it had. */
+  readonly #watched = new Map<string, string | undefined>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  get isOpen(): boolean {
+    return this.#queue !== undefined;
+  }
+
+  begin(): Reply {
+    if (this.#queue !== undefined) throw new Refused("ERR MULTI calls can not be nested");
+    this.#queue = [];
+    return OK;
+  }
+
+  queue(command: Pick<Command, "run">, given: readonly Buffer[]): Reply {
+    if (this.#queue!.length >= QUEUED_MAX) throw new Refused(`ERR a transaction has ${QUEUED_MAX} commands at most`);
+    // The packets that they came in would be kept with them.
+    this.#queue!.push({ command, given: given.map((one) => Buffer.from(one)) });
+    return QUEUED;
+  }
+
+  break(): void {
+    this.#isBroken = true;
+  }
+
+  discard(): Reply {
+    if (this.#queue === undefined) throw new Refused("ERR DISCARD without MULTI");
+    this.#end();
+    return OK;
+  }
+
+  watch(keys: readonly Buffer[]): Reply {
+    if (this.#queue !== undefined) throw new Refused("ERR WATCH inside MULTI is not allowed");
+    for (const given of keys) {
+      const key = keyOf(given);
+      if (!this.#watched.has(key)) this.#watched.set(key, this.#tagOf(key));
+    }
+    return OK;
+  }
+
+  unwatch(): Reply {
+    this.#watched.clear();
+    return OK;
+  }
+
+  async execute(): Promise<Reply> {
+    const queue = this.#queue;
+    if (queue === undefined) throw new Refused("ERR EXEC without MULTI");
+    const [isBroken, watched] = [this.#isBroken, [...this.#watched]];
+    this.#end();
+    if (isBroken) throw new Refused("EXECABORT Transaction discarded because of previous errors.");
+    return runTogether(this.#store, async (store) => {
+      // Also when it is run anew.
+      if (watched.some(([key, tag]) => this.#tagOf(key) !== tag)) return null;
+      return runAll(queue, store);
+    });
+  }
+
+  #tagOf(key: string): string | undefined {
+    return this.#store.values.kv.get(key)?.tag;
+  }
+
+  #end(): void {
+    this.#queue = undefined;
+    this.#isBroken = false;
+    this.#watched.clear();
+  }
+}
+
+/** One that fails does not keep the others from being carried out. */
+async function runAll(queue: readonly Queued[], store: Store): Promise<Reply[]> {
+  const replies: Reply[] = [];
+  for (const { command, given } of queue) {
+    try {
+      replies.push(await command.run(store, given));
+    } catch (error) {
+      const refused = refusedBy(error);
+      if (refused === undefined) throw error;
+      replies.push(refused);
+    }
+  }
+  return replies;
+}

@@ -1,0 +1,88 @@
+/** `clusterpb.ClusterNode`: the one table of commands (redis/commands.ts), one by one or many on a call, and a heartbeat. */
+import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { Pairs, Refused, Several, Status, type Reply } from "../commands/reply.ts";
+import type { GrpcDeps } from "./deps.ts";
+import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
+import { CALLER, type Caller } from "./caller.ts";
+import { untilAborted } from "./until-aborted.ts";
+
+/** With these words begins what is no fault of the command: a client tries again, or elsewhere. */
+const PASSING = /^(LOADING|BUSY|MISCONF) /;
+
+export function createClusterNode({ kv, commands, stopping }: GrpcDeps): ServiceImpl<typeof ClusterNode> {
+  const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<Answered> => {
+    caller.mustBeAllowed(commands.roleFor(command) === "rw" ? "write" : "read");
+    try {
+      const answered = answerOf(await commands.run(...withFieldTime(command, key === "" ? args : [key, ...args])));
+      if (answered.result?.case === "value") caller.willSend(answered.result.value);
+      return answered;
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error;
+      if (PASSING.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
+      return { errorMessage: error.message };
+    }
+  };
+  return {
+    heartbeat() {
+      const { name, hash, peers } = kv.status();
+      const members = peers.map(({ name: nodeId, address, status }) => ({ nodeId, address, status }));
+      return { nodeId: name, timeMs: BigInt(Math.round(commands.store.nowMs())), hash, members };
+    },
+    runCommand: (request, { values }) => run(request, values.get(CALLER)),
+    async *streamCommand(requests, { values }) {
+      const caller = values.get(CALLER);
+      for await (const request of untilAborted(requests, stopping)) yield await run(request, caller);
+    },
+  };
+}
+
+interface Answered {
+  readonly result?:
+    | { readonly case: "value"; readonly value: Uint8Array }
+    | { readonly case: "number"; readonly value: bigint }
+    | { readonly case: "list"; readonly value: { readonly values: Uint8Array[] } }
+    | { readonly case: "fields"; readonly value: { readonly fields: Record<string, Uint8Array> } };
+  readonly errorMessage?: string;
+}
+
+type Given = readonly (string | Uint8Array)[];
+
+/** `HSET key field value seconds`: for Redis this is another command. */
+function withFieldTime(command: string, given: Given): [name: string, given: Given] {
+  const [key, field, value, seconds] = given;
+  if (command.toUpperCase() !== "HSET" || given.length !== 4) return [command, given];
+  return ["HSETEX", [key!, "EX", seconds!, "FIELDS", "1", field!, value!]];
+}
+
+function answerOf(reply: Reply): Answered {
+  if (reply === null) return {};
+  if (reply instanceof Refused) return { errorMessage: reply.message };
+  if (typeof reply === "number") return { result: { case: "number", value: BigInt(reply) } };
+  if (reply instanceof Map) {
+    const fields = Object.fromEntries([...(reply as ReadonlyMap<string, Reply>)].map(([name, value]) => [name, bytesIn(value)]));
+    return { result: { case: "fields", value: { fields } } };
+  }
+  const parts = partsOf(reply);
+  return {
+    result: parts === undefined ? { case: "value", value: bytesIn(reply) } : { case: "list", value: { values: parts.map(bytesIn) } },
+  };
+}
+
+/** Undefined for a single value. */
+function partsOf(reply: Reply): readonly Reply[] | undefined {
+  if (typeof reply !== "object" || reply === null || reply instanceof Uint8Array || reply instanceof Status) return undefined;
+  if (reply instanceof Pairs) return reply.pairs.flat();
+  if (reply instanceof Several) return reply.replies;
+  return Symbol.iterator in reply ? [...(reply as Iterable<Reply>)] : undefined;
+}
+
+/** A list in a list is told as JSON. */
+function bytesIn(reply: Reply): Uint8Array {
+  if (reply instanceof Uint8Array) return reply;
+  if (reply instanceof Status) return Buffer.from(reply.text);
+  if (reply === null) return new Uint8Array();
+  const parts = partsOf(reply);
+  return Buffer.from(
+    parts === undefined ? String(reply as string | number) : JSON.stringify(parts.map((part) => Buffer.from(bytesIn(part)).toString())),
+  );
+}

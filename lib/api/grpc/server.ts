@@ -1,0 +1,172 @@
+/**
+ * The services of gRPC, on connect-node. Each method says who may call it, and is a few lines over `Kv` or the one table of commands.
+ */
+import { Code, ConnectError, createConnectRouter, createContextValues, type Interceptor, type ServiceImpl } from "@connectrpc/connect";
+import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
+import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
+import type { IncomingMessage } from "node:http";
+import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
+import { Refusal } from "../http/exchange/answer.ts";
+import { Unread } from "../http/exchange/send.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import { createClusterNode } from "./cluster-node.ts";
+import { CALLER, type Caller } from "./caller.ts";
+import type { Calls, GrpcDeps } from "./deps.ts";
+import { ClusterNode } from "./generated/clusterpb_pb.ts";
+import { Health } from "./generated/health_pb.ts";
+import { KvStore } from "./generated/kvstore_pb.ts";
+import { ServerReflection as ServerReflectionAlpha } from "./generated/reflection-v1alpha_pb.ts";
+import { ServerReflection } from "./generated/reflection_pb.ts";
+import { createHealth } from "./health.ts";
+import { createKvStore } from "./kv-store.ts";
+import { createReflection } from "./reflection.ts";
+
+/** Beside a value: its key, and what is around them. */
+const AROUND_BYTES = 64 * 1024;
+
+/** What gRPC's clients take by default. */
+const MESSAGE_BYTES_MIN = 4 * 1024 * 1024;
+
+/** Requests that are being read, all together. */
+const READING_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Calls that stay open. A fourth of all, so that they cannot shut everybody else out. */
+const CONVERSATIONS_MAX = 200;
+
+export function createCalls(deps: GrpcDeps): Calls {
+  const { valueBytesMax, meter, gate } = deps;
+  const unread = new Unread();
+  const reading = { bytes: 0 };
+  let conversations = 0;
+  const router = createConnectRouter({
+    connect: false,
+    grpcWeb: false,
+    // No limit on what arrives bounds what it unpacks to.
+    acceptCompression: [],
+    readMaxBytes: Math.max(MESSAGE_BYTES_MIN, valueBytesMax + AROUND_BYTES),
+    interceptors: [tellErrors(deps)],
+  });
+  router.service(KvStore, createKvStore(deps));
+  router.service(ClusterNode, createClusterNode(deps));
+  router.service(Health, createHealth(deps));
+  const serverReflectionInfo = createReflection(SERVICES);
+  router.service(ServerReflection, { serverReflectionInfo });
+  // The same messages by other names.
+  router.service(ServerReflectionAlpha, { serverReflectionInfo } as unknown as ServiceImpl<typeof ServerReflectionAlpha>);
+  const handlers = new Map(
+    router.handlers.map((handler) => [handler.requestPath, { handler, route: meter.route("POST", handler.requestPath) }]),
+  );
+
+  return {
+    has: (path) => handlers.has(path),
+    answer(path, incoming, outgoing) {
+      const { handler, route } = handlers.get(path)!;
+      const isConversation = handler.method.methodKind !== "unary";
+      Object.assign(outgoing, { route, isConversation });
+      if (isConversation) {
+        conversations++;
+        outgoing.stream.once("close", () => conversations--);
+      }
+      const caller = callerOf(deps, unread, incoming, outgoing);
+      const request = universalRequestFromNodeRequest(incoming, outgoing, undefined, createContextValues().set(CALLER, caller));
+      const body = isConversation ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
+      const begin = async (): Promise<void> => {
+        // Whether the node can serve anybody may ask, also before it can.
+        const isOpen = handler.service === Health;
+        const problem = conversations > CONVERSATIONS_MAX ? OVERFULL : isOpen ? undefined : whyNot(caller);
+        if (problem === undefined && !isOpen && !gate.isOpen) await gate.opened;
+        const answered = await handler({ ...request, body: problem === undefined ? body : failing(problem) });
+        await universalResponseToNodeResponse({ ...answered, body: withReadableMessage(answered) }, outgoing);
+      };
+      // What goes wrong here is a client that has gone.
+      begin().catch(() => outgoing.stream.close());
+    },
+  };
+}
+
+/** In the order in which they are listed. */
+const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
+
+function callerOf({ access }: GrpcDeps, unread: Unread, incoming: Http2Request, outgoing: Http2Response): Caller {
+  return {
+    mustBeAllowed(effect) {
+      if (incoming.headers.origin !== undefined) throw new ConnectError("pages in browsers may not call this", Code.PermissionDenied);
+      const why = access?.whyNot(incoming as unknown as IncomingMessage, effect);
+      if (why !== undefined) throw new ConnectError(why.problem, why.status === 401 ? Code.Unauthenticated : Code.PermissionDenied);
+    },
+    willSend(body) {
+      try {
+        unread.add({ status: 200, headers: {}, body }, outgoing as unknown as Parameters<Unread["add"]>[1]);
+      } catch (error) {
+        throw error instanceof Refusal ? new ConnectError(error.message, Code.Unavailable) : error;
+      }
+    },
+  };
+}
+
+/** The library writes "%3A" for a colon, and some clients do not read that. */
+async function* withReadableMessage({ body, trailer }: UniversalServerResponse): AsyncIterable<Uint8Array> {
+  if (body !== undefined) yield* body;
+  const message = trailer?.get("grpc-message");
+  if (typeof message === "string") trailer?.set("grpc-message", encodeURI(decodeURIComponent(message)));
+}
+
+async function* counted(body: AsyncIterable<Uint8Array>, reading: { bytes: number }): AsyncIterable<Uint8Array> {
+  let own = 0;
+  try {
+    for await (const chunk of body) {
+      own += chunk.length;
+      reading.bytes += chunk.length;
+      if (reading.bytes > READING_BYTES_MAX) throw new ConnectError("too many large requests at once; try again", Code.Unavailable);
+      yield chunk;
+    }
+  } finally {
+    reading.bytes -= own;
+  }
+}
+
+const OVERFULL = new ConnectError(`${CONVERSATIONS_MAX} calls are kept open already; try again`, Code.Unavailable);
+
+/** Known before a byte of the request is read. */
+function whyNot(caller: Caller): unknown {
+  try {
+    caller.mustBeAllowed("read");
+    return undefined;
+  } catch (error) {
+    return error;
+  }
+}
+
+async function* failing(error: unknown): AsyncIterable<Uint8Array> {
+  await Promise.resolve();
+  throw error;
+}
+
+const CODES: { readonly [code in ErrorCode]?: Code } = {
+  invalid: Code.InvalidArgument,
+  malformed: Code.InvalidArgument,
+  "too-large": Code.InvalidArgument,
+  "condition-failed": Code.FailedPrecondition,
+  "not-allowed": Code.PermissionDenied,
+  "disk-full": Code.ResourceExhausted,
+};
+
+/** What the store refuses becomes a status of gRPC; what should not happen is for the log. */
+function tellErrors({ log }: GrpcDeps): Interceptor {
+  const told = (error: unknown): ConnectError => {
+    if (error instanceof ConnectError) return error;
+    if (error instanceof ConcordError) return new ConnectError(error.message, CODES[error.code] ?? Code.Unavailable);
+    log.write(
+      "error",
+      `a call failed in a way that it should not: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+    );
+    return new ConnectError("an internal error; the node's log says more", Code.Internal);
+  };
+  return (next) => async (request) => {
+    try {
+      return await next(request);
+    } catch (error) {
+      throw told(error);
+    }
+  };
+}

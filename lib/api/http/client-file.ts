@@ -1,0 +1,35 @@
+/** GET /client.js: the client for programs as one file, for pages: `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
+import type { Log } from "../../core/ports.ts";
+import { createBuiltFile } from "./built-file.ts";
+import { answer, refusal } from "./exchange/answer.ts";
+import type { Handler } from "./exchange/call.ts";
+import { isAmong } from "./v1/conditions.ts";
+
+const TYPES = { "client.js": "text/javascript; charset=utf-8", "client.d.ts": "text/plain; charset=utf-8" } as const;
+
+type Name = keyof typeof TYPES;
+
+export interface ClientFileRoutes {
+  readonly code: Handler;
+  readonly types: Handler;
+}
+
+export function createClientFileRoutes(log: Log): ClientFileRoutes {
+  return { code: createRoute("client.js", log), types: createRoute("client.d.ts", log) };
+}
+
+function createRoute(name: Name, log: Log): Handler {
+  const load = createBuiltFile({ path: `client/${name}`, maker: ["client-file.mjs", "print", name] });
+  return async ({ incoming }) => {
+    try {
+      const { text, tag } = await load();
+      // Asked for each time, and sent when it is another one: after an update a page gets the client that goes with the node.
+      const headers = { etag: `"${tag}"`, "cache-control": "no-cache", "x-content-type-options": "nosniff" };
+      if (isAmong(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
+      return answer(text, { ...headers, "content-type": TYPES[name] });
+    } catch (error) {
+      log.write("warn", `there is no /${name}: ${error instanceof Error ? error.message : String(error)}`);
+      return refusal(503, `this node cannot make ${name}; its log says why. The package has it in dist/client`);
+    }
+  };
+}

@@ -1,0 +1,82 @@
+/**
+ * Answers as plain values: a status, headers and a body. Routes return them, and send.ts writes them to the socket.
+ *
+ * A value travels as the JSON that was stored, byte for byte, and is never parsed on its way out. What is not carried out is thrown as a
+ * Refusal, from however deep, and becomes an answer in one place (app.ts).
+ */
+import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
+
+export interface Answer {
+  readonly status: number;
+  /** Names in lower case. The length is added when it is sent. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** A stream is sent as it comes; undefined for no body. */
+  readonly body: string | Uint8Array | ReadableStream<Uint8Array> | undefined;
+}
+
+const NO_HEADERS = {};
+const JSON_HEADERS = { "content-type": "application/json" };
+
+export function answer(body: Answer["body"], headers: Answer["headers"] = NO_HEADERS, status = 200): Answer {
+  return { status, headers, body };
+}
+
+export function json(text: string | Uint8Array, status = 200): Answer {
+  return { status, headers: JSON_HEADERS, body: text };
+}
+
+export function withHeaders({ status, headers, body }: Answer, more: Answer["headers"]): Answer {
+  return { status, headers: { ...headers, ...more }, body };
+}
+
+/** A request that is not carried out. */
+export class Refusal extends Error {
+  readonly status: number;
+  readonly headers: Answer["headers"];
+
+  constructor(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS) {
+    super(problem);
+    this.name = "Refusal";
+    this.status = status;
+    this.headers = headers;
+  }
+}
+
+/** What follows on this connection may be the rest of a body. */
+export const CLOSE = { connection: "close" } as const;
+
+/** A second: whoever waits for less finds the same, and the client's user for more is gone. */
+export const RETRY = { "retry-after": "1" } as const;
+
+/** `{"error":"…"}`, or with another name for the sentence. */
+export function refusal(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
+  return { status, headers: { ...JSON_HEADERS, ...headers }, body: `{"${name}":${JSON.stringify(problem)}}` };
+}
+
+const STATUSES: Readonly<Record<ErrorCode, number>> = {
+  invalid: 400,
+  malformed: 400,
+  "too-large": 413,
+  overloaded: 503,
+  stopping: 503,
+  "disk-full": 507,
+  "storage-failed": 503,
+  "too-few-copies": 503,
+  "not-allowed": 403,
+  "condition-failed": 412,
+  behind: 503,
+  "peer-failed": 502,
+  damaged: 503,
+  locked: 500,
+  foreign: 500,
+  "newer-format": 500,
+};
+
+const RETRYABLE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "damaged"]);
+
+/** Undefined for an error that is not meant for the client. */
+export function refusalOf(error: unknown): Refusal | undefined {
+  if (error instanceof Refusal) return error;
+  if (!(error instanceof ConcordError)) return undefined;
+  return new Refusal(STATUSES[error.code], error.message, RETRYABLE.has(error.code) ? RETRY : {});
+}

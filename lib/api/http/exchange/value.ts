@@ -1,0 +1,99 @@
+/**
+ * Keys and values on their way in and out: bytes with a media type over HTTP, in the store JSON text or bytes with a media type.
+ *
+ * What was sent as application/json is stored as JSON, byte for byte, and is what the base protocol calls a value. Anything else keeps
+ * its type, and JSON answers show it beside its type.
+ */
+import { isUtf8 } from "node:buffer";
+import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
+import type { KvValue } from "../../../core/interface/kv.ts";
+import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
+import { Refusal } from "./answer.ts";
+import { Problem } from "./problem.ts";
+
+const JSON_TYPE = "application/json";
+const BYTES_TYPE = "application/octet-stream";
+
+/** type/subtype and parameters, as RFC 9110 has them, in the characters that a header may hold. */
+const MEDIA_TYPE = /^[!#$%&'*+.^_`|~\w-]+\/[!#$%&'*+.^_`|~\w-]+(?:\s*;[\x20-\x7e]*)?$/;
+
+/** "" for JSON. Throws Problem. */
+export function contentTypeOf(header: string | undefined, field = "content-type"): string {
+  const type = (header ?? BYTES_TYPE).trim();
+  if (!MEDIA_TYPE.test(type) || type.length > NAME_BYTES_MAX) {
+    const hint = `Such as ${JSON_TYPE} or text/plain; charset=utf-8, with ${NAME_BYTES_MAX} characters at most.`;
+    throw new Problem("invalid", `${JSON.stringify(type.slice(0, 60))} is not a media type`, { field, hint });
+  }
+  const [essence = "", ...parameters] = type.toLowerCase().split(";");
+  if (essence.trim() !== JSON_TYPE) return type;
+  const charset = parameters.find((parameter) => parameter.trim().startsWith("charset="))?.replace(/["\s]|.*=/g, "");
+  if (charset === undefined || charset === "utf-8" || charset === "utf8") return "";
+  throw new Problem("invalid", `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
+}
+
+/** Throws Problem. What else there is to say of JSON, the store says. */
+export function checkUtf8(contentType: string, bytes: Uint8Array): void {
+  if (contentType !== "" || isUtf8(bytes)) return;
+  throw new Problem("invalid", `${notUtf8("the body", bytes)}, which JSON has to be`, {
+    field: "body",
+    hint: "Send another Content-Type for bytes.",
+  });
+}
+
+export function mediaTypeOf({ contentType }: KvValue): string {
+  return contentType === "" ? JSON_TYPE : contentType;
+}
+
+/** Seconds until the value is gone, as a header and an answer say it; undefined when it stays. */
+export function expiresIn({ expiresInMs }: KvValue): number | undefined {
+  return expiresInMs === undefined ? undefined : expiresInMs / 1000;
+}
+
+/** The value as members of a JSON answer: JSON as it is; text as text beside its media type; anything else as base64, and `encoding` says so. */
+export function valueField(value: Pick<KvValue, "contentType" | "value">): string {
+  const text = value.contentType === "" ? undefined : textOfType(value.contentType, value.value);
+  return text === undefined ? exactField(value) : `"value":${JSON.stringify(text)},"contentType":${JSON.stringify(value.contentType)}`;
+}
+
+/** The same with text as base64 too. */
+export function exactField({ contentType, value }: Pick<KvValue, "contentType" | "value">): string {
+  if (contentType === "") return `"value":${textOf(value, "utf8")}`;
+  return `"value":"${textOf(value, "base64")}","contentType":${JSON.stringify(contentType)},"encoding":"base64"`;
+}
+
+function textOf({ buffer, byteOffset, byteLength }: Uint8Array, encoding: "utf8" | "base64"): string {
+  return Buffer.from(buffer, byteOffset, byteLength).toString(encoding);
+}
+
+/** Buffer.from skips what is not base64: what does not come out again as it went in was something else. */
+export function base64Bytes(value: unknown): Buffer | undefined {
+  const bytes = typeof value === "string" ? Buffer.from(value, "base64") : undefined;
+  return bytes?.toString("base64") === value ? bytes : undefined;
+}
+
+/** Throws Refusal. The text of a value, as it will be stored. */
+export function checkValue(text: string, bytesMax: number): void {
+  if (text.length * 3 <= bytesMax) return;
+  const bytes = bytesOver(Buffer.from(text, "utf8"), true, bytesMax);
+  if (bytes !== undefined) throw new Refusal(413, `"value" has ${bytes} bytes; ${bytesMax} are the most here`);
+}
+
+/** Throws Refusal: `status` is 414 for a key that came in the URL. */
+export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
+  if (key === "") throw new Refusal(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
+  // No character takes more than three bytes of UTF-8 for each of its code units.
+  if (key.length * 3 <= KEY_BYTES_MAX) return;
+  const bytes = Buffer.byteLength(key);
+  if (bytes > KEY_BYTES_MAX) throw new Refusal(tooLong, `"key" has ${bytes} bytes; ${KEY_BYTES_MAX} are the most`);
+}
+
+/** Some three hundred years, of which the store takes the first hundred. */
+export const SECONDS_MAX = 1e10;
+
+/** Throws Refusal. */
+export function millisecondsOf(ttl: unknown): number {
+  const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d+(?:\.\d+)?$/.test(ttl)) ? Number(ttl) : NaN;
+  if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
+  const shown = (JSON.stringify(ttl) ?? "").slice(0, 60);
+  throw new Refusal(400, `"ttl" is ${shown}; it says in how many seconds the value expires, such as 60 or 0.5`);
+}

@@ -1,0 +1,126 @@
+/**
+ * THE TABLE of what a node answers over HTTP: one row for each method and path, with who may call it and what it does.
+ *
+ * All else follows from it: which requests are let in (access.ts), which wait and which are answered at once (server.ts), the order of
+ * those that a client sends ahead (http/pipelining.ts), the answers 404 and 405, the names in GET /metrics, and GET /openapi.json. To add a
+ * route, add a row.
+ */
+import type { ClientFileRoutes } from "./client-file.ts";
+import type { Answer } from "./exchange/answer.ts";
+import type { Handler } from "./exchange/call.ts";
+import { ALIVE, OPENING, type OperatorRoutes } from "./operator.ts";
+import type { KeyRoutes } from "./store/key.ts";
+import type { StoreRoutes } from "./store/store.ts";
+import type { OperationName } from "./v1/operations.ts";
+
+/**
+ * Readers and writers are clients: with a token that may read, or write; where a node has no tokens, clients on its own machine are both. Peers
+ * sign with the cluster key. (access.ts)
+ */
+export type Who = "anybody" | "reader" | "writer" | "peer" | "peer or reader" | "peer or writer";
+
+/** What the rows lead to: made for one node by app.ts. */
+export interface Handlers {
+  readonly store: StoreRoutes;
+  readonly key: KeyRoutes;
+  readonly peer: Handler;
+  readonly operator: OperatorRoutes;
+  readonly clientFile: ClientFileRoutes;
+  readonly page: Handler;
+}
+
+interface Common {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  /** `{key}` takes one or more segments: a key may hold slashes, escaped or not. */
+  readonly path: string;
+  readonly who: Who;
+  /** It is answered at once, however many others wait. */
+  readonly urgent?: true;
+  /** It waits until the node has met its peers: what is answered before may be old. */
+  readonly waits?: true;
+  /** What is answered while the node's data is still being opened. All others wait for that. */
+  readonly early?: Answer;
+  /** Its status is what it was asked for: 503 is not counted as a refusal. */
+  readonly answersByStatus?: true;
+  /** It writes, and looks at what is there first: what the client has sent before it has to be durable by then. */
+  readonly looksFirst?: true;
+  /** It tells how the node is doing, and none of its data: a token for metrics is enough. */
+  readonly holdsNoData?: true;
+  /** Its answer has no end, or is everything that there is, so how long it takes says nothing of the others: it is counted apart from them. */
+  readonly endless?: true;
+}
+
+/** With a handler; what it refuses is `{"error":…}`, or `{"message":…}`. */
+interface PlainRoute extends Common {
+  readonly handle: (handlers: Handlers) => Handler;
+  readonly refusesWith?: "message";
+}
+
+/** With a handler and its schemas, which have one name in v1/operations.ts; what it refuses is a problem of RFC 9457. */
+interface DescribedRoute extends Common {
+  readonly operation: OperationName;
+}
+
+export type Route = PlainRoute | DescribedRoute;
+
+// prettier-ignore
+export const ROUTES: readonly Route[] = [
+  // Other nodes, ours and those that speak the base protocol alone.
+  { method: "GET",    path: "/ping",         who: "anybody",        urgent: true, handle: ({ store }) => store.ping },
+  { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer },
+  { method: "POST",   path: "/replicate",    who: "peer or writer", looksFirst: true, handle: ({ store }) => store.replicate },
+
+  // Whoever runs the node.
+  { method: "GET",    path: "/livez",        who: "anybody", urgent: true, early: ALIVE,   handle: ({ operator }) => operator.alive },
+  { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, early: OPENING, answersByStatus: true, handle: ({ operator }) => operator.ready },
+  { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
+  { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, holdsNoData: true, handle: ({ operator }) => operator.metrics },
+  { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, holdsNoData: true, handle: ({ operator }) => operator.status },
+  { method: "POST",   path: "/scrub",        who: "writer",  handle: ({ operator }) => operator.scrub },
+  { method: "POST",   path: "/repair",       who: "writer",  handle: ({ operator }) => operator.repair },
+  { method: "POST",   path: "/backup",       who: "writer",  endless: true, handle: ({ operator }) => operator.backup },
+  { method: "POST",   path: "/compact",      who: "writer",  handle: ({ operator }) => operator.compact },
+
+  // The base protocol, for clients.
+  { method: "GET",    path: "/store",        who: "reader", waits: true, handle: ({ store }) => store.readAll },
+  { method: "POST",   path: "/store",        who: "writer", waits: true, handle: ({ store }) => store.write },
+  { method: "GET",    path: "/store/key",    who: "reader", waits: true, handle: ({ store }) => store.readKey },
+  { method: "DELETE", path: "/store/key",    who: "writer", waits: true, handle: ({ store }) => store.removeKey },
+  { method: "GET",    path: "/store/hash",   who: "reader", handle: ({ store }) => store.hash },
+
+  // The same for programs that were written for a store with agreement.
+  { method: "POST",   path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.create },
+  { method: "GET",    path: "/key",          who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
+  { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
+
+  // The API under /v1. The document lists it in this order.
+  { method: "GET",    path: "/v1/kv/{key}",           who: "reader", waits: true, operation: "read" },
+  { method: "PUT",    path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "write" },
+  { method: "DELETE", path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "remove" },
+  { method: "POST",   path: "/v1/kv/{key}/touch",     who: "writer", waits: true, operation: "touch" },
+  { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, operation: "list" },
+  { method: "GET",    path: "/v1/count",              who: "reader", waits: true, operation: "count" },
+  { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, looksFirst: true, operation: "removeMany" },
+  { method: "POST",   path: "/v1/read",               who: "reader", waits: true, operation: "readMany" },
+  { method: "POST",   path: "/v1/batch",              who: "writer", waits: true, operation: "batch" },
+  { method: "GET",    path: "/v1/export",             who: "reader", waits: true, operation: "export" },
+  { method: "POST",   path: "/v1/import",             who: "writer", waits: true, looksFirst: true, operation: "import" },
+  { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
+  { method: "GET",    path: "/v1/conflicts",          who: "reader", waits: true, operation: "conflicts" },
+  { method: "GET",    path: "/v1/why/{key}",          who: "reader", waits: true, operation: "why" },
+  { method: "GET",    path: "/v1/watch",              who: "reader", waits: true, endless: true, operation: "watch" },
+  { method: "GET",    path: "/v1/events",             who: "reader", endless: true, operation: "events" },
+  { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, holdsNoData: true, operation: "cluster" },
+  { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, holdsNoData: true, operation: "members" },
+  { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
+  { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
+  { method: "GET",    path: "/openapi.json",          who: "anybody", operation: "document" },
+  { method: "GET",    path: "/docs",                  who: "anybody", operation: "docs" },
+
+  // What browsers load before they have a token to show: the page for people, and the client for programs.
+  { method: "GET",    path: "/",             who: "anybody", urgent: true, handle: ({ page }) => page },
+  { method: "GET",    path: "/client.js",    who: "anybody", handle: ({ clientFile }) => clientFile.code },
+  { method: "GET",    path: "/client.d.ts",  who: "anybody", handle: ({ clientFile }) => clientFile.types },
+];

@@ -1,0 +1,67 @@
+/**
+ * The routes /key, as programs know them that were written for a store with agreement: POST makes a key that must not exist yet, GET reads
+ * it, DELETE removes it. What is refused elsewhere as `{"error":…}` is `{"message":…}` here.
+ *
+ * Without agreement, for now: that a key is new is judged by the node that is asked, in the step that writes it. Two nodes that are asked
+ * at the same moment may both accept.
+ */
+import { ConcordError } from "../../../core/errors.ts";
+import type { Kv } from "../../../core/interface/kv.ts";
+import { membersOf } from "../../../core/json/json-parts.ts";
+import { validateJson } from "../../../core/json/json.ts";
+import { json, Refusal } from "../exchange/answer.ts";
+import type { Bodies } from "../exchange/body.ts";
+import type { Handler } from "../exchange/call.ts";
+import { handedOver } from "../../../net/listener/pipelining.ts";
+import { checkKey, valueField } from "../exchange/value.ts";
+
+export interface KeyRoutes {
+  readonly create: Handler;
+  readonly read: Handler;
+  readonly remove: Handler;
+}
+
+export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
+  return {
+    async create({ incoming, outgoing }) {
+      const pair = pairIn(await bodies.text(incoming));
+      if (pair === undefined) throw new Refusal(400, 'the body must be an object with exactly one key, such as {"key1":"value1"}');
+      const [key, valueText] = pair;
+      checkKey(key);
+      try {
+        const operation = { key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
+        await handedOver(outgoing, kv.write([operation]));
+      } catch (error) {
+        if (error instanceof ConcordError && error.code === "condition-failed") throw new Refusal(409, `key ${key} already exists`);
+        throw error;
+      }
+      return json(`{${JSON.stringify(key)}:${valueText}}`);
+    },
+
+    read({ key }) {
+      checkKey(key, 414);
+      const value = kv.get(key);
+      if (value === undefined) throw missing(key);
+      return json(`{${JSON.stringify(key)}${valueField(value).slice('"value"'.length)}}`);
+    },
+
+    async remove({ key, outgoing }) {
+      checkKey(key, 414);
+      const { changed } = await handedOver(outgoing, kv.write([{ key, value: undefined }]));
+      if (changed[0] !== true) throw missing(key);
+      return json('{"message":"key deleted successfully"}');
+    },
+  };
+}
+
+function missing(key: string): Refusal {
+  return new Refusal(404, `key '${key}' not found`);
+}
+
+/** Undefined when it is not exactly one. Throws `invalid` for what is no JSON. */
+function pairIn(text: string): readonly [key: string, valueText: string] | undefined {
+  const checked = validateJson(text);
+  if (!checked.ok) throw new ConcordError("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`);
+  const pairs = [...(membersOf(checked.text) ?? [])];
+  return pairs.length === 1 ? pairs[0] : undefined;
+}

@@ -1,0 +1,198 @@
+/**
+ * The base protocol, as short as curl can type it: /store, /store/key and /store/hash for clients; /replicate and /ping for nodes that
+ * speak no other.
+ *
+ * Large arrays are written a thousand pairs at a time, so that other requests get their turn in between.
+ */
+import type { IncomingMessage } from "node:http";
+import { ConcordError } from "../../../core/errors.ts";
+import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
+import type { Kv, KvListing, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
+import { answer, json, refusal, Refusal, type Answer } from "../exchange/answer.ts";
+import type { Bodies } from "../exchange/body.ts";
+import type { Handler } from "../exchange/call.ts";
+import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
+import { handedOver, type Placed } from "../../../net/listener/pipelining.ts";
+import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
+
+/** Merges pairs that came by POST /replicate. */
+export type TakePairs = (pairs: readonly Pair[]) => Promise<void>;
+
+export interface StoreRoutes {
+  readonly readKey: Handler;
+  readonly write: Handler;
+  readonly removeKey: Handler;
+  readonly readAll: Handler;
+  readonly hash: Handler;
+  readonly replicate: Handler;
+  readonly ping: Handler;
+}
+
+/** Pairs that become durable together: some ten milliseconds of this thread. */
+const TOGETHER_MAX = 1_000;
+
+/** Rows of one look at the store: even with values of the largest size they fit into memory. */
+const PAGE_ROWS = 100;
+
+/** Text that is made before the socket is given some. */
+const CHUNK_CHARS = 64 * 1024;
+
+/** Parameters that say something. */
+const PAIR_QUERY: ReadonlySet<string> = new Set(["w", "ttl", "token"]);
+const LIST_QUERY: ReadonlySet<string> = new Set(["w", "ttl"]);
+const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
+
+const NOTHING: ReadonlySet<string> = new Set();
+
+const NOT_FOUND = refusal(404, "Key not found");
+
+/** A value of this many bytes or more is put into its answer without becoming a string on the way. */
+const TEXT_MAX = 16 * 1024;
+
+const VALUE_BEGIN = Buffer.from('{"value":');
+const VALUE_END = Buffer.from("}");
+
+export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies): StoreRoutes {
+  const answerKey = (key: string): Answer => {
+    const value = kv.get(key);
+    return value === undefined ? NOT_FOUND : valueAnswer(value);
+  };
+
+  const write: Handler = async ({ incoming, outgoing, query }) => {
+    const options = writeOptions(query);
+    const ttl = query.get("ttl");
+    const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
+    const { operations, isList, ignored } = operationsIn(await bodies.text(incoming), bodies.valueBytesMax, ttlMs);
+    if (isList) {
+      const copies = await writePairs(kv, operations, options, outgoing);
+      return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
+    }
+    const [operation] = operations as [KvOperation];
+    const { copies, tokens } = await handedOver(outgoing, kv.write([withToken(operation, query.get("token"))], options));
+    const more = ignoredField(ignored, query, PAIR_QUERY);
+    return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
+  };
+
+  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Placed): Promise<Answer> => {
+    const operation = { key, value: undefined, token: query.get("token") };
+    const { changed, copies, tokens } = await handedOver(outgoing, kv.write([operation], writeOptions(query)));
+    if (changed[0] !== true) return NOT_FOUND;
+    const more = ignoredField(NOTHING, query, DELETE_QUERY);
+    return json(`{"key":${JSON.stringify(key)},"deleted":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
+  };
+
+  return {
+    readKey({ incoming, query }) {
+      const inQuery = query.get("key");
+      if (inQuery === undefined) return keyInBody(bodies, incoming).then(answerKey);
+      checkKey(inQuery, 414);
+      return answerKey(inQuery);
+    },
+
+    write,
+
+    async removeKey({ incoming, outgoing, query }) {
+      const inQuery = query.get("key");
+      if (inQuery !== undefined) checkKey(inQuery, 414);
+      return remove(inQuery ?? (await keyInBody(bodies, incoming)), query, outgoing);
+    },
+
+    readAll: () => answer(streamAll(kv), { "content-type": "application/json" }),
+
+    hash: () => json(`{"hash":"${kv.hash()}"}`),
+
+    async replicate({ incoming }) {
+      const { pairs } = pairsIn(await bodies.text(incoming), bodies.valueBytesMax);
+      await takePairs(pairs);
+      return json('{"message":"Key-value pair replicated successfully"}');
+    },
+
+    ping: () => json('{"message":"pong"}'),
+  };
+}
+
+/** `{"value":…}`. */
+function valueAnswer(value: KvValue): Answer {
+  if (value.contentType === "" && value.value.length >= TEXT_MAX) return json(Buffer.concat([VALUE_BEGIN, value.value, VALUE_END]));
+  return json(`{${valueField(value)}}`);
+}
+
+/** Each property by its name: what a spread makes is read more slowly, in the path of every write. */
+function withToken({ key, value, contentType = "", validated = false, ttlMs }: KvOperation, token: string | undefined): KvOperation {
+  return { key, value, contentType, validated, ttlMs, token };
+}
+
+/** Returns how many nodes hold all of them. */
+async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Placed): Promise<number> {
+  let copies = Infinity;
+  for (let from = 0; from < all.length; from += TOGETHER_MAX) {
+    const written = writeSome(kv, all.slice(from, from + TOGETHER_MAX), options, from);
+    const isLast = from + TOGETHER_MAX >= all.length;
+    const receipt = await (isLast ? handedOver(outgoing, written) : written);
+    copies = Math.min(copies, receipt.copies);
+  }
+  return copies === Infinity ? 1 : copies;
+}
+
+/** A list is not written as a whole: when it stops on the way, the client has to know at which pair, and how far it came. */
+async function writeSome(kv: Kv, some: readonly KvOperation[], options: KvWriteOptions, before: number): Promise<KvReceipt> {
+  try {
+    return await kv.write(some, options);
+  } catch (error) {
+    if (!(error instanceof ConcordError) || (before === 0 && error.operation === undefined)) throw error;
+    const { code, message, operation: at } = error;
+    const problem = at === undefined ? message : inPair(message, before + at, some[at]?.key);
+    throw new ConcordError(code, before === 0 ? problem : `${problem} (the first ${before} pairs are stored)`, { cause: error });
+  }
+}
+
+/** `,"ignored":[…]`, or nothing: what was sent and has changed nothing. */
+function ignoredField(properties: ReadonlySet<string>, query: ReadonlyMap<string, string>, known: ReadonlySet<string>): string {
+  if (properties.size === 0 && query.size === 0) return "";
+  const ignored = new Set(properties);
+  for (const name of query.keys()) if (!known.has(name)) ignore(ignored, name);
+  return ignored.size === 0 ? "" : `,"ignored":${JSON.stringify([...ignored])}`;
+}
+
+async function keyInBody(bodies: Bodies, incoming: IncomingMessage): Promise<string> {
+  const text = await bodies.text(incoming);
+  if (text === "") throw new Refusal(400, '"key" is missing: send {"key":"hello"} as the body, or ?key=hello');
+  const parsed = parsePair(text, { valueNeeded: false });
+  if (!parsed.ok) throw badJson(parsed);
+  checkKey(parsed.key);
+  return parsed.key;
+}
+
+function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
+  const w = query.get("w");
+  if (w === undefined) return {};
+  if (!/^[1-9][0-9]{0,3}$/.test(w))
+    throw new Refusal(400, `"w" is ${JSON.stringify(w)}; it says how many nodes must hold the write: 1 or more`);
+  return { copies: Number(w) };
+}
+
+/** The store as one array. Each pull reads some pages and waits for the socket: memory stays the same whatever the store's size. */
+function streamAll(kv: Kv): ReadableStream<Uint8Array> {
+  let cursor: string | undefined;
+  let separator = "[";
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
+    let text = "";
+    do {
+      const page: KvListing = kv.list({ limit: PAGE_ROWS, ...(cursor === undefined ? {} : { after: cursor }) });
+      for (const { key, value } of page.entries) {
+        text += `${separator}{"key":${JSON.stringify(key)},${valueField(value)}${lifeField(value)}}`;
+        separator = ",\n";
+      }
+      cursor = page.cursor;
+    } while (cursor !== undefined && text.length < CHUNK_CHARS);
+    if (cursor === undefined) text += separator === "[" ? "[]\n" : "]\n";
+    controller.enqueue(Buffer.from(text, "utf8"));
+    if (cursor === undefined) controller.close();
+  };
+  return new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 1 });
+}
+
+/** What is left of its life, as POST /store takes it back. */
+function lifeField({ expiresInMs }: KvValue): string {
+  return expiresInMs === undefined ? "" : `,"ttl":${Math.max(1, expiresInMs) / 1000}`;
+}

@@ -1,0 +1,46 @@
+/**
+ * The changes of this node as events, for those who watch keys. We only begin to remember them with the first watcher: a node that nobody
+ * watches pays nothing.
+ */
+import type { Kv, KvEvent } from "../../../core/interface/kv.ts";
+import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
+import { etagOf } from "./conditions.ts";
+import { expiresIn, valueField } from "../exchange/value.ts";
+
+export interface FeedLimits extends EventLogLimits {
+  /** A value of more bytes is named in its event and not sent with it. */
+  readonly valueBytesMax: number;
+}
+
+export const FEED_LIMITS: FeedLimits = {
+  /** Half a minute of a busy node, and hours of a quiet one. */
+  eventsMax: 16_384,
+  /** What one node may spend on those who were away for a moment. */
+  bytesMax: 16 * 1024 * 1024,
+  /** A quarter of what may wait for one watcher (http/event-stream.ts). */
+  valueBytesMax: 1024 * 1024,
+};
+
+export interface FeedEvent extends LoggedEvent {
+  readonly key: string;
+}
+
+export function createFeed(kv: Pick<Kv, "watch">, limits: FeedLimits = FEED_LIMITS): EventLog<FeedEvent> {
+  const log = createEventLog<FeedEvent>(limits);
+  kv.watch("", (event) => {
+    log.add((id, number) => ({ number, key: event.key, bytes: Buffer.from(render(event, id, limits.valueBytesMax), "utf8") }));
+  });
+  return log;
+}
+
+function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax: number): string {
+  const about = { key, token, etag: value === undefined ? undefined : etagOf(value.tag) };
+  let data = JSON.stringify(about);
+  if (value !== undefined) {
+    const siblings = value.siblings > 1 ? value.siblings : undefined;
+    const bytes = value.value.length;
+    data = `${data.slice(0, -1)},${JSON.stringify({ siblings, bytes, expiresIn: expiresIn(value) }).slice(1)}`;
+    if (bytes <= valueBytesMax) data = `${data.slice(0, -1)},${valueField(value)}}`;
+  }
+  return renderEvent(id, kind, data);
+}

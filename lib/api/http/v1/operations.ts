@@ -1,0 +1,118 @@
+/** All operations of the API under /v1, by the names that the table of routes has for them, and the document that is made of both. */
+import { answer, json, type Answer } from "../exchange/answer.ts";
+import { createBatch } from "./batch.ts";
+import { createClusterView } from "./cluster.ts";
+import { createForget, createLeave, createMemberList } from "./members.ts";
+import { createConflicts } from "./conflicts.ts";
+import { createCount } from "./count.ts";
+import { DOCS_HEADERS, renderDocs } from "./openapi/docs.ts";
+import { createEvents } from "./events.ts";
+import { createExport } from "./bulk/export.ts";
+import { createImport } from "./bulk/import.ts";
+import { createIncrement } from "./increment.ts";
+import { createList } from "./list.ts";
+import { describeApi, type DescribedRoute, type OpenApi } from "./openapi/openapi.ts";
+import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import { PLAIN_ROUTES } from "./openapi/base-routes.ts";
+import { createRead } from "./read.ts";
+import { createReadMany } from "./bulk/read-many.ts";
+import { createRemoveMany } from "./bulk/remove-many.ts";
+import { createWatch } from "./watch.ts";
+import { createWhy } from "./why.ts";
+import { createWrites } from "./write.ts";
+
+export type OperationName =
+  | "read"
+  | "write"
+  | "remove"
+  | "touch"
+  | "increment"
+  | "list"
+  | "count"
+  | "removeMany"
+  | "readMany"
+  | "batch"
+  | "export"
+  | "import"
+  | "conflicts"
+  | "why"
+  | "watch"
+  | "events"
+  | "cluster"
+  | "members"
+  | "leave"
+  | "forget"
+  | "document"
+  | "docs";
+
+export type Operations = Readonly<Record<OperationName, Operation>>;
+
+/** A row of the table, as far as the document tells of it. */
+export interface TableRow extends Omit<DescribedRoute, "operation"> {
+  readonly operation?: OperationName;
+}
+
+export interface DocumentDeps {
+  /** The table of routes. */
+  readonly routes: readonly TableRow[];
+  /** Of the program. */
+  readonly version: string;
+  /** Clients show a token. */
+  readonly needsToken: boolean;
+}
+
+export function createOperations(deps: OperationDeps, { routes, version, needsToken }: DocumentDeps): Operations {
+  let described: OpenApi | undefined;
+  const document = (): OpenApi => {
+    return (described ??= describeApi(describeRoutes(routes, operations), version, needsToken));
+  };
+  const operations: Operations = {
+    read: createRead(deps),
+    ...createWrites(deps),
+    increment: createIncrement(deps),
+    list: createList(deps),
+    count: createCount(deps),
+    removeMany: createRemoveMany(deps),
+    readMany: createReadMany(deps),
+    batch: createBatch(deps),
+    export: createExport(deps),
+    import: createImport(deps),
+    conflicts: createConflicts(deps),
+    why: createWhy(deps),
+    watch: createWatch(deps),
+    events: createEvents(deps),
+    cluster: createClusterView(deps),
+    members: createMemberList(deps),
+    leave: createLeave(deps),
+    forget: createForget(deps),
+    document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (mount) =>
+      json(JSON.stringify({ ...document(), servers: [{ url: mount === "" ? "/" : mount }] })),
+    ),
+    docs: createPage("This API as a page for people", "text/html", "/docs", () => answer(renderDocs(document()), DOCS_HEADERS)),
+  };
+  return operations;
+}
+
+/** Those under /v1 first, then the others that are for clients. */
+function describeRoutes(routes: readonly TableRow[], operations: Operations): readonly DescribedRoute[] {
+  const under = routes.flatMap(({ operation, ...route }) =>
+    operation === undefined ? [] : [{ ...route, operation: operations[operation] }],
+  );
+  const others = Object.entries(PLAIN_ROUTES).flatMap(([name, operation]) => {
+    const route = routes.find(({ method, path }) => name === `${method} ${path}`);
+    return route === undefined ? [] : [{ ...route, operation, refusesWith: route.refusesWith ?? ("error" as const) }];
+  });
+  return [...under, ...others];
+}
+
+function createPage(summary: string, type: string, path: string, make: (mount: string) => Answer): Operation {
+  return createOperation({
+    summary,
+    query: {},
+    headers: {},
+    answers: { 200: { description: "The document.", content: { [type]: undefined } } },
+    problems: [],
+    example: `curl localhost:8001${path}`,
+    handle: ({ mount }) => make(mount),
+  });
+}

@@ -1,0 +1,147 @@
+/**
+ * The clients that speak the Redis protocol with one node. Their limits are those of HTTP where the two can be compared: so many at once, and whoever has
+ * stopped reading, or sends half a command and no more, is cut off. An idle client stays, as it does with Redis.
+ */
+import type { Socket } from "node:net";
+import { takeFromHttp } from "../../net/listener/hand-off.ts";
+import type { PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
+import { COMMANDS } from "../commands/commands.ts";
+import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
+import { readDirectly } from "./direct-socket.ts";
+import { firstOfRedis } from "./listener.ts";
+import { createGatheredWrites } from "./gathered.ts";
+import { SESSION_COMMANDS, type AboutCommand, type AboutNode } from "./session.ts";
+
+export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
+  readonly about: Pick<AboutNode, "version" | "port" | "isDurable">;
+  readonly valueBytesMax: number;
+  readonly kv: PlainReads & SeparateWrites;
+  /** Aborted when the node begins to stop. */
+  readonly stopping: AbortSignal;
+}
+
+export interface RedisServer {
+  /** Takes a connection that HTTP cannot understand, if it speaks the Redis protocol. */
+  readonly take: (error: Error, socket: Socket) => boolean;
+  /** The tokens have changed. */
+  lookAgain(): void;
+  readonly connections: number;
+  readonly counts: Readonly<CommandCounts>;
+}
+
+const CONNECTIONS_MAX = 900;
+
+/** A key and its value, and as much again for the other keys of an MSET: as much as a body of HTTP has. */
+const COMMAND_BYTES_MAX = 10 * 1024 * 1024;
+const ARGUMENTS_MAX = 100_000;
+
+const LOOK_EVERY_MS = 1_000;
+
+/** Without a byte taken of an answer, or brought of a command that has begun; and to show a token. */
+const STALLED_LOOKS = 10;
+
+/** What is under way when the node stops has this long. */
+const LAST_ANSWER_MS = 6_000;
+
+interface Watched {
+  readonly connection: Connection;
+  /** Bytes that came and went until the last look. */
+  moved: number;
+  looks: number;
+}
+
+export function createRedisServer(deps: RedisDeps): RedisServer {
+  const { store, access, gate, log, stopping, valueBytesMax } = deps;
+  const { kv } = store.values;
+  const startedMs = performance.now();
+  const sockets = new Map<Socket, Watched>();
+  const about: AboutNode = {
+    ...deps.about,
+    uptimeMs: () => performance.now() - startedMs,
+    connections: () => sockets.size,
+    keys: () => kv.status().keys,
+    peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
+    commands: new Map<string, AboutCommand>([...COMMANDS, ...SESSION_COMMANDS.map((command) => [command.name, command] as const)]),
+  };
+  const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
+  const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
+  const connectionDeps: ConnectionDeps = {
+    counts,
+    store,
+    reads: deps.kv,
+    writes: createGatheredWrites(deps.kv),
+    access,
+    gate,
+    about,
+    log,
+    limits,
+  };
+  let lastId = 0;
+  let timer: NodeJS.Timeout | undefined;
+
+  const forget = (socket: Socket): void => {
+    sockets.delete(socket);
+    if (sockets.size > 0) return;
+    clearInterval(timer);
+    timer = undefined;
+  };
+  stopping.addEventListener("abort", () => {
+    for (const { connection } of sockets.values()) connection.end();
+    setTimeout(() => cutAll(sockets), LAST_ANSWER_MS).unref();
+  });
+
+  return {
+    counts,
+    take(error, socket) {
+      const packet = firstOfRedis(error, socket);
+      if (packet === undefined) return false;
+      takeFromHttp(socket);
+      socket.on("error", () => socket.destroy());
+      const problem = access?.whyNot(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
+      if (problem !== undefined || stopping.aborted) {
+        socket.end(`-${problem ?? "LOADING this node is stopping; ask another one"}\r\n`, () => socket.destroy());
+        return true;
+      }
+      const connection = new Connection(++lastId, socket, connectionDeps);
+      sockets.set(socket, { connection, moved: 0, looks: 0 });
+      timer ??= setInterval(() => look(sockets), LOOK_EVERY_MS);
+      socket.on("close", () => forget(socket));
+      socket.on("end", () => connection.finish());
+      readDirectly(socket, (more) => connection.take(more));
+      connection.take(packet);
+      return true;
+    },
+    lookAgain() {
+      for (const { connection } of sockets.values()) connection.lookAgain();
+    },
+    get connections() {
+      return sockets.size;
+    },
+  };
+}
+
+function look(sockets: ReadonlyMap<Socket, Watched>): void {
+  for (const [socket, watched] of sockets) {
+    const { connection } = watched;
+    const moved = socket.bytesRead + bytesTakenOf(socket);
+    // What the node itself is at work on has its own deadlines.
+    const waits = socket.writableLength > 0 || connection.isStranger || connection.isStalled;
+    if (moved !== watched.moved || !waits) Object.assign(watched, { moved, looks: 0 });
+    else if (++watched.looks >= STALLED_LOOKS) socket.destroy();
+  }
+}
+
+interface Handle {
+  /** Bytes that the system has not taken yet. */
+  readonly writeQueueSize?: number;
+}
+
+/** `bytesWritten` counts a large answer when it is begun. */
+function bytesTakenOf(socket: Socket): number {
+  const { _handle: handle } = socket as Socket & { readonly _handle?: Handle | null };
+  return socket.bytesWritten - (handle?.writeQueueSize ?? 0);
+}
+
+function cutAll(sockets: ReadonlyMap<Socket, Watched>): void {
+  for (const socket of sockets.keys()) socket.destroy();
+}

@@ -1,0 +1,403 @@
+/**
+ * The key-value interface of a node (face/kv.ts), which HTTP, the console and embedding programs call.
+ *
+ * It checks keys, tokens and values where they come in. Reads go straight to the storage and show what is durable; writes go to the node's
+ * inbox.
+ */
+import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, plainValueIn, siblingsIn } from "../../core/data/codec.ts";
+import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { storeHash } from "../../core/data/digest.ts";
+import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { ConcordError } from "../../core/errors.ts";
+import { validateJson } from "../../core/json/json.ts";
+import type { Changed, LocalWrite } from "../../core/store/change.ts";
+import type { Kv, KvEvent, KvOperation, KvReceipt, NodeStatus, PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
+import { ENTRY, entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import type { Clock, Storage } from "../../core/ports.ts";
+import { decimalOf, PLACES_MAX } from "../../core/policy/decimal.ts";
+import type { PolicyName } from "../../core/policy/names.ts";
+import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
+import { policyProblem } from "../../core/policy/policy.ts";
+import { mergesByParts } from "../../core/policy/stored.ts";
+import { refuseIfWaiting } from "../../core/store/quarantine.ts";
+import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
+import { checkBytes } from "../../core/json/text.ts";
+import type { MemberView } from "../../core/interface/status.ts";
+import { decodeToken } from "../../core/data/token.ts";
+import { entryToFind } from "../../core/rows/row-table.ts";
+import { valueAt } from "../../core/rows/walk.ts";
+import { countKeys, listKeys, waitingIn, listConflicts } from "./kv-list.ts";
+import { explain, holdersOf } from "./kv-why.ts";
+import { show, showEach, tokenOf, WriteReceipt, refusalOf, type ShowOptions } from "./kv-view.ts";
+import type { Node } from "./node.ts";
+import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
+import type { Member, Operation } from "../replica/replica.ts";
+
+export interface KvDeps {
+  readonly node: Node;
+  readonly storage: Storage;
+  readonly clock: Clock;
+  readonly name: string;
+  readonly address: string;
+  /** The largest value in bytes that a client may write here. Values from peers may be larger. */
+  readonly valueBytesMax?: number;
+  /** Called when a watcher throws. Without it the error is thrown again as an uncaught one. */
+  readonly onWatcherError?: (error: unknown) => void;
+  /** Runs something after so many milliseconds. Without it, who asks for a repair waits until it ends. */
+  readonly later?: Later;
+  /** Which side connects, if only one can. */
+  readonly sideOf?: (peer: string) => MemberView["connects"];
+}
+
+/** The interface, and what the node has to tell it. */
+export interface NodeKv extends Kv, PlainReads, SeparateWrites {
+  onChanges(changes: readonly Changed[]): void;
+  onArrivals(keys: readonly EntryKey[]): void;
+  onEvent(event: ReplicaEvent): void;
+}
+
+/** Values of so many bytes may wait to be stored: a second or two of a disk's work. One request is always taken. */
+const WAITING_BYTES_MAX = 128 * 1024 * 1024;
+
+const TOO_MUCH_WAITS = `writes of ${WAITING_BYTES_MAX} bytes wait for the disk or for other nodes already; try again`;
+
+export function createKv(deps: KvDeps): NodeKv {
+  const { node, storage, clock, valueBytesMax = ENTRY_BYTES_MAX } = deps;
+  const store = node.replica.store;
+  const { policies } = store;
+  const { digestKey } = store.options;
+  const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
+  const desk = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));
+  let waitingBytes = 0;
+  const receipts = new Map<string, RepairReceipt>();
+  let lastRepair: RepairReceipt | undefined;
+  let lastAnswered: SentTotal | undefined;
+
+  const recordOf = (key: EntryKey): Uint8Array | undefined => {
+    try {
+      return storage.get(entryToFind(key));
+    } catch (error) {
+      throw afterDamage(node, error);
+    }
+  };
+
+  const read = (key: EntryKey): Siblings => {
+    const record = recordOf(key);
+    if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);
+    return record === undefined ? NO_SIBLINGS : decodeSiblings(record);
+  };
+
+  const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs });
+  const showingLasting: ShowOptions = { digestKey, policies, nowMs: 0 };
+
+  return {
+    get(key) {
+      const bytes = checkKey(key);
+      const siblings = read(bytes);
+      // Most values never expire, and to read the clock takes as long as to decode one.
+      return show(siblings.some(expires) ? showing() : showingLasting, bytes, siblings);
+    },
+
+    plain(key) {
+      const record = recordOf(checkKey(key));
+      if (record !== undefined) return plainValueIn(record);
+      return store.quarantine.isUsed ? undefined : null;
+    },
+
+    expect: (keys) => storage.expect?.(ENTRY, keys),
+
+    siblings(key) {
+      const bytes = checkKey(key);
+      return showEach(showing(), bytes, read(bytes));
+    },
+
+    async refresh(key, { copies, token }) {
+      const bytes = checkKey(key);
+      const seen = token === undefined ? [] : decodeToken(digestKey, bytes, token);
+      const result = await node.read(bytes, copies, seen);
+      if (!result.ok) throw result.error;
+      return result.copies;
+    },
+
+    async write(operations, options = {}): Promise<KvReceipt> {
+      const { wallMs } = clock.now();
+      const translated: Operation[] = [];
+      const keys: EntryKey[] = [];
+      let bytes = 0;
+      for (let at = 0; at < operations.length; at++) {
+        const operation = translate(operations[at]!, at, wallMs);
+        translated.push(operation);
+        keys.push(operation.key);
+        bytes += operation.write?.value.length ?? 0;
+      }
+      addWaiting(bytes);
+      try {
+        const result = await node.write(translated, options.copies ?? 1, options.local);
+        if (!result.ok) throw refusalOf(result, digestKey, keys);
+        return new WriteReceipt(digestKey, keys, result.dots, result.copies);
+      } finally {
+        waitingBytes -= bytes;
+      }
+    },
+
+    async writeEach(operations) {
+      const { wallMs } = clock.now();
+      const translated: Operation[] = [];
+      let refusals: ConcordError[] | undefined;
+      let bytes = 0;
+      for (let at = 0; at < operations.length; at++) {
+        try {
+          const operation = translate(operations[at]!, at, wallMs);
+          translated.push(operation);
+          bytes += operation.write?.value.length ?? 0;
+        } catch (error) {
+          if (!(error instanceof ConcordError)) throw error;
+          (refusals ??= new Array<ConcordError>(operations.length))[at] = error;
+        }
+      }
+      addWaiting(bytes);
+      try {
+        const result = await node.writeEach(translated);
+        if (!result.ok) throw result.error;
+        return refusals === undefined ? result.refusals : inPlaces(refusals, result.refusals);
+      } finally {
+        waitingBytes -= bytes;
+      }
+    },
+
+    list: (options) =>
+      refuseDamaged(node, () => {
+        const listing = listKeys(storage, showing(), options);
+        return store.quarantine.isUsed ? { ...listing, waiting: waitingIn(storage, options, listing.cursor) } : listing;
+      }),
+
+    count: (options) => refuseDamaged(node, () => countKeys(storage, options)),
+
+    conflicts: (options) => refuseDamaged(node, () => listConflicts(storage, showing(), options)),
+
+    why(key) {
+      const bytes = checkKey(key);
+      return explain({ showing: showing(), key: bytes, siblings: read(bytes), gone: store.recentRemovals.of(bytes) });
+    },
+
+    async holders(key) {
+      const bytes = checkKey(key);
+      const looked = await node.askHolders(bytes);
+      if (!looked.ok) throw looked.error;
+      return holdersOf(deps, read(bytes), node.replica.membership.members(), looked.held ?? []);
+    },
+
+    watch(prefix, listener) {
+      const watcher = { prefix: keyToBytes(prefix), listener };
+      watchers.add(watcher);
+      return () => watchers.delete(watcher);
+    },
+
+    status: (): NodeStatus => ({
+      name: deps.name,
+      address: deps.address,
+      keys: store.durable.keyCount,
+      count: store.durable.count,
+      hash: storeHash(store.durable.root, store.durable.count),
+      incarnations: store.context.incarnationCount,
+      exceptions: store.context.exceptionCount,
+      peers: node.replica.membership.members().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
+      ...repairsNow(node.replica, clock.now()),
+      sketchReady: node.replica.sketchReady,
+      lastRepair,
+      repairs: [...receipts.values()],
+      lastSent:
+        lastAnswered === undefined
+          ? undefined
+          : { peer: lastAnswered.peer, entries: lastAnswered.entries, bytes: lastAnswered.bytes, atMs: lastAnswered.atMs },
+      scrub: node.replica.scrubber.view(),
+      stopped: node.stopped?.message,
+    }),
+
+    repair: (peer) => desk.repair(peer),
+    compare: (peer) => desk.compare(peer),
+    scrub: () => node.scrub("asked"),
+
+    hash: () => storeHash(store.durable.root, store.durable.count),
+
+    onChanges(changes) {
+      if (watchers.size > 0) for (const change of changes) tellOf(change);
+    },
+
+    onArrivals(keys) {
+      if (watchers.size === 0) return;
+      for (const key of keys) {
+        const record = valueAt(storage, entryAt(key));
+        if (record !== "damaged") tellOf({ key, before: NO_SIBLINGS, after: siblingsIn(record) });
+      }
+    },
+
+    onEvent(event) {
+      if (event.kind === "repair-ended") {
+        keepReceipt(receipts, event.receipt);
+        lastRepair = newestUsefulRepair(event.receipt, lastRepair);
+      }
+      desk.onEvent(event);
+      if (event.kind === "lost-deleted") tell(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
+      if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
+    },
+  };
+
+  /** Values of so many bytes begin to wait; whoever calls takes them off again. Throws `overloaded`. */
+  function addWaiting(bytes: number): void {
+    if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", TOO_MUCH_WAITS);
+    waitingBytes += bytes;
+  }
+
+  function tellOf({ key, before, after }: Changed): void {
+    if (after.length === 0 && before.length === 0) return;
+    const nowMs = clock.now().wallMs;
+    const value = show({ digestKey, policies, nowMs }, key, after);
+    // What came, had expired on its way, and replaced nothing, was never there for anybody.
+    if (value === undefined && before.length === 0) return;
+    const kind = value !== undefined ? "put" : hasExpired(before, after, nowMs) ? "expire" : "delete";
+    tell(key, { kind, value, token: tokenOf(digestKey, key, after) });
+  }
+
+  function tell(key: EntryKey, about: Omit<KvEvent, "key">): void {
+    const event: KvEvent = { ...about, key: keyFromBytes(key) };
+    for (const watcher of watchers) if (key.startsWith(watcher.prefix)) call(watcher.listener, event, deps.onWatcherError);
+  }
+
+  function translate(operation: KvOperation, at: number, nowMs: number): Operation {
+    const key = checkKey(operation.key);
+    const seen = operation.beside === true ? [] : undefined;
+    const observed = operation.token === undefined ? seen : decodeToken(digestKey, key, operation.token);
+    const { condition } = operation;
+    if (operation.touch === true) return { key, write: undefined, touch: { expiresAtMs: expiryOf(operation.ttlMs, nowMs) }, condition };
+    if (operation.increment !== undefined) return { key, write: incrementOf(operation, nowMs), condition };
+    if (operation.increments !== undefined) return { key, write: incrementsOf(operation, policies.of(key), nowMs), condition };
+    if (operation.value === undefined) return { key, write: undefined, observed, condition };
+    const contentType = operation.contentType ?? "";
+    checkBytes(operation.value, contentType === "", valueBytesMax, at);
+    if (contentType === "" && operation.validated !== true) checkJson(operation.value);
+    // A character takes three bytes at the most.
+    if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
+      throw new ConcordError("invalid", `a content type has ${NAME_BYTES_MAX} bytes at most`);
+    // What a peer of the base protocol holds is taken as it is; a client is told.
+    const policy = operation.beside === true ? "latest" : policies.of(key);
+    const { value, parts, writtenMs } = operation;
+    const problem = policyProblem(policy, { contentType, value }) ?? (parts && policyProblem(parts, { contentType, value }));
+    if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
+    const expiries = operation.partTtlsMs && new Map([...operation.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
+    const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
+    return { key, write: { contentType, value, expiresAtMs, observed, parts, expiries, writtenMs }, condition };
+  }
+}
+
+/** `refused`: those that were not even asked for; the others follow one another in `asked`. */
+function inPlaces(
+  refused: readonly (ConcordError | undefined)[],
+  asked: readonly (ConcordError | undefined)[] = [],
+): (ConcordError | undefined)[] {
+  let next = 0;
+  return Array.from(refused, (error) => error ?? asked[next++]);
+}
+
+/** If the record is damaged, the reader is refused, and everything that is stored is checked. */
+function refuseDamaged<T>(node: Node, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw afterDamage(node, error);
+  }
+}
+
+/** What is thrown then. */
+function afterDamage(node: Node, error: unknown): unknown {
+  if (!(error instanceof DamagedRecordError)) return error;
+  node.scrub("damage");
+  return damagedNow(error);
+}
+
+function expires(sibling: Sibling): boolean {
+  return sibling.expiresAtMs !== 0 || (sibling.contentType !== "" && mergesByParts(sibling));
+}
+
+/** The key as a byte string. Throws `invalid` or `too-large`. */
+export function checkKey(key: string): EntryKey {
+  if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
+  const bytes = keyToBytes(key);
+  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; ${KEY_BYTES_MAX} are the most`);
+  return bytes;
+}
+
+/** Throws `invalid`. */
+function incrementOf({ increment, ttlMs }: KvOperation, nowMs: number): LocalWrite {
+  checkIncrement(increment);
+  return { contentType: "", value: NO_BYTES, expiresAtMs: expiryOf(ttlMs, nowMs), increment };
+}
+
+/** Throws `invalid`. */
+function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyName, nowMs: number): LocalWrite {
+  const problem = policyProblem(policy, { contentType: "", value: Buffer.from("{}") });
+  if (problem !== undefined) throw new ConcordError("invalid", problem);
+  for (const by of given!.values()) checkIncrement(by);
+  const increments = new Map([...given!].map(([name, by]) => [name, String(by)]));
+  // So much room it may take.
+  const value = Buffer.from(JSON.stringify([...increments]), "utf8");
+  return { contentType: "", value, expiresAtMs: expiryOf(ttlMs, nowMs), increments };
+}
+
+function checkIncrement(by: number | string | undefined): void {
+  if (typeof by === "string" && decimalOf(by) === undefined)
+    throw new ConcordError("invalid", `what is added is a number with ${PLACES_MAX} places after the point at most`);
+  if (typeof by !== "string" && !Number.isSafeInteger(by))
+    throw new ConcordError("invalid", "what is added is a whole number, of 2^53 - 1 at most");
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+function expiryOf(ttlMs: number | undefined, nowMs: number): number {
+  if (ttlMs === undefined) return 0;
+  if (!(ttlMs > 0 && ttlMs <= TTL_MAX_MS)) throw new ConcordError("invalid", "the time to live must be over 0 and at most a hundred years");
+  return Math.ceil(nowMs + ttlMs);
+}
+
+function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
+  if (ttlMs === undefined) return 0;
+  if (!(ttlMs > 0 && ttlMs <= PART_TTL_MS_MAX))
+    throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
+  return Math.ceil(nowMs + ttlMs);
+}
+
+const TTL_MAX_MS = 100 * 366 * 86_400_000;
+
+/** Whether the key shows nothing only because its values have expired. */
+function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolean {
+  return siblings.length > 0 || before.every((sibling) => isExpired(sibling, nowMs));
+}
+
+function viewMember(member: Member, monotonicMs: number, connects: MemberView["connects"]): MemberView {
+  const { address, name, status, listed, sinceMs, roundTripMs } = member;
+  const why = status === "dead" ? member.whyDown : undefined;
+  const inSync = member.summary === undefined ? undefined : member.differed === 0;
+  return { address, name, status, listed, sinceMs, roundTripMs, inSync, lagMs: member.lagMs(monotonicMs), why, connects };
+}
+
+/** An error of a watcher must not disturb the node. It is reported as one of the program. */
+function call(listener: (event: KvEvent) => void, event: KvEvent, onError = rethrowLater): void {
+  try {
+    listener(event);
+  } catch (error) {
+    onError(error);
+  }
+}
+
+function rethrowLater(error: unknown): void {
+  queueMicrotask(() => {
+    throw error;
+  });
+}
+
+function checkJson(value: Uint8Array): void {
+  const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
+  if (!checked.ok)
+    throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); give its content type when it is something else`);
+}

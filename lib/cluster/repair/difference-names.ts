@@ -1,0 +1,67 @@
+/**
+ * The names of keys that differ, for a person who compares two nodes. A sketch shows which writes only one side holds. For those of this node its
+ * own index has the keys; the peer is asked for the entries of its own.
+ */
+import { siblingsIn } from "../../core/data/codec.ts";
+import { Context } from "../../core/data/context.ts";
+import { dotKey, type Dot } from "../../core/data/dot.ts";
+import { indexAt, keyFromBytes, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
+import type { DifferingKeys } from "../../core/interface/status.ts";
+import type { WireEntry } from "../../core/wire/message.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Decoded } from "./decoding.ts";
+
+/** Of each kind. */
+const NAMES_MAX = 100;
+
+/** The values come along with their names. A few large ones leave room for fewer names. */
+export const NAMES_BYTES_MAX = 256 * 1024;
+
+export class DifferenceNames {
+  readonly #ours: { readonly removes: readonly string[]; readonly peerReceives: readonly string[] };
+  readonly #missing: readonly Dot[];
+  readonly #superseded: readonly Dot[];
+
+  constructor(store: Store, { drops, news, missing, superseded }: Decoded) {
+    const namesOf = (dots: Iterable<Dot>): string[] =>
+      named(first(dots), ({ incarnation, counter }) => {
+        const row = store.reader.get(indexAt(incarnation, counter));
+        return row === undefined ? undefined : keyOfRow(row);
+      });
+    this.#ours = { removes: namesOf(drops.dots()), peerReceives: namesOf(news.dots()) };
+    this.#missing = first(missing.dots());
+    this.#superseded = first(superseded);
+  }
+
+  /** Writes whose keys only the peer knows; undefined when there are none. */
+  get wanted(): Context | undefined {
+    const dots = [...this.#missing, ...this.#superseded];
+    return dots.length === 0 ? undefined : Context.of(dots);
+  }
+
+  /** `entries`: what the peer has answered. Throws `malformed`. */
+  with(entries: readonly WireEntry[]): DifferingKeys {
+    const keys = new Map<string, EntryKey>();
+    for (const { key, record } of entries) for (const { dot } of siblingsIn(record)) keys.set(dotKey(dot.incarnation, dot.counter), key);
+    const namesOf = (dots: readonly Dot[]): string[] => named(dots, (dot) => keys.get(dotKey(dot.incarnation, dot.counter)));
+    return {
+      here: { receives: namesOf(this.#missing), removes: this.#ours.removes },
+      peer: { receives: this.#ours.peerReceives, removes: namesOf(this.#superseded) },
+    };
+  }
+}
+
+/** Each name once: a key may hold several values. */
+function named(dots: readonly Dot[], keyOf: (dot: Dot) => EntryKey | undefined): string[] {
+  const keys = new Set(dots.map(keyOf).filter((key) => key !== undefined));
+  return [...keys].sort().map((key) => keyFromBytes(key));
+}
+
+function first(dots: Iterable<Dot>): Dot[] {
+  const taken: Dot[] = [];
+  for (const dot of dots) {
+    if (taken.length >= NAMES_MAX) break;
+    taken.push(dot);
+  }
+  return taken;
+}

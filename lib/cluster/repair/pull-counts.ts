@@ -1,0 +1,62 @@
+/** Counts what a repair has cost so far and what it has brought, for its receipt. */
+import type { MergeOutcome } from "../../core/store/change.ts";
+import { holds } from "../../core/data/entry.ts";
+import { encodeFrame, entriesBytes } from "../../core/wire/frame.ts";
+import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
+import type { RepairReceipt } from "../../core/interface/output.ts";
+
+export type PullFigures = Pick<
+  RepairReceipt,
+  "requests" | "differences" | "entriesIn" | "peerLacks" | "dropped" | "kept" | "bytesIn" | "bytesOut" | "entryBytesIn"
+>;
+
+/** Each request says who asks: a lasting id, always as long (core/extras.ts). */
+const ASKER = { id: "\0".repeat(8) };
+
+export class PullCounts {
+  requests = 0;
+  differences = 0;
+  entriesIn = 0;
+  peerLacks = 0;
+  dropped = 0;
+  kept = 0;
+  bytesIn = 0;
+  bytesOut = 0;
+  entryBytesIn = 0;
+  /** Of the last request. */
+  #requestBytes = 0;
+
+  onRequest(request: RepairRequest): void {
+    this.#requestBytes = encodeFrame({ ...request, extras: ASKER }).length;
+    this.requests++;
+    this.bytesOut += this.#requestBytes;
+  }
+
+  onAnswer(answer: RepairAnswer): void {
+    const { part, entries } = answer;
+    // Of a page that has nothing but entries, their checksum is counted with them.
+    const entryBytes = part?.is === "page" ? part.bytes : entriesBytes(entries);
+    this.entryBytesIn += entryBytes;
+    this.bytesIn += part?.bytes ?? entryBytes + encodeFrame({ ...answer, entries: [] }).length;
+    if (part === undefined || part.is === "first") return;
+    // The page was on its way, so the request for it was never sent.
+    this.requests--;
+    this.bytesOut -= this.#requestBytes;
+  }
+
+  onMerged(outcome: MergeOutcome): void {
+    if (outcome.arrived !== undefined) return void this.differences++;
+    const { before, after } = outcome;
+    if (before === after) return;
+    for (const sibling of after) if (!holds(before, sibling)) this.differences++;
+    for (const sibling of before) if (!holds(after, sibling)) this.differences++;
+  }
+
+  onVerified({ differences, peerLacks }: { readonly differences: number; readonly peerLacks: number }): void {
+    this.differences += differences;
+    this.peerLacks = peerLacks;
+  }
+}
+
+/** Of a repair that asked for nothing. */
+export const NO_FIGURES: PullFigures = new PullCounts();

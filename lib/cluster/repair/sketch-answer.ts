@@ -1,0 +1,97 @@
+/**
+ * The answer to a peer that has sent a sketch of its data: the entries that it lacks, and the writes that it should delete. If the sketch
+ * is too small to show the difference, the answer says so, and the peer sends a larger one.
+ *
+ * A large sketch is compared in several steps, so that clients are served in between. What the answer says about this node's data is true
+ * of the moment at which the comparison began. If anything has changed since, the answer says that there is more to ask for.
+ */
+import { Context } from "../../core/data/context.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { indexAt, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
+import {
+  sameSummary,
+  type RepairAnswer,
+  type RepairRequest,
+  type SketchFound,
+  type Summary,
+  type WireEntry,
+} from "../../core/wire/message.ts";
+import { relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
+import type { Steps } from "../../core/wire/frame.ts";
+import type { Store } from "../../core/store/store.ts";
+import { areFullOfGaps, STEP_BYTES, type AnswerOptions } from "./answer.ts";
+import { dotsOfPairs, namesOf } from "./decoding.ts";
+import { ASKED_CELLS_MAX } from "./strategy.ts";
+import { readSketch } from "./sketch.ts";
+import type { Sketches } from "./sketches.ts";
+
+/** Entries looked up for one answer: some ten milliseconds, all turns together. */
+const ENTRIES_MAX = 1024;
+
+/** Of the steps that a turn may take (AnswerOptions): cells that are looked at cost less than the reading of a row, entries more. */
+const CELLS_SHARE = 4;
+const ENTRIES_SHARE = 0.5;
+
+const NOTHING: Pick<SketchFound, "missing" | "drops"> = { missing: new Context(), drops: new Context() };
+
+/** Throws `malformed` for cells that are none. */
+export function* sketchAnswerSteps(
+  store: Store,
+  sketches: Sketches,
+  request: RepairRequest,
+  frame: Uint8Array,
+  options: Pick<AnswerOptions, "answerStepMax" | "stepRangesMax">,
+): Steps<RepairAnswer> {
+  const { answerStepMax: stepMax } = options;
+  const theirs = readSketch(frame, { key: sketches.key, cellsMax: ASKED_CELLS_MAX });
+  // A small sketch is answered at once: after a pause something will have been written, and then the asker has to come back for it.
+  const isSlow = theirs.cells > CELLS_SHARE * stepMax && areFullOfGaps(store.context, request.seen, options);
+  if (isSlow) yield;
+  // These three are of one instant.
+  const [seen, summary] = [store.context.clone(), store.summary()];
+  const ours = sketches.isReady ? sketches.take(theirs.cells) : undefined;
+  if (isSlow) yield;
+  const beginning = beginningOf(request, relativeTo(request.seen, seen), summary);
+  if (ours === undefined) return { ...beginning, ...found({ ...NOTHING, result: "not-ready" }) };
+  if (isSlow) yield;
+  const peeling = ours.subtract(theirs).decoding({ dotsMax: theirs.cells });
+  let peeled = peeling.step(CELLS_SHARE * stepMax);
+  for (; peeled === undefined; peeled = peeling.step(CELLS_SHARE * stepMax)) yield;
+  if (!peeled.ok) return { ...beginning, ...found({ ...NOTHING, result: "undecodable" }) };
+  const isLong = peeled.mine.length + peeled.theirs.length > 2 * stepMax;
+  if (isLong) yield;
+  const names = namesOf(seen);
+  const drops = Context.of(dotsOfPairs(peeled.theirs, names).filter((dot) => seen.has(dot)));
+  if (isLong) yield;
+  const dots = dotsOfPairs(peeled.mine, names);
+  const entries: WireEntry[] = [];
+  const missing = yield* readEntries(store, dots, Math.min(request.bytesMax, STEP_BYTES), Math.max(1, ENTRIES_SHARE * stepMax), entries);
+  const hasChanged = !sameSummary(beginning.summary, store.summary());
+  return { ...beginning, ...found({ result: "decoded", missing, drops }, hasChanged), entries };
+}
+
+function beginningOf({ exchange }: RepairRequest, context: RelativeContext, summary: Summary) {
+  return { kind: "repair-answer" as const, exchange, entries: [], covered: new Context(), namesDeletions: false, context, summary };
+}
+
+function found(sketch: SketchFound, hasChanged = false): { readonly more: boolean; readonly found: SketchFound } {
+  return { more: sketch.result !== "decoded" || !sketch.missing.isEmpty || hasChanged, found: sketch };
+}
+
+/** As many as fit; the others are named. */
+function* readEntries(store: Store, dots: readonly Dot[], bytesMax: number, stepMax: number, into: WireEntry[]): Steps<Context> {
+  const keys = new Set<EntryKey>();
+  let bytes = 0;
+  let sent = 0;
+  for (; sent < dots.length && bytes < bytesMax && keys.size < ENTRIES_MAX; sent++) {
+    if (sent > 0 && sent % stepMax === 0) yield;
+    const { incarnation, counter } = dots[sent]!;
+    const row = store.reader.get(indexAt(incarnation, counter));
+    if (row === undefined || keys.has(keyOfRow(row))) continue;
+    const entry = store.wireEntry(keyOfRow(row), []);
+    keys.add(entry.key);
+    into.push(entry);
+    bytes += entry.key.length + entry.record.length;
+  }
+  return Context.of(dots.slice(sent));
+}

@@ -1,0 +1,183 @@
+/**
+ * Pings and their consequences: a peer that is found to hold something else is repaired from; of one that is down, nothing more is
+ * expected.
+ *
+ * This is also where addresses end. A peer may be reachable at several; the rest of the replica knows it by one name. Names are put in for
+ * addresses when a message comes in, and addresses for names when one goes out.
+ */
+import { sameSummary, type Message, type Ping } from "../../core/wire/message.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { Placement } from "../../core/data/placement.ts";
+import type { Now } from "../../core/ports.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Membership } from "../membership/membership.ts";
+import { Pinger, type PingResult, type PingerOptions, type Sighting } from "../membership/pinger.ts";
+import type { Comparer } from "../repair/comparer.ts";
+import type { Puller } from "../repair/puller.ts";
+import type { Pusher } from "../repair/pusher.ts";
+import type { Identity } from "./identity.ts";
+import type { Input } from "./input.ts";
+import type { MemberExchange } from "./member-exchange.ts";
+import type { Reads } from "./reads.ts";
+
+export interface PeerPingsDeps {
+  readonly store: Store;
+  readonly self: Identity;
+  readonly membership: Membership;
+  readonly members: MemberExchange;
+  readonly puller: Puller;
+  readonly comparer: Comparer;
+  readonly pusher: Pusher;
+  readonly reads: Reads;
+  readonly options: PingerOptions;
+  readonly nextExchange: () => number;
+  readonly placement: Placement;
+}
+
+export class PeerPings {
+  readonly #deps: PeerPingsDeps;
+  readonly #pinger: Pinger;
+  readonly #summary = () => this.#deps.store.summary();
+
+  constructor(deps: PeerPingsDeps) {
+    this.#deps = deps;
+    this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.placement, deps.members);
+  }
+
+  /** The name of the peer that has sent this. Nodes of the first release tell only their address, which may not be the one that is known here. */
+  nameOf(from: string, { extras }: Message): string {
+    const { membership } = this.#deps;
+    const known = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
+    const member = known ?? membership.find(from) ?? membership.members().find(({ toldAddress }) => toldAddress === from);
+    return member?.address ?? from;
+  }
+
+  /** Replaces names by the addresses in use, and adds this node's id. */
+  addressed(outputs: Output[]): Output[] {
+    // Most steps are writes of clients, and send nothing yet.
+    if (!outputs.some(({ type }) => type === "send")) return outputs;
+    return outputs.map((output) => {
+      if (output.type !== "send" || output.message.kind === "ping") return output;
+      const { id } = this.#deps.self;
+      const to = this.#deps.membership.find(output.to)?.route ?? output.to;
+      return { ...output, to, message: { ...output.message, extras: { ...output.message.extras, id } } };
+    });
+  }
+
+  onTick(now: Now): Output[] {
+    const { members } = this.#deps;
+    if (members.hasLeft) return members.onTick(now);
+    const outputs = [...members.onTick(now), ...this.#pinger.onTick(this.#summary, now)];
+    const behind = members.takeBehind();
+    if (behind.length > 0) outputs.push(...this.#pinger.pingThese(behind, this.#summary(), now));
+    return this.#withConsequences(outputs, now);
+  }
+
+  /** This node leaves the cluster, and tells everybody who is there. */
+  leave(now: Now): Output[] {
+    return [...this.#deps.members.leave(), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)];
+  }
+
+  forget(id: string, address: string, now: Now): Output[] {
+    return this.#withConsequences(
+      [...this.#deps.members.forget(id, address, now), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)],
+      now,
+    );
+  }
+
+  onPing(ping: Ping, now: Now): Output[] {
+    const renewed = this.#deps.self.onPeerIds(ping, now);
+    const { members } = this.#deps;
+    if (renewed.length > 0) members.onRenewed();
+    const told = members.onPing(ping, now);
+    const mine = this.#summary();
+    const before = this.#withConsequences([...renewed, ...told.outputs], now);
+    if (told.isForeign !== undefined || members.isLeaving(ping)) return [...before, this.#pinger.answer(ping, mine)];
+    const isFirst = ping.extras?.hasJustMet === true && !sameSummary(ping.summary, mine);
+    const member = isFirst ? this.#deps.membership.findNode({ id: "", instance: ping.instance }) : undefined;
+    // Otherwise the difference would be taken for a write that is on its way, and the next ping would decide.
+    if (member !== undefined) member.differed = Math.max(1, member.differed);
+    const outputs = this.#onHeard({ ...this.#pinger.onPing(ping, mine, now), isFirst }, ping, now);
+    return [...before, ...outputs, ...told.sighted.flatMap((sighted) => this.onSighted(sighted, now))];
+  }
+
+  /** `from`: the address that was pinged. */
+  onPong(from: string, pong: Ping, now: Now): Output[] {
+    const renewed = this.#deps.self.onPeerIds(pong, now);
+    const { members } = this.#deps;
+    if (renewed.length > 0) members.onRenewed();
+    const told = members.onPong(from, pong, now);
+    const before = this.#withConsequences([...renewed, ...told.outputs], now);
+    if (told.isForeign !== undefined)
+      return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, told.isForeign, now), now)];
+    const heard = this.#pinger.onPong(from, pong, this.#summary(), now);
+    const outputs = heard.isFirst === true ? heard.outputs.map((output) => withHasJustMet(output, from)) : heard.outputs;
+    const more = this.#onHeard({ ...heard, outputs }, pong, now);
+    return [...before, ...more, ...told.sighted.flatMap((sighted) => this.onSighted(sighted, now))];
+  }
+
+  onBasePong(from: string, now: Now): Output[] {
+    return this.#withConsequences(this.#pinger.onBasePong(from, now), now);
+  }
+
+  onSighted(sighted: Sighting, now: Now): Output[] {
+    const { address, instance, id, isTold } = sighted;
+    // What another member tells may be of an earlier life of this node.
+    const renewed = isTold === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
+    return [...renewed, ...this.#withConsequences(this.#pinger.onSighted(sighted, this.#summary, now), now)];
+  }
+
+  onHungUp(to: string, now: Now): Output[] {
+    return this.#withConsequences(this.#pinger.onHungUp(to, this.#summary, now), now);
+  }
+
+  onUnreachable(to: string, why: string, now: Now): Output[] {
+    const name = this.#deps.membership.find(to)?.address ?? to;
+    const outputs = this.#pinger.onUnreachable(to, why, this.#summary, now);
+    return this.#withConsequences([...this.#deps.reads.onPeerFailed(name), ...outputs], now);
+  }
+
+  /** A slow message is not lost, and a peer that sends part of an answer is up. */
+  onMoving({ to, exchange, heard }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
+    const { membership, puller, comparer, pusher } = this.#deps;
+    for (const each of [puller, comparer, pusher]) each.onMoving(exchange, now);
+    if (heard) membership.find(to)?.detector.moved(now.monotonicMs);
+    return [];
+  }
+
+  /** If the peer was away, it probably lacks more than this node. So it is given the time of the random delay to ask first. */
+  #onHeard({ outputs, pullFrom, isFirst = false }: PingResult, { summary }: Ping, now: Now): Output[] {
+    const { puller } = this.#deps;
+    if (pullFrom !== undefined) puller.schedule(pullFrom.address, isFirst && !pullFrom.wasMet, now, summary);
+    const all = this.#withConsequences(outputs, now);
+    return pullFrom !== undefined && isFirst ? [...all, ...puller.onTick(now)] : all;
+  }
+
+  #withConsequences(outputs: Output[], now: Now): Output[] {
+    const { puller, comparer, pusher, reads, membership, members } = this.#deps;
+    const more: Output[] = [];
+    for (const output of outputs) {
+      if (output.type !== "event") continue;
+      const { event } = output;
+      if (event.kind === "in-sync") puller.onEqual(event.peer);
+      const up = event.kind === "peer-up" ? membership.find(event.peer) : undefined;
+      if (up !== undefined) more.push(...members.onUp(up));
+      const down = event.kind === "peer-down" ? membership.find(event.peer) : undefined;
+      if (event.kind === "peer-down" && down !== undefined) members.onDown(down, event.why, now);
+      // A peer that turned out to be the same as another one is treated as if it were down.
+      if (event.kind !== "peer-down" && event.kind !== "peer-merged" && event.kind !== "peer-gone") continue;
+      more.push(...puller.onPeerDown(event.peer, now), ...comparer.onPeerDown(event.peer, now));
+      pusher.onPeerDown(event.peer);
+      more.push(...reads.onPeerFailed(event.peer));
+    }
+    return [...outputs, ...more];
+  }
+}
+
+/**
+ * Adds to the ping after a first meeting that the two have just met. So the other node does not take the difference for a write that is on its way.
+ */
+function withHasJustMet(output: Output, to: string): Output {
+  if (output.type !== "send" || output.to !== to || output.message.kind !== "ping") return output;
+  return { ...output, message: { ...output.message, extras: { ...output.message.extras, hasJustMet: true } } };
+}

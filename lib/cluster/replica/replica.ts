@@ -1,0 +1,377 @@
+/**
+ * A replica: everything that a node decides, as one function: step(input, now) → outputs.
+ *
+ * Inputs are values (a client writes, a peer says something, a second has passed), and so are outputs (send this message, answer that
+ * client). The function never waits, and uses no clock, network or disk of its own. The node around it (node/node.ts) makes the changes
+ * durable and then carries out the outputs.
+ *
+ * So the simulator can run thousands of replicas through any order of events, and repeat each run exactly.
+ */
+import type { ClusterTime } from "../../core/time/cluster-time.ts";
+import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { Message, MessageName, MessageOf } from "../../core/wire/message.ts";
+import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
+import { everywhere, WHOLE, type Placement } from "../../core/data/placement.ts";
+import { EXPECTED_KEYS, type Now, type Random } from "../../core/ports.ts";
+import type { RemovalLimits } from "../../core/store/guards.ts";
+import type { Store } from "../../core/store/store.ts";
+import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
+import type { PingerOptions } from "../membership/pinger.ts";
+import { Comparer } from "../repair/comparer.ts";
+import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
+import { Sketches } from "../repair/sketches.ts";
+import { Pusher, type PusherOptions } from "../repair/pusher.ts";
+import { Identity, type IdentityOptions } from "./identity.ts";
+import type { Input, Operation } from "./input.ts";
+import { isDamageFound, refuseClient, carryOutAlone, carryOutOperation, checkOperations, type Applied } from "./operations.ts";
+import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
+import { MergeReports, takePush, OwnDotsCheck } from "./peer-entries.ts";
+import { PeerPings } from "./peer-pings.ts";
+import { Reads } from "./reads.ts";
+import { RepairMessages, type AnswerOptions } from "./repair-messages.ts";
+import { Scrubber } from "./scrubber.ts";
+import { Sweeping, TableBuilding, type SweepOptions } from "./background-work.ts";
+import { TimeExchange } from "./time-exchange.ts";
+
+export interface ReplicaOptions
+  extends IdentityOptions, MemberExchangeOptions, PingerOptions, PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {
+  /** Addresses of the peers; the node's own may be among them. */
+  readonly peers: readonly string[];
+  /** A peer that leaves a ping unanswered for so long counts as dead. */
+  readonly timeoutMs: number;
+  /** Makes the list of the other nodes; by default one that begins with `peers` and learns who pings this node. */
+  readonly createMembership?: CreateMembership;
+  /** Which nodes hold which keys; by default all hold everything. */
+  readonly placement?: Placement;
+}
+
+/** Who sent a message: the peer's name, and the address from which the message came. */
+interface Sender {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** One for each row of the table in core/wire/message.ts. */
+type MessageHandlers = { readonly [Name in MessageName]: (message: MessageOf<Name>, from: Sender, now: Now) => Output[] };
+
+export type { Member } from "../membership/member.ts";
+export type { Input, Operation } from "./input.ts";
+
+export class Replica {
+  readonly store: Store;
+  readonly membership: Membership;
+  readonly time: TimeExchange;
+  readonly members: MemberExchange;
+  readonly #options: ReplicaOptions;
+  /** Who this node is to its peers. */
+  readonly self: Identity;
+  readonly #peers: PeerPings;
+  readonly #sketches: Sketches;
+  readonly #table: TableBuilding;
+  readonly #puller: Puller;
+  readonly #pusher: Pusher;
+  readonly #sweeping: Sweeping;
+  readonly #reads: Reads;
+  readonly #comparer: Comparer;
+  readonly #ownDots: OwnDotsCheck;
+  readonly #repairs: RepairMessages;
+  readonly #reports = new MergeReports();
+  readonly scrubber: Scrubber;
+  readonly #placement: Placement;
+  readonly #handlers: MessageHandlers = {
+    ping: (message, _from, now) => this.#peers.onPing(message, now),
+    pong: (message, { address }, now) => this.#peers.onPong(address, message, now),
+    push: (message, { name }, now) => this.#onPush(name, message, now),
+    "push-ack": (message, { name }, now) => this.#pusher.onAck(name, message, now),
+    "repair-request": (message, { name }, now) => this.#repairs.onRequest(name, message, now),
+    "repair-answer": (message, { name }, now) => this.#repairs.onAnswer(name, message, now),
+    "read-request": (message) => this.#reads.answer(message),
+    "read-answer": (message, { name }, now) => {
+      const { outputs, merged } = this.#reads.onAnswer(name, message, now);
+      return [...this.#reports.describe(name, merged), ...outputs];
+    },
+    // The node tells them on (node/node.ts).
+    publish: () => [],
+    "publish-ack": () => [],
+  };
+  #exchange = 0;
+  /** An output `continue` has been given, and has not come back as an input yet. */
+  #continues = false;
+
+  /** `time`: the time that all nodes share, if they do. Then each `now` is by it. */
+  constructor(store: Store, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
+    this.store = store;
+    this.#options = options;
+    store.removals.limit(options);
+    const nextExchange = () => (this.#exchange = (this.#exchange + 1) >>> 0);
+    // It begins at random, so that a late answer to this node as it was before a restart is not taken for one to a new question.
+    this.#exchange = random.uint32();
+    this.self = new Identity(store, options, random);
+    const { address, instance } = this.self;
+    const { createMembership = createStaticMembership, placement = everywhere } = options;
+    this.membership = createMembership({ ...options, self: address, instance }, now.wallMs);
+    this.#placement = placement;
+    const isNew = () => store.context.isEmpty;
+    this.members = new MemberExchange({ self: this.self, membership: this.membership, random, isNew }, options, now);
+    this.time = new TimeExchange(time, this.membership, instance);
+    this.#sketches = new Sketches(store);
+    this.#table = new TableBuilding(this.#sketches);
+    this.scrubber = new Scrubber(store, this.#sketches, now);
+    this.#puller = new Puller(store, options, random, nextExchange, this.#sketches);
+    this.#comparer = new Comparer(store, this.#sketches, options, nextExchange);
+    this.#ownDots = new OwnDotsCheck(store);
+    this.#pusher = new Pusher(store, this.members, options, nextExchange, placement);
+    this.#sweeping = new Sweeping(store, this.#pusher, options);
+    this.#reads = new Reads(store, this.membership, this.#pusher, options, nextExchange, placement);
+    this.#repairs = this.#createRepairMessages();
+    const others = { puller: this.#puller, comparer: this.#comparer, pusher: this.#pusher, reads: this.#reads };
+    this.#peers = new PeerPings({
+      store,
+      self: this.self,
+      membership: this.membership,
+      members: this.members,
+      ...others,
+      options,
+      nextExchange,
+      placement,
+    });
+  }
+
+  #createRepairMessages(): RepairMessages {
+    const [sketches, puller, comparer, ownDots] = [this.#sketches, this.#puller, this.#comparer, this.#ownDots];
+    const { store, membership } = this;
+    return new RepairMessages({
+      store,
+      membership,
+      sketches,
+      puller,
+      comparer,
+      ownDots,
+      reports: this.#reports,
+      options: this.#options,
+    });
+  }
+
+  /** How much waits in the queues that have a limit. */
+  get load(): { readonly pushKeys: number; readonly waitingWrites: number; readonly waitingReads: number; readonly wantedPulls: number } {
+    const { queuedKeys: pushKeys, waitingWrites } = this.#pusher;
+    return { pushKeys, waitingWrites, waitingReads: this.#reads.waitingCount, wantedPulls: this.#puller.scheduledCount };
+  }
+
+  /** The peer that a repair session runs with. */
+  get repairingWith(): string | undefined {
+    return this.#puller.activePeer;
+  }
+
+  repairing(now: Now): RepairProgress | undefined {
+    return this.#puller.progress(now);
+  }
+
+  stalledRepairs(now: Now): readonly StalledRepair[] {
+    return this.#puller.stalls.list(now);
+  }
+
+  /** Repairs that have ended so far: the number of the last receipt. */
+  get repairsEnded(): number {
+    return this.#puller.endedCount;
+  }
+
+  /** For checks: the sketch is that of the entries. */
+  get isSketchSound(): boolean {
+    return !this.#sketches.isReady || this.#sketches.isSound;
+  }
+
+  get sketchReady(): boolean {
+    return this.#sketches.isReady;
+  }
+
+  step(input: Input, now: Now): Output[] {
+    this.store.removals.setTime(now.monotonicMs);
+    this.store.renouncing.setTime(now.monotonicMs);
+    if (input.type === "continue") this.#continues = false;
+    const peer = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : (this.#puller.activePeer ?? "");
+    const outputs = this.#catchDamage(now, () => this.#decide(input, peer, now));
+    const told = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))), now);
+    return this.time.withTime(told, now);
+  }
+
+  /** Several long works may want to go on at once. There is one `continue` for all of them, and they take turns. */
+  #withOneContinue(outputs: Output[]): Output[] {
+    const isWanted = this.#table.isWanted || this.#sweeping.isWanted;
+    if (!isWanted && !outputs.some(({ type }) => type === "continue")) return outputs;
+    const others = outputs.filter(({ type }) => type !== "continue");
+    if (this.#continues) return others;
+    this.#continues = true;
+    return [...others, { type: "continue" }];
+  }
+
+  /** `peer`: who sent the message, if it is one. */
+  #decide(input: Input, peer: string, now: Now): Output[] {
+    switch (input.type) {
+      case "write":
+        return input.separate === true ? this.#onSeparateWrites(input, now) : this.#onWrite(input, now);
+      case "read":
+      case "holders":
+        return this.#reads.begin(input, now);
+      case "message":
+        return this.#onMessage(input.message, { name: peer, address: input.from }, now);
+      case "sighted":
+        return this.#peers.onSighted(input, now);
+      case "unreachable":
+        return this.#peers.onUnreachable(input.to, input.why, now);
+      case "hung-up":
+        return this.#peers.onHungUp(input.to, now);
+      case "moving":
+        return this.#peers.onMoving(input, now);
+      case "base-pong":
+        return this.#peers.onBasePong(input.from, now);
+      case "repair":
+        this.#puller.scheduleNow(input.peer, now, input.acceptsRemovals);
+        return this.#puller.onTick(now);
+      case "compare":
+        return this.#comparer.start(input.peer, input.ticket, now);
+      case "forget":
+        return this.#peers.forget(input.id, input.address, now);
+      case "leave":
+        return this.#peers.leave(now);
+      case "tick":
+        return this.#onTick(now);
+      case "continue":
+        return this.#onContinue(now);
+      case "scrub":
+        return this.scrubber.begin(input.reason, now);
+      case "scrub-slice":
+        return this.#scrubSome(now);
+      case "wake":
+        return [];
+    }
+  }
+
+  /** To be called after the last input of a turn. Sends the new writes to the peers, in one message each. */
+  endTurn(now: Now): Output[] {
+    return this.#peers.addressed(this.#catchDamage(now, () => this.#pusher.flush(now)));
+  }
+
+  /** A damaged record ends only the work that needed it. Then everything is checked, and the record is taken out. */
+  #catchDamage(now: Now, work: () => Output[]): Output[] {
+    let outputs: Output[];
+    try {
+      outputs = work();
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+      outputs = [damageFound(error)];
+    }
+    if (!outputs.some(isDamageFound)) return outputs;
+    return [...outputs, ...this.#puller.abandon(now), ...this.scrubber.begin("damage", now)];
+  }
+
+  #onContinue(now: Now): Output[] {
+    const { activePeer } = this.#puller;
+    const isRepairing = activePeer !== undefined;
+    const swept = this.#comparer.step(now) ?? this.#sweeping.step(this.time.forRemoving(now), isRepairing || this.#table.isWanted);
+    const other = swept ?? this.#table.step(isRepairing);
+    return other ?? this.#repairs.afterPull(activePeer ?? "", this.#puller.onContinue(now), now);
+  }
+
+  #scrubSome(now: Now): Output[] {
+    return this.scrubber.step(now, () => {
+      const outputs = this.#repairs.abandon(now);
+      for (const { address, isUp } of this.#placement.holdersOf(WHOLE, this.membership.members()))
+        if (isUp) this.#puller.schedule(address, true, now);
+      return [...outputs, ...this.#puller.onTick(now)];
+    });
+  }
+
+  #onTick(now: Now): Output[] {
+    this.time.onTick(now);
+    this.#table.onTick();
+    const outputs = this.#peers.onTick(now);
+    outputs.push(
+      ...this.#pusher.onTick(now),
+      ...this.#puller.onTick(now),
+      ...this.#puller.stalls.onTick(now),
+      ...this.#comparer.onTick(now),
+    );
+    outputs.push(...this.#scrubSome(now), ...this.scrubber.onTick());
+    const sweep = () => (this.time.mayRemove(now) ? this.#sweeping.onTick(this.time.forRemoving(now)) : []);
+    // If one of these meets a damaged record, the pings above must go out all the same.
+    for (const work of [() => this.#reads.onTick(now), sweep]) outputs.push(...this.#catchDamage(now, work));
+    return outputs;
+  }
+
+  #onWrite({ ticket, operations, copies, local = false }: Extract<Input, { type: "write" }>, now: Now): Output[] {
+    const judged = this.#judge(operations, copies, now);
+    if (judged instanceof ConcordError) return refuseClient(ticket, judged);
+    const dots: (Applied["dots"] | undefined)[] = [];
+    const changes: Applied[] = [];
+    const outputs: Output[] = [];
+    try {
+      for (const operation of operations) {
+        const applied =
+          operations.length === 1
+            ? carryOutAlone(this.store, operation, now.wallMs)
+            : carryOutOperation(this.store, operation, now.wallMs, judged[dots.length]);
+        if (applied instanceof ConcordError) return refuseClient(ticket, applied);
+        dots.push(applied?.dots);
+        if (applied === undefined) continue;
+        if (!local) this.#pusher.add(applied.key, applied.gone, copies > 1 ? ticket : undefined, outputs);
+        if (changes.push(applied) === 1) outputs.push({ type: "changed", changes });
+      }
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+      return [...outputs, ...refuseClient(ticket, error, dots.length)];
+    }
+    const clientAnswer = this.#pusher.answerOrWait(ticket, dots, copies, now);
+    return clientAnswer === undefined ? outputs : [...outputs, clientAnswer];
+  }
+
+  #onSeparateWrites({ ticket, operations }: Extract<Input, { type: "write" }>, now: Now): Output[] {
+    const dots: (Applied["dots"] | undefined)[] = [];
+    const changes: Applied[] = [];
+    const outputs: Output[] = [{ type: "changed", changes }];
+    let refusals: ConcordError[] | undefined;
+    for (let at = 0; at < operations.length; at++) {
+      if (at % EXPECTED_KEYS === 0) this.store.expect(operations.slice(at, at + EXPECTED_KEYS).map(({ key }) => key));
+      const applied = carryOutAlone(this.store, operations[at]!, now.wallMs);
+      if (applied instanceof ConcordError) {
+        if (applied instanceof DamagedRecordError) outputs.push(damageFound(applied));
+        (refusals ??= new Array<ConcordError>(operations.length))[at] =
+          applied instanceof DamagedRecordError ? damagedNow(applied) : applied;
+        dots.push(undefined);
+        continue;
+      }
+      dots.push(applied?.dots);
+      if (applied === undefined) continue;
+      this.#pusher.add(applied.key, applied.gone, undefined, outputs);
+      changes.push(applied);
+    }
+    outputs.push({ type: "answer-client", ticket, result: { ok: true, dots, copies: 1, ...(refusals && { refusals }) } });
+    return outputs;
+  }
+
+  /** In a large cluster the writer does not send to all: who gets something new passes it on. */
+  #onPush(from: string, push: MessageOf<"push">, now: Now): Output[] {
+    const outputs = takePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
+    if (!this.members.isSparse) return outputs;
+    const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
+    for (const { key, gone } of push.entries) if (news.has(key)) this.#pusher.passOn(from, key, gone, outputs);
+    return outputs;
+  }
+
+  #onMessage(message: Message, from: Sender, now: Now): Output[] {
+    this.time.hear(from.address, message, now);
+    const handle = this.#handlers[message.kind] as (message: Message, from: Sender, now: Now) => Output[];
+    return handle(message, from, now);
+  }
+
+  /** Returns why the request is refused. That is decided before its first operation changes anything. */
+  #judge(operations: readonly Operation[], copies: number, now: Now): ReturnType<typeof checkOperations> {
+    for (const { key } of copies > 1 ? operations : []) {
+      const nodes = 1 + this.#placement.holdersOf(this.#placement.partitionOf(key), this.membership.members()).length;
+      if (copies > nodes) return new ConcordError("invalid", `${copies} copies were asked for, and this node knows of ${nodes} nodes`);
+    }
+    // A single one is checked as it is carried out.
+    return operations.length === 1 ? [] : checkOperations(this.store, operations, now.wallMs);
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Runs scrubs. A scrub reads everything that is stored, finds what the disk has damaged, and puts right what can be put right
+ * (core/store/scrub.ts). It is done in short slices, one scrub at a time.
+ *
+ * A large store is scrubbed once after each start, since checking it before the start would take too long.
+ */
+import { Scrub } from "../../core/store/scrub.ts";
+import type { ScrubFinding } from "../../core/store/scrub-findings.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { Now } from "../../core/ports.ts";
+import type { ScrubCounts, ScrubReason, ScrubReport, ScrubView } from "../../core/interface/status.ts";
+import { SCRUB_AT_OPEN_MAX } from "../../core/store/store-open.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { SketchCheck, Sketches } from "../repair/sketches.ts";
+
+/** If a scrub has found nothing, a further report of damage does not start the next one at once. */
+const DAMAGE_EVERY_MS = 10_000;
+
+interface Running {
+  readonly number: number;
+  readonly reason: ScrubReason;
+  readonly began: Now;
+  scrub: Scrub;
+  /** The result was doubtful, and everything is read a second time. */
+  looksAgain: boolean;
+  readonly healedBefore: number;
+  /** The result, once everything was read. */
+  counts: ScrubCounts | undefined;
+  check: SketchCheck | undefined;
+}
+
+export class Scrubber {
+  /** How many slices were done. Whoever calls for them sees by it whether one was. */
+  slices = 0;
+  readonly #store: Store;
+  readonly #sketches: Sketches;
+  #number = 0;
+  #running: Running | undefined;
+  #last: ScrubReport | undefined;
+  #lastEndedMs = -Infinity;
+  #healedBefore = 0;
+  #healedTold = 0;
+
+  constructor(store: Store, sketches: Sketches, now: Now) {
+    this.#store = store;
+    this.#sketches = sketches;
+    if (store.count > SCRUB_AT_OPEN_MAX) this.#begin("open", now);
+  }
+
+  /** The number that the next scrub will have, or the running one. */
+  get nextNumber(): number {
+    return this.#running === undefined || this.#running.reason === "open" ? this.#number + 1 : this.#running.number;
+  }
+
+  get isRunning(): boolean {
+    return this.#running !== undefined;
+  }
+
+  view(): ScrubView {
+    const { quarantine } = this.#store;
+    const last = this.#last && { ...this.#last, refilled: quarantine.healed - this.#healedBefore };
+    return { running: this.#running?.number, last, waiting: quarantine.size, waitingKeys: quarantine.someKeys() };
+  }
+
+  /** Begins a scrub unless one is running. The slow one after a start is given up for it. */
+  begin(reason: ScrubReason, now: Now): Output[] {
+    const isFresh = now.monotonicMs - this.#lastEndedMs < DAMAGE_EVERY_MS;
+    if (reason === "damage" && isFresh && this.#last?.damaged === 0) return [];
+    if (this.#running !== undefined && this.#running.reason !== "open") return [];
+    this.#end();
+    return [{ type: "event", event: { kind: "scrub-started", number: this.#begin(reason, now), reason } }];
+  }
+
+  /** Does one slice. `onWritesLost`: called when writes were lost, which now count as not seen. */
+  step(now: Now, onWritesLost: () => Output[]): Output[] {
+    const running = this.#running;
+    if (running === undefined) return [];
+    this.slices++;
+    if (running.counts !== undefined) return this.#checkTables(running, running.counts, now);
+    const step = running.scrub.step();
+    if (!step.done) return [];
+    // Only once. A disk that loses records while they are read is to be given up.
+    if (step.finding.kind !== "sound" && step.finding.isDoubtful && !running.looksAgain) {
+      running.looksAgain = true;
+      running.scrub = new Scrub(this.#store);
+      return [];
+    }
+    if (step.finding.kind === "broken") {
+      this.#running = undefined;
+      this.#store.invalidate();
+      return [{ type: "event", event: { kind: "scrub-failed", problem: step.finding.problem } }];
+    }
+    running.counts = countsOf(running.scrub, step.finding);
+    if (this.#sketches.isReady) running.check = this.#sketches.check();
+    if (step.finding.kind === "sound") return [];
+    const { fix } = step.finding;
+    this.#store.applyFix(fix);
+    this.#store.recentRemovals.forget(fix.lost.map(({ dot }) => dot));
+    return fix.lost.length > 0 ? onWritesLost() : [];
+  }
+
+  /** To be called about once a second. */
+  onTick(): Output[] {
+    const { quarantine } = this.#store;
+    quarantine.reviewSome();
+    const outputs = quarantine.takeDeleted().map((key): Output => ({ type: "event", event: { kind: "lost-deleted", key } }));
+    const { size, healed } = quarantine;
+    if (size > 0 || healed === this.#healedTold) return outputs;
+    this.#healedTold = healed;
+    return [...outputs, { type: "event", event: { kind: "all-refilled" } }];
+  }
+
+  #begin(reason: ScrubReason, now: Now): number {
+    this.#number++;
+    const scrub = new Scrub(this.#store);
+    const healedBefore = this.#store.quarantine.healed;
+    this.#running = {
+      number: this.#number,
+      reason,
+      began: now,
+      scrub,
+      looksAgain: false,
+      healedBefore,
+      counts: undefined,
+      check: undefined,
+    };
+    return this.#number;
+  }
+
+  #end(): void {
+    this.#running?.scrub.stop();
+    this.#running?.check?.stop();
+    this.#running = undefined;
+  }
+
+  #checkTables(running: Running, counts: ScrubCounts, now: Now): Output[] {
+    const agree = running.check === undefined ? true : stepOf(running.check);
+    if (agree === undefined) return [];
+    this.#end();
+    const { number, reason, began, healedBefore } = running;
+    const tookMs = now.monotonicMs - began.monotonicMs;
+    this.#last = { number, reason, startedMs: began.wallMs, tookMs, ...counts, tablesWrong: !agree };
+    this.#lastEndedMs = now.monotonicMs;
+    this.#healedBefore = healedBefore;
+    return [{ type: "event", event: { kind: "scrub-ended", report: this.#last } }];
+  }
+}
+
+function countsOf({ records, bytes }: Scrub, finding: ScrubFinding): ScrubCounts {
+  if (finding.kind !== "damaged") return { records, bytes, damaged: 0, remade: 0, lost: 0 };
+  const { rows, marks } = finding.fix;
+  const remade = rows.filter(({ value }) => value !== undefined).length;
+  return { records, bytes, damaged: finding.damaged, remade, lost: marks.size };
+}
+
+/** If a row was damaged only now, the next scrub finds it. */
+function stepOf(check: SketchCheck): boolean | undefined {
+  try {
+    return check.step();
+  } catch (error) {
+    if (error instanceof DamagedRecordError) return true;
+    throw error;
+  }
+}

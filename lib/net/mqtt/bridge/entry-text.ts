@@ -1,0 +1,138 @@
+/**
+ * The messages at `kvstore/replication`: a key with its versions, as JSON.
+ *
+ *   {"Key":"hello","Versions":[{"value":"world","vector_clock":{"entries":[{"node_id":"n1","counter":1}]},
+ *                               "timestamp":1766400000000000000,"writer_node_id":"n1"}]}
+ *
+ * This is what Go makes of a structure whose versions are protocol buffers, and what this node writes. Programs in other languages, and Go without protocol
+ * buffers, spell it otherwise. So names are read in any case and with or without underscores, the clock also as {"n1":1}, and numbers also as texts. A `Value`
+ * with a capital is one of Go's own structures, where bytes stand as base64.
+ */
+import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
+import { validateJson } from "../../../core/json/json.ts";
+import type { VectorClock } from "./vector-clock.ts";
+
+export interface OutsideVersion {
+  /** JSON text, nearly always a string. */
+  readonly valueText: string;
+  readonly clock: VectorClock;
+  /** Nanoseconds since 1970; 0 if it does not say. */
+  readonly writtenNs: bigint;
+  readonly writer: string;
+}
+
+export interface OutsideEntry {
+  readonly key: string;
+  readonly versions: readonly OutsideVersion[];
+}
+
+export type ReadEntry = { readonly ok: true; readonly entry: OutsideEntry } | { readonly ok: false; readonly problem: string };
+
+/** More nodes than write to one key. */
+const CLOCK_ENTRIES_MAX = 1_024;
+
+const NODE_ID_LENGTH_MAX = 255;
+
+/** `nowNs`: the time of a version that does not say its own. */
+export function readEntry(text: string, nowNs: bigint): ReadEntry {
+  const checked = validateJson(text);
+  if (!checked.ok) return { ok: false, problem: `it is not JSON: ${checked.problem}` };
+  const members = foldedMembers(checked.text);
+  const key = textIn(members?.get("key")?.text);
+  if (key === undefined || key === "") return { ok: false, problem: 'it has no "Key"' };
+  const versions: OutsideVersion[] = [];
+  for (const element of elementsOf(members?.get("versions")?.text ?? "null") ?? []) {
+    const version = readVersion(element, nowNs);
+    if (typeof version === "string") return { ok: false, problem: `a version of ${JSON.stringify(key)}: ${version}` };
+    versions.push(version);
+  }
+  return { ok: true, entry: { key, versions } };
+}
+
+export function writeEntry({ key, versions }: OutsideEntry): string {
+  const texts = versions.map(({ valueText, clock, writtenNs, writer }) => {
+    const entries = [...clock].map(([node, counter]) => `{"node_id":${JSON.stringify(node)},"counter":${counter}}`);
+    const about = `"timestamp":${writtenNs},"writer_node_id":${JSON.stringify(writer)}`;
+    return `{"value":${valueText},"vector_clock":{"entries":[${entries.join(",")}]},${about}}`;
+  });
+  return `{"Key":${JSON.stringify(key)},"Versions":[${texts.join(",")}]}`;
+}
+
+/** A text as its letters, anything else as JSON: so the others hold it. */
+export function lettersOf(valueText: string): string {
+  return valueText.startsWith('"') ? (JSON.parse(valueText) as string) : valueText;
+}
+
+/** A version, or what is wrong with it. */
+function readVersion(text: string, nowNs: bigint): OutsideVersion | string {
+  const members = foldedMembers(text);
+  if (members === undefined) return "it is no object";
+  const writtenNs = numberIn(members.get("timestamp")?.text) ?? 0n;
+  const writer = textIn(members.get("writernodeid")?.text) ?? "";
+  const clockText = members.get("vectorclock")?.text ?? "null";
+  // Without a clock it replaces what the same writer has said before.
+  const clock = clockText === "null" ? new Map([[writer, writtenNs === 0n ? nowNs : writtenNs]]) : readClock(clockText);
+  if (clock === undefined) return 'its "vector_clock" has no entries such as {"node_id":"n1","counter":1}';
+  const value = members.get("value");
+  return {
+    // Go leaves out a text that is empty.
+    valueText: value === undefined ? '""' : value.name === "Value" ? withoutBase64(value.text) : value.text,
+    clock,
+    writtenNs,
+    writer,
+  };
+}
+
+/** Undefined for one that cannot be read. */
+function readClock(text: string): VectorClock | undefined {
+  const inside = foldedMembers(text);
+  const list = elementsOf(text) ?? elementsOf(inside?.get("entries")?.text ?? "null");
+  const pairs =
+    list === undefined
+      ? [...(membersOf(text) ?? [])].map(([node, counter]) => [node, numberIn(counter)] as const)
+      : list.map((element) => {
+          const members = foldedMembers(element);
+          return [textIn(members?.get("nodeid")?.text), numberIn(members?.get("counter")?.text)] as const;
+        });
+  const clock = new Map<string, bigint>();
+  for (const [node, counter] of pairs) {
+    if (node === undefined || node.length > NODE_ID_LENGTH_MAX || counter === undefined) return undefined;
+    clock.set(node, counter);
+  }
+  return clock.size === 0 || clock.size > CLOCK_ENTRIES_MAX ? undefined : clock;
+}
+
+interface Member {
+  /** As it is written. */
+  readonly name: string;
+  readonly text: string;
+}
+
+/** By their names in small letters, without underscores. */
+function foldedMembers(text: string): Map<string, Member> | undefined {
+  const members = membersOf(text);
+  return members && new Map([...members].map(([name, member]) => [name.toLowerCase().replaceAll("_", ""), { name, text: member }]));
+}
+
+function textIn(text: string | undefined): string | undefined {
+  return text?.startsWith('"') === true ? (JSON.parse(text) as string) : undefined;
+}
+
+/** Of 64 bits. Some programs write them as texts, because JavaScript would round them. */
+function numberIn(text: string | undefined): bigint | undefined {
+  const digits = /^"?(\d{1,20})"?$/.exec(text ?? "")?.[1];
+  return digits === undefined ? undefined : BigInt.asUintN(64, BigInt(digits));
+}
+
+/**
+ * A text that can only be base64 of a text: with its padding, or with capitals and digits in the middle as no word has them, and readable when it is decoded.
+ * Anything else stays as it is.
+ */
+function withoutBase64(text: string): string {
+  const given = textIn(text) ?? "";
+  if (!/^(?:[\w+/]{4})+$|^(?:[\w+/]{4})*[\w+/]{2}(?:==|[\w+/]=)$/.test(given) || !/.[A-Z0-9+/=]/.test(given)) return text;
+  const bytes = Buffer.from(given, "base64");
+  const decoded = bytes.toString("utf8");
+  const isReadable = bytes.toString("base64") === given && !/[\x00-\x08\x0e-\x1f\x7f\ufffd]/.test(decoded);
+  return isReadable ? JSON.stringify(decoded) : text;
+}

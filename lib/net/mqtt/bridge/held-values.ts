@@ -1,0 +1,72 @@
+/** What a key holds here, as other stores see it: each value as a text, with the time of its write. */
+import { siblingsIn } from "../../../core/data/codec.ts";
+import { isExpired, type Sibling } from "../../../core/data/entry.ts";
+import { entryAt, keyToBytes } from "../../../core/data/layout.ts";
+import { encodeToken } from "../../../core/data/token.ts";
+import type { DigestKey } from "../../../core/data/digest.ts";
+import { textOfType } from "../../../core/json/text.ts";
+import { show } from "../../../core/policy/policy.ts";
+import { dotsSeenIn } from "../../../core/policy/stored.ts";
+import type { Policies } from "../../../core/policy/names.ts";
+import type { StorageReader } from "../../../core/ports.ts";
+
+export interface HeldValue {
+  readonly text: string;
+  /** In nanoseconds since 1970, later than that of any write that it has seen. */
+  readonly writtenNs: bigint;
+  readonly sibling: Sibling;
+}
+
+export interface HeldKey {
+  /** The latest one last. */
+  readonly held: readonly HeldValue[];
+  /** What a reader is shown; undefined if there is nothing. */
+  readonly text: string | undefined;
+}
+
+export interface HeldOptions {
+  readonly storage: Pick<StorageReader, "get">;
+  readonly policies: Policies;
+  readonly digestKey: DigestKey;
+  readonly nowMs: () => number;
+}
+
+export class HeldValues {
+  readonly #options: HeldOptions;
+
+  constructor(options: HeldOptions) {
+    this.#options = options;
+  }
+
+  /** Throws `damaged`. */
+  of(key: string): HeldKey {
+    const { storage, policies, nowMs } = this.#options;
+    const now = nowMs();
+    const bytes = keyToBytes(key);
+    const policy = policies.of(bytes);
+    const siblings = siblingsIn(storage.get(entryAt(bytes))).filter((sibling) => !isExpired(sibling, now));
+    const held = siblings.map((sibling) => ({ sibling, text: textOf(show(policy, [sibling], now)!), writtenNs: nsOf(sibling) }));
+    const shown = show(policy, siblings, now);
+    return { held: held.sort((a, b) => (a.writtenNs < b.writtenNs ? -1 : 1)), text: shown && textOf(shown) };
+  }
+
+  /** For a write that has seen these values and no others. */
+  tokenOf(key: string, seen: readonly HeldValue[]): string {
+    return encodeToken(this.#options.digestKey, keyToBytes(key), dotsSeenIn(seen.map(({ sibling }) => sibling)));
+  }
+}
+
+/** A JSON string is its letters. What is no text at all stands as base64, because a text is all that the others can hold. */
+function textOf({ contentType, value }: { readonly contentType: string; readonly value: Uint8Array }): string {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  if (contentType !== "") return textOfType(contentType, value) ?? bytes.toString("base64");
+  const json = bytes.toString("utf8");
+  return json.startsWith('"') ? (JSON.parse(json) as string) : json;
+}
+
+/** The tick, which tells writes of one millisecond apart, stands for nanoseconds. */
+function nsOf({ stamp }: Sibling): bigint {
+  return BigInt(stamp.ms) * NS_PER_MS + BigInt(stamp.tick);
+}
+
+export const NS_PER_MS = 1_000_000n;

@@ -1,0 +1,31 @@
+/** The link to an MQTT broker, put together from a node's options; undefined without `mqtt`. */
+import type { NodeAccess } from "./access.ts";
+import { readTlsCa } from "../net/auth/tls-files.ts";
+import type { Clock } from "../core/ports.ts";
+import type { Store } from "../core/store/store.ts";
+import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../net/mqtt/link.ts";
+import type { Replica } from "../cluster/replica/replica.ts";
+import type { NodeOptions } from "./options.ts";
+
+export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs"> {
+  readonly broker: BrokerAccess | undefined;
+  readonly options: Pick<NodeOptions, "folder" | "mqttCaFile">;
+  readonly access: Pick<NodeAccess, "outgoing">;
+  readonly replica: Pick<Replica, "self">;
+  readonly store: Store;
+  readonly clock: Clock;
+}
+
+/** Throws `invalid`: a CA that cannot be read. */
+export function linkToBroker({ broker, options, access, replica, store, clock, ...deps }: BrokerParts): BrokerLink | undefined {
+  if (broker === undefined) return undefined;
+  const ca = options.mqttCaFile === undefined ? undefined : readTlsCa(options.mqttCaFile);
+  const { keys, tls } = access.outgoing;
+  return createBrokerLink({
+    ...deps,
+    ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
+    // A broker of the same CA may want to see who this is.
+    tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),
+    nowMs: () => clock.now().wallMs,
+  });
+}

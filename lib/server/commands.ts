@@ -1,0 +1,33 @@
+/** The commands of Redis at this node, and the way to the other nodes for what is published. */
+import type { Kv } from "../core/interface/kv.ts";
+import type { Clock, Log, Random } from "../core/ports.ts";
+import type { Policies } from "../core/policy/names.ts";
+import type { Transport } from "../core/wire/transport.ts";
+import { Broadcast, type BroadcastDeps } from "../cluster/node/broadcast.ts";
+import { createCommandRunner, type CommandRunner } from "../api/commands/runner.ts";
+
+export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
+  readonly transport: Transport;
+  readonly kv: Kv;
+  readonly policies: Policies;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+}
+
+export interface Commands {
+  readonly runner: CommandRunner;
+  readonly broadcast: Broadcast;
+}
+
+export function createCommands({ kv, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+  const broadcast = new Broadcast({
+    ...others,
+    firstExchange: random.uint32(),
+    onPublished: (publications) => publications.forEach((publication) => runner.store.channels.tell(publication)),
+    onLost: (peer) => log.write("warn", `${peer} takes what is published here too slowly, and misses some of it`),
+  });
+  const nowMs = (): number => clock.now().wallMs;
+  const runner = createCommandRunner({ kv, policies, nowMs, toPeers: (publication) => broadcast.publish(publication) });
+  return { runner, broadcast };
+}

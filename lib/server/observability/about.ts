@@ -1,0 +1,61 @@
+/** What GET /status says beside what the store and the peers have to say (node/kv.ts): of the process, of its disk, and of what was asked of it. */
+import { readdirSync, statfsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { ClientRequests, Meter } from "../../net/listener/meter.ts";
+import type { RedisServer } from "../../api/redis/server.ts";
+
+export interface AboutDeps {
+  /** Undefined in memory. */
+  readonly folder: string | undefined;
+  readonly requests: () => ClientRequests;
+  /** The last hour. */
+  readonly history: () => object;
+  readonly slowMs: () => number | undefined;
+  /** What else there is to say. */
+  readonly others: () => Readonly<Record<string, unknown>>;
+}
+
+export type About = (withHistory?: boolean) => Readonly<Record<string, unknown>>;
+
+export function createAbout({ folder, requests, history, slowMs, others }: AboutDeps): About {
+  const startedMs = performance.now();
+  const bytesAtStart = usedBytes(folder);
+  return (withHistory = false) => {
+    const { reads, writes, refused } = requests();
+    return {
+      uptimeMs: Math.round(performance.now() - startedMs),
+      ...others(),
+      requests: { reads, writes, refused, slowMs: slowMs() },
+      ...(folder !== undefined && { disk: diskOf(folder, bytesAtStart) }),
+      ...(withHistory && { history: history() }),
+    };
+  };
+}
+
+/** Over HTTP and the Redis protocol. */
+export function requestsOf({ ofClients }: Pick<Meter, "ofClients">, { counts }: Pick<RedisServer, "counts">): ClientRequests {
+  const { reads, writes, refused, buckets } = ofClients;
+  return { reads: reads + counts.read, writes: writes + counts.write, refused: refused + counts.refused, buckets };
+}
+
+/** Missing when the disk does not say. */
+function diskOf(folder: string, bytesAtStart: number): object | undefined {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(folder);
+    const used = usedBytes(folder);
+    return { usedBytes: used, freeBytes: bavail * bsize, sizeBytes: blocks * bsize, grownBytes: used - bytesAtStart };
+  } catch {
+    return undefined;
+  }
+}
+
+function usedBytes(folder: string | undefined): number {
+  if (folder === undefined) return 0;
+  try {
+    const sizes = readdirSync(folder).map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0);
+    return sizes.reduce((sum, bytes) => sum + bytes, 0);
+  } catch {
+    // A disk that is gone is told of by who writes to it.
+    return 0;
+  }
+}

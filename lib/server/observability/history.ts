@@ -1,0 +1,159 @@
+/**
+ * The last hour as this node has seen it: with which peers it agreed, what repairs moved here and why, how much was asked of it and what it
+ * refused. For whoever looks only when something has happened already.
+ *
+ * It is in memory alone, and limited. Peers and repairs cost something only when they change; requests are counted anyway, and are looked at
+ * once a minute.
+ */
+import type { RefusedRequest } from "../../api/http/app.ts";
+import { LATENCY_BOUNDS_S, type ClientRequests } from "../../net/listener/meter.ts";
+import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import type { Clock } from "../../core/ports.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+
+const HOUR_MS = 3_600_000;
+const MINUTE_MS = 60_000;
+/** Of one peer: a change every four seconds. */
+const SPANS_MAX = 1_000;
+const PEERS_MAX = 64;
+const REPAIRS_MAX = 100;
+const REFUSALS_MAX = 20;
+
+/** What a peer held, beside what this node did. */
+type Agreement = "same" | "other" | "away" | "unknown";
+
+/** It goes on until the next one. Times are kept by the monotonic clock, and told by the one that all nodes share. */
+interface Span {
+  readonly fromMs: number;
+  readonly is: Agreement;
+}
+
+/**
+ * Why there was something to repair. `start`: this node had just begun. `away`: the two had not heard of each other for a while. `push`: a push was
+ * lost, or came late.
+ */
+type Cause = { readonly cause: "start" | "push" } | { readonly cause: "away"; readonly awayMs: number };
+
+interface Minute extends Omit<ClientRequests, "buckets"> {
+  readonly fromMs: number;
+  readonly slowMs: number | undefined;
+}
+
+export interface History {
+  onEvent(event: ReplicaEvent): void;
+  /** To be called about once a second. */
+  onTick(): void;
+  onRefused(refusal: RefusedRequest): void;
+  /** What 99 of 100 requests since the last full minute did not take longer than; undefined without requests. */
+  readonly slowMs: number | undefined;
+  view(membership: Pick<Membership, "find">): object;
+}
+
+/** `requests`: all that clients have asked for since the node began. */
+export function createHistory(clock: Clock, requests: () => ClientRequests): History {
+  const beganMs = clock.now().monotonicMs;
+  const spans = new Map<string, Span[]>();
+  const repairs: (Cause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
+  /** Of the repairs that run, by the peer: before they end, a ping may have shown that both agree. */
+  const causes = new Map<string, Cause>();
+  const refusals: (RefusedRequest & { readonly fromMs: number })[] = [];
+  const minutes: Minute[] = [];
+  let before: ClientRequests = { reads: 0, writes: 0, refused: 0, buckets: [] };
+  let minuteMs = beganMs;
+
+  const turn = (peer: string, is: Agreement): void => {
+    const { monotonicMs: fromMs } = clock.now();
+    const all = spans.get(peer) ?? [];
+    if (all.at(-1)?.is === is) return;
+    all.push({ fromMs, is });
+    // What ended over an hour ago is of no interest any more.
+    while (all.length > SPANS_MAX || (all.length > 1 && all[1]!.fromMs < fromMs - HOUR_MS)) all.shift();
+    spans.set(peer, all);
+    if (spans.size > PEERS_MAX) spans.delete(spans.keys().next().value!);
+  };
+  const causeOf = (peer: string): Cause => {
+    const all = spans.get(peer) ?? [];
+    const agreed = all.findLastIndex(({ is }) => is === "same");
+    const away = all.findLastIndex(({ is }) => is === "away");
+    if (away > agreed && away + 1 < all.length) return { cause: "away", awayMs: all[away + 1]!.fromMs - all[away]!.fromMs };
+    return { cause: agreed < 0 ? "start" : "push" };
+  };
+  return {
+    onEvent(event) {
+      if (event.kind === "peer-up") turn(event.peer, "unknown");
+      else if (event.kind === "in-sync") turn(event.peer, "same");
+      else if (event.kind === "differs") turn(event.peer, "other");
+      else if (event.kind === "peer-merged" || event.kind === "peer-gone") for (const map of [spans, causes]) map.delete(event.peer);
+      else if (event.kind === "peer-down") turn(event.peer, "away");
+      else if (event.kind === "repair-started") causes.set(event.peer, causeOf(event.peer));
+      else if (event.kind === "repair-ended" && event.receipt.entriesIn + event.receipt.dropped > 0) {
+        repairs.unshift({
+          ...(causes.get(event.receipt.peer) ?? causeOf(event.receipt.peer)),
+          receipt: event.receipt,
+          endedMs: clock.now().monotonicMs,
+        });
+        repairs.length = Math.min(repairs.length, REPAIRS_MAX);
+      }
+    },
+    onTick() {
+      const { monotonicMs } = clock.now();
+      if (monotonicMs - minuteMs < MINUTE_MS) return;
+      const now = requests();
+      minutes.push({ fromMs: minuteMs, ...since(now, before) });
+      if (minutes.length > HOUR_MS / MINUTE_MS) minutes.shift();
+      before = now;
+      minuteMs = monotonicMs;
+    },
+    onRefused(refusal) {
+      refusals.unshift({ ...refusal, fromMs: clock.now().monotonicMs });
+      refusals.length = Math.min(refusals.length, REFUSALS_MAX);
+    },
+    get slowMs() {
+      return since(requests(), before).slowMs;
+    },
+    view(membership) {
+      const nameOf = (peer: string): string => membership.find(peer)?.name ?? "";
+      const { monotonicMs, wallMs } = clock.now();
+      const oldestMs = monotonicMs - HOUR_MS;
+      const told = (ms: number): number => Math.round(wallMs - monotonicMs + ms);
+      const isRecent = ({ endedMs }: { readonly endedMs: number }): boolean => endedMs >= oldestMs;
+      return {
+        fromMs: told(Math.max(beganMs, oldestMs)),
+        peers: [...spans].map(([peer, all]) => {
+          const recent = all.filter((_, at) => (all[at + 1]?.fromMs ?? Infinity) >= oldestMs);
+          return { peer, name: nameOf(peer), spans: recent.map(({ fromMs, is }) => ({ fromMs: told(Math.max(fromMs, oldestMs)), is })) };
+        }),
+        repairs: repairs.filter(isRecent).map(({ receipt, endedMs, ...cause }) => {
+          return { ...receipt, name: nameOf(receipt.peer), endedMs: told(endedMs), ...cause };
+        }),
+        // The last is the one that runs.
+        minutes: [...minutes, { fromMs: minuteMs, ...since(requests(), before) }].map(({ fromMs, ...counts }) => ({
+          atMs: told(fromMs),
+          ...counts,
+        })),
+        refusals: refusals.filter(({ fromMs }) => fromMs >= oldestMs).map(({ fromMs, ...refusal }) => ({ atMs: told(fromMs), ...refusal })),
+      };
+    },
+  };
+}
+
+function since(now: ClientRequests, before: ClientRequests): Omit<Minute, "fromMs"> {
+  const buckets = now.buckets.map((count, at) => count - (before.buckets[at] ?? 0));
+  return {
+    reads: now.reads - before.reads,
+    writes: now.writes - before.writes,
+    refused: now.refused - before.refused,
+    slowMs: slowestOf100(buckets),
+  };
+}
+
+/** What 99 of 100 requests did not take longer than, as near as the bounds tell; undefined without requests. */
+function slowestOf100(buckets: readonly number[]): number | undefined {
+  const all = buckets.reduce((sum, count) => sum + count, 0);
+  if (all === 0) return undefined;
+  let left = 0.99 * all;
+  const at = buckets.findIndex((count) => (left -= count) <= 0);
+  const [low, high] = [LATENCY_BOUNDS_S[at - 1] ?? 0, LATENCY_BOUNDS_S[at] ?? LATENCY_BOUNDS_S.at(-1)!];
+  const share = 1 + left / buckets[at]!;
+  return Math.round(10_000 * (low + Math.max(0, high - low) * share)) / 10;
+}

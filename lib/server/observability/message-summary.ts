@@ -1,0 +1,71 @@
+/** What a message between nodes says, for people and programs that look on: names and numbers, and never the values. */
+import type { Context } from "../../core/data/context.ts";
+import { Digest, storeHash } from "../../core/data/digest.ts";
+import { formatIncarnation } from "../../core/data/dot.ts";
+import { keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { Message, WireEntry } from "../../core/wire/message.ts";
+
+const NAMES_MAX = 10;
+const WRITERS_MAX = 64;
+const RANGES_MAX = 8;
+
+export function saidIn(message: Message): object {
+  switch (message.kind) {
+    case "ping":
+    case "pong":
+      return { hash: hashIn(message) };
+    case "push":
+      return entriesIn(message.entries);
+    case "push-ack":
+      return { accepted: message.accepted };
+    case "repair-request":
+      return { seen: seenIn(message.seen), ...(message.bytesMax === 0 && { compares: true }) };
+    case "repair-answer":
+      return { ...entriesIn(message.entries), more: message.more };
+    case "read-request":
+      return { key: keyFromBytes(message.key) };
+    case "read-answer":
+      return { key: keyFromBytes(message.entry.key) };
+    case "publish":
+      return { publications: message.publications.length };
+    case "publish-ack":
+      return {};
+  }
+}
+
+/** The hash of all that the sender of a ping holds, as /store/hash says it there. */
+export function hashIn(message: Message): string | undefined {
+  if (message.kind !== "ping" && message.kind !== "pong") return undefined;
+  return storeHash(Digest.fromHash(message.summary.root), message.summary.count);
+}
+
+/** Which writes were seen: the numbers of each writer, such as "1-3,5". Of many writers the last ones that this process has met. */
+export function seenIn(context: Context): Record<string, string> {
+  const seen: Record<string, string> = {};
+  let known = context.incarnationCount;
+  for (const incarnation of context.incarnations()) {
+    if (known-- > WRITERS_MAX) continue;
+    const ranges = context.rangesOf(incarnation);
+    const parts: string[] = [];
+    for (let i = 0; i < ranges.length && parts.length < RANGES_MAX; i += 2)
+      parts.push(ranges[i] === ranges[i + 1] ? String(ranges[i]) : `${ranges[i]}-${ranges[i + 1]}`);
+    if (ranges.length > 2 * RANGES_MAX) parts.push("…");
+    seen[formatIncarnation(incarnation)] = parts.join(",");
+  }
+  return seen;
+}
+
+export function namesOf(keys: Iterable<EntryKey>): string[] {
+  return [...keys].map((key) => keyFromBytes(key));
+}
+
+function entriesIn(entries: readonly WireEntry[]): object {
+  const puts: string[] = [];
+  const deletes: string[] = [];
+  for (const { key, record } of entries) {
+    const names = record.length === 0 ? deletes : puts;
+    if (names.length < NAMES_MAX) names.push(keyFromBytes(key));
+    else if (puts.length + deletes.length >= 2 * NAMES_MAX) break;
+  }
+  return { entries: entries.length, puts, deletes };
+}

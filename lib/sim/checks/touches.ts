@@ -1,0 +1,40 @@
+/**
+ * A touch prolongs what is there and brings nothing back: at the end no key shows a value that a client had replaced or deleted, under whatever dot a
+ * touch has put it.
+ */
+import { dotKey, type Dot, type DotKey } from "../../core/data/dot.ts";
+import { decodeSiblings } from "../../core/data/codec.ts";
+import { latestOf, type Sibling } from "../../core/data/entry.ts";
+import { entryAt, keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+/** One node speaks for all: they are equal. What a lost disk may have taken with it is not judged. */
+export function checkTouches(world: World, { disk, life }: Machine): void {
+  if (world.lastLossMs !== -Infinity || life === undefined) return;
+  const { ledger } = world;
+  const ended = new Map<DotKey, Dot>();
+  for (const { isClients, state, observed, dot, sibling } of ledger.records) {
+    // What took its place may have expired since, and nobody remembers it.
+    if (!isClients || state !== "durable" || (sibling !== undefined && sibling.expiresAtMs !== 0)) continue;
+    for (const seen of observed) ended.set(writeOf(ledger.find(seen)?.sibling, seen), dot);
+  }
+  const keys = new Set<EntryKey>(ledger.records.map(({ key }) => key));
+  for (const key of keys) {
+    const record = disk.get(entryAt(key));
+    const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), life.clock.now().wallMs);
+    if (shown?.touched === undefined) continue;
+    const by = ended.get(writeOf(shown, shown.dot));
+    if (by === undefined) continue;
+    const [name, ender] = [ledger.label(shown.touched.original), ledger.label(by)];
+    world.fail(
+      "touch-brought-back",
+      `${keyFromBytes(key)} shows ${name} again, which ${ender} had replaced or deleted, because of a touch`,
+    );
+  }
+}
+
+function writeOf(sibling: Sibling | undefined, dot: Dot): DotKey {
+  const { incarnation, counter } = sibling?.touched?.original ?? dot;
+  return dotKey(incarnation, counter);
+}

@@ -1,0 +1,54 @@
+/** In some seeds clients touch what others delete and replace, or count, and put elements into sets: writes that every node takes and none may lose, whatever they knew of each other. */
+import { COUNTED_OBJECT, MERGING_KEYS } from "../checks/merging.ts";
+import type { PlannedOperation } from "../plan.ts";
+import type { Prng } from "../prng.ts";
+
+/** Above those of all other operations. */
+const MERGING_IDS = 20_000;
+
+/** Keys that are written, deleted and touched at nearly the same moment at different nodes. */
+const TOUCHED_KEYS = ["session/a", "session/b", "session/c"] as const;
+const TOUCHING_IDS = 30_000;
+
+/** Rounds of a write that all may hear of, and then of several clients who cross each other. */
+function generateTouching(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
+  const rounds = prng.chance(0.3) ? prng.between(1, 8) : 0;
+  const operations: PlannedOperation[] = [];
+  const plain = { demand: "none", tokenNode: "", rewrite: false, valueBytes: 0, token: "none" } as const;
+  for (let round = 0; round < rounds; round++) {
+    const key = prng.pick(TOUCHED_KEYS);
+    let atMs = prng.between(0, Math.max(1, endMs - 8_000));
+    const add = (kind: "put" | "delete" | "touch", ttlMs: number): void => {
+      const part = { ...plain, key, kind, ttlMs };
+      operations.push({ id: TOUCHING_IDS + operations.length, atMs, node: prng.pick(names), parts: [part], copies: 1 });
+    };
+    add("put", prng.chance(0.5) ? 0 : prng.between(20_000, 60_000));
+    atMs += prng.between(1, 4_000);
+    for (let crossing = prng.between(2, 4); crossing > 0; crossing--) {
+      const kind = prng.pick(["touch", "touch", "delete", "put"] as const);
+      add(kind, kind === "delete" ? 0 : prng.between(60_000, 600_000));
+      atMs += prng.between(0, 30);
+    }
+  }
+  return operations;
+}
+
+export function generateMerging(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
+  const count = prng.chance(0.4) ? prng.between(5, 40) : 0;
+  const countsInObject = prng.fork("object").chance(0.25);
+  let atMs = 0;
+  const merging = Array.from({ length: count }, (_, i): PlannedOperation => {
+    // Now and then at nearly the same moment.
+    atMs = prng.chance(0.5) ? prng.between(0, endMs - 1_000) : Math.min(endMs - 1, atMs + prng.between(0, 40));
+    const picked = prng.pick(MERGING_KEYS);
+    const key = countsInObject && picked === "count/a" ? COUNTED_OBJECT : picked;
+    const isTouch = prng.chance(0.1);
+    const kind = isTouch ? "touch" : picked.startsWith("count") ? "increment" : "add";
+    const token = kind === "add" ? prng.pick(["here", "here", "old"] as const) : "none";
+    const ttlMs = !isTouch && key.endsWith("expiring") ? prng.between(1, 40_000) : 0;
+    const plain = { demand: "none", tokenNode: "", rewrite: false, valueBytes: 0 } as const;
+    const copies = names.length > 1 && prng.chance(0.2) ? 2 : 1;
+    return { id: MERGING_IDS + i, atMs, node: prng.pick(names), parts: [{ ...plain, key, kind, token, ttlMs }], copies };
+  });
+  return [...merging, ...generateTouching(prng, names, endMs)];
+}

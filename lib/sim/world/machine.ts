@@ -1,0 +1,362 @@
+/**
+ * One machine: a disk and a clock that stay, and the lives of a node that come and go on them. The composition root for
+ * simulation: here the five ports meet the same Store, Replica, Node and Kv that production runs.
+ */
+import { Scrub } from "../../core/store/scrub.ts";
+import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
+import { newIncarnation } from "../../core/data/dot.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { Message } from "../../core/wire/message.ts";
+import { openStore, type Opened } from "../../core/store/store-open.ts";
+import type { Store } from "../../core/store/store.ts";
+import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
+import { Node, type NodeDeps } from "../../cluster/node/node.ts";
+import type { Visits } from "../../cluster/node/reverse-poll.ts";
+import type { Remembered } from "../../core/wire/member-gossip.ts";
+import { Replica } from "../../cluster/replica/replica.ts";
+import { MachineClock, type NodeClock } from "./clock.ts";
+import { Disk } from "./disk.ts";
+import { hear } from "./trace.ts";
+import type { Network, Receiver } from "./network.ts";
+import { checkOpening } from "./opening.ts";
+import type { DiskFate, Plan, PlannedNode } from "../plan.ts";
+import type { Prng } from "../prng.ts";
+import { Spelling } from "./spelling.ts";
+import { View } from "../checks/view.ts";
+import { SIM_POLICIES } from "../checks/merging.ts";
+import { createVisits, hearMessage, hearVisit, type Heard } from "../checks/reverse-poll.ts";
+import { replicaLimits } from "./replica-limits.ts";
+import type { World } from "./world.ts";
+
+/** One life of a node: from an opened folder to a crash. */
+export interface Life {
+  readonly node: Node;
+  readonly kv: NodeKv;
+  readonly view: View;
+  readonly clock: NodeClock;
+  /** Where some nodes cannot connect to others. */
+  readonly visits: Visits | undefined;
+}
+
+export class Machine implements Receiver {
+  readonly name: string;
+  readonly disk: Disk;
+  readonly clock: MachineClock;
+  /** The lasting id in the folder. */
+  id: string | undefined;
+  /** What it knows of the other members, there too. */
+  remembered: Remembered | undefined;
+  /** Who has ever answered here: this node's id at that time, followed by the other's. */
+  readonly met = new Set<string>();
+  readonly #world: World;
+  readonly #network: Network;
+  readonly #planned: PlannedNode;
+  readonly #prng: Prng;
+  #life: Life | undefined;
+  #lives = 0;
+  #pausedUntilMs = 0;
+  #slowUntilMs = 0;
+  #slowMs = 0;
+  /** How the folder of the next start came about. */
+  #fate: DiskFate = "kept";
+  #openFailed = false;
+  /** Bits have flipped since the start: an opening under way may have been past them. */
+  #hitWhileOpening = false;
+  readonly #spelling = new Spelling();
+
+  constructor(world: World, network: Network, planned: PlannedNode) {
+    this.name = planned.name;
+    this.#world = world;
+    this.#network = network;
+    this.#planned = planned;
+    this.#prng = world.prng.fork(planned.name);
+    this.clock = new MachineClock(world.events);
+    const diskPrng = this.#prng.fork("disk");
+    const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
+    const after = (delay: number, happen: () => void) => world.events.after(delay, () => this.whenAwake(happen));
+    this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates() });
+    world.disks.set(this.name, this.disk);
+  }
+
+  /** The node that runs here, if one does. */
+  get life(): Life | undefined {
+    return this.#life;
+  }
+
+  /** The node stopped by itself, or could not open its folder. */
+  get hasFailed(): boolean {
+    return this.#openFailed || this.#life?.node.stopped !== undefined;
+  }
+
+  /** The store of a node that runs and has not failed: one that has failed may hold what never became durable. */
+  get store(): Store | undefined {
+    return this.hasFailed ? undefined : this.#life?.node.replica.store;
+  }
+
+  /** When the plan says so. */
+  startFirst(): void {
+    const { startMs } = this.#planned;
+    if (startMs === 0) return this.start();
+    this.#world.events.at(startMs, () => this.#lives === 0 && this.start());
+  }
+
+  /** Starts the node on the folder as it is. */
+  start(): void {
+    const life = ++this.#lives;
+    const fate = this.#fate;
+    this.#fate = "kept";
+    this.#openFailed = false;
+    // What bits have flipped while the node ran is found, or lost, by this opening at the latest.
+    if (this.disk.damage.size > 0) this.disk.damaged = true;
+    this.#hitWhileOpening = false;
+    const random = this.#prng.fork(`life ${life}`);
+    const storage = this.disk.open({ handedOver: () => (life === this.#lives ? this.#life?.view.endTurn() : undefined) });
+    const options = {
+      name: this.name,
+      digestKey: DEFAULT_DIGEST_KEY,
+      random,
+      recentDeletionsMax: this.#world.plan.settings.recentDeletionsMax,
+      policies: SIM_POLICIES,
+    };
+    this.#world.hasPromisesToRun = true;
+    this.#world.say(() => `${this.name} starts`);
+    openStore(storage, options).then(
+      (opened) => {
+        if (life === this.#lives) this.#begin(opened, storage, random, fate);
+      },
+      (error: unknown) => {
+        if (life !== this.#lives) return;
+        this.#openFailed = true;
+        this.#onFailure(error);
+      },
+    );
+  }
+
+  /** The node ends without a chance to say anything. */
+  crash(): void {
+    this.#lives++;
+    this.#openFailed = false;
+    this.#life = undefined;
+    this.#pausedUntilMs = 0;
+    const kept = this.#prng.chance(0.5);
+    if (this.disk.crash(kept)) this.#world.coverage.count(kept ? "crash-kept" : "crash-lost");
+    this.#world.say(() => `${this.name} crashes`);
+  }
+
+  /** What happens to the folder of a node that is down. */
+  alter(fate: DiskFate, other: Machine | undefined): void {
+    if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
+    if (fate === "empty") this.disk.empty();
+    if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
+    if (fate === "twin") this.disk.copyFrom(other!.disk);
+    if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
+    if (fate === "copy") this.disk.restoreCopy();
+    if (fate === "flipped-bits" && this.flipBits(this.#prng.between(1, 5)) === 0) return;
+    if (fate === "lost-entries" && this.disk.loseEntries(() => this.#prng.chance(0.4)) === 0) return;
+    // What is lost while a rebuild is under way may be all that there was, and an empty folder is a new one.
+    this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
+    this.#world.coverage.count(`restart-${fate}`);
+    this.#world.lastLossMs = this.#world.events.nowMs;
+    this.#world.say(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
+  }
+
+  flipBits(records: number): number {
+    this.#hitWhileOpening = true;
+    this.#world.lastLossMs = this.#world.events.nowMs;
+    return this.disk.flipBits(records, (count) => this.#prng.below(count));
+  }
+
+  scrub(): void {
+    this.whenAwake(() => this.#life?.node.scrub("scheduled"));
+  }
+
+  /** A broker tells where that node can be reached, in a world where all can be. */
+  sight(other: Machine | undefined): void {
+    const seen = other?.life?.node.replica.self;
+    if (other === undefined || seen === undefined || this.#life === undefined || this.#network.hasShutLinks) return;
+    this.#world.coverage.count("sighted");
+    const { name, id, instance } = seen;
+    this.whenAwake(() => this.#life?.node.sighted({ address: `${name}~broker`, name, id, instance }));
+  }
+
+  /** To another address, while the node is down. */
+  move(): void {
+    const times = Number(/[0-9]+$/.exec(this.#address)?.[0] ?? 0);
+    this.#world.addresses.set(this.name, `${this.name}~moved${this.#address === this.name ? 1 : times + 1}`);
+  }
+
+  get hasLeft(): boolean {
+    return this.#life?.node.replica.members.hasLeft === true;
+  }
+
+  leave(): void {
+    const life = this.#life;
+    this.whenAwake(() => life === this.#life && life?.node.operate({ type: "leave" }));
+  }
+
+  get #address(): string {
+    return this.#world.addresses.get(this.name) ?? this.name;
+  }
+
+  /** As `concord forget` has it, which refuses for a member that is up. */
+  forget(other: Machine | undefined): void {
+    const id = other?.id;
+    this.whenAwake(() => {
+      const member = this.#life?.node.replica.membership.members().find((one) => one.id === id);
+      if (id === undefined || member?.isUp !== false) return;
+      this.#world.coverage.count("forgotten");
+      this.#life!.node.operate({ type: "forget", id, address: member.address });
+    });
+  }
+
+  pause(untilMs: number): void {
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, untilMs);
+  }
+
+  slow(untilMs: number, delayMs: number): void {
+    this.#slowUntilMs = untilMs;
+    this.#slowMs = delayMs;
+  }
+
+  /** At once, or in turn when the machine wakes up. */
+  whenAwake(happen: () => void): void {
+    this.#life?.view.noteWhoWasMet();
+    if (this.#world.events.nowMs >= this.#pausedUntilMs) happen();
+    else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(happen));
+    this.#world.hasPromisesToRun = true;
+  }
+
+  tick(): void {
+    if (this.#world.events.nowMs < this.#pausedUntilMs || this.#life === undefined) return;
+    const { node, clock } = this.#life;
+    this.#life.view.noteWhoWasMet();
+    node.tick();
+    this.clock.keep(clock.time);
+  }
+
+  /** Nothing is damaged, and nobody is looking whether something is. */
+  get isSound(): boolean {
+    return this.disk.damage.size === 0 && this.#life?.node.replica.scrubber.isRunning === false;
+  }
+
+  deliver(from: string, message: Message, reply: (message: Message) => void): boolean {
+    if (this.#life === undefined) return false;
+    this.whenAwake(() => {
+      const life = this.#life;
+      if (life === undefined) return;
+      hearMessage(life, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
+        if (answer !== undefined && life === this.#life) reply(answer);
+      });
+    });
+    return true;
+  }
+
+  visited(from: string, message: Message, answer: Heard): boolean {
+    if (this.#life === undefined) return false;
+    this.whenAwake(() => this.#life && hearVisit(this.#life, from, message, answer));
+    return true;
+  }
+
+  unreachable(to: string, why: string): void {
+    this.whenAwake(() => (this.#life?.visits ?? this.#life?.node)?.unreachable(this.#spelling.lastOf(to), why));
+  }
+
+  #begin({ store, rebuilt, healed }: Opened, storage: ReturnType<Disk["open"]>, random: Prng, fate: DiskFate): void {
+    const { name } = this;
+    const clock = this.clock.startTime(store.count === 0, (isLost) => this.#world.lifetimes.start(name, isLost));
+    checkOpening(this.#world, this, { rebuilt, healed }, fate, this.#hitWhileOpening);
+    const lostSomething = this.disk.damaged;
+    this.disk.damaged = false;
+    const own = {
+      name,
+      address: this.#address,
+      peers: this.#planned.peers,
+      id: (this.id ??= newIncarnation(random)),
+      remembered: this.remembered,
+      cluster: clusterOf(this.#world.plan),
+    };
+    const options = { ...replicaLimits(this.#world.plan.settings), ...own };
+    const replica = new Replica(store, options, random, clock.now(), clock.time);
+    const view = new View(this.#world, name, clock, store);
+    view.watch(replica);
+    const life = this.#lives;
+    const transport = {
+      send: (to: string, message: Message) => {
+        if (life !== this.#lives) return;
+        const machine = this.#spelling.machineFor(to, message);
+        if ((this.#world.addresses.get(machine) ?? to) === to) return this.#network.send(name, machine, message);
+        this.#world.events.after(1, () => this.whenAwake(() => this.#life?.node.unreachable(to, "connection refused")));
+      },
+    };
+    const timing = this.#timing();
+    const visits = this.#network.hasShutLinks
+      ? createVisits({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
+      : undefined;
+    const node: Node = new Node(
+      { replica, storage, transport: visits ?? transport, clock, ...timing },
+      {
+        onEvent: (event) => {
+          if (event.kind === "id-renewed") this.id = event.id;
+          if (event.kind === "members-changed") this.#remember(replica);
+          if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
+          hear(this.#world, this, view, event);
+        },
+        onChanges: (changes) => kv.onChanges(changes),
+        onArrivals: (keys) => kv.onArrivals(keys),
+        onFailure: (error) => this.#onFailure(error),
+      },
+    );
+    const kv: NodeKv = createKv({ node, storage, clock, name, address: name });
+    this.#life = { node, kv, view, visits, clock };
+    if (lostSomething) this.#world.recomputeFates();
+    this.#world.say(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
+    this.checkStore();
+  }
+
+  #remember({ members, membership }: Replica): void {
+    this.remembered = members.remembered;
+    const { clusterIds } = this.#world;
+    const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
+    for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);
+  }
+
+  #timing(): Pick<NodeDeps, "defer"> & Required<Pick<NodeDeps, "later">> {
+    const { gatherMs } = this.#world.plan.settings;
+    const life = this.#lives;
+    const run = (turn: () => void) => {
+      if (life === this.#lives) turn();
+    };
+    const later = (afterMs: number, turn: () => void) => this.#world.events.after(afterMs, () => this.whenAwake(() => run(turn)));
+    return gatherMs < 0 ? { later } : { later, defer: (turn) => later(gatherMs, turn) };
+  }
+
+  /** What the store counts as seen is there or superseded, and its digests are what a computation from the entries alone makes them. */
+  checkStore(): void {
+    const { store } = this;
+    if (store === undefined) return;
+    this.#life?.view.checkSeen();
+    if (this.disk.damage.size > 0 || this.#life?.node.replica.scrubber.isRunning === true) return;
+    const finding = new Scrub(store).runToEnd();
+    if (finding.kind !== "sound") this.#world.fail("digest-wrong", `at ${this.name}: ${finding.problem}`);
+  }
+
+  /** The tables that each write updates are what the entries alone make them. */
+  checkSketch(): void {
+    if (this.#life?.node.replica.isSketchSound === false)
+      this.#world.fail("sketch-wrong", `the sketch of ${this.name} is not that of its entries`);
+  }
+
+  /** Only what the plan did to the disk may stop a node. */
+  #onFailure(error: unknown): void {
+    const expected = error instanceof ConcordError && (error.code === "storage-failed" || error.code === "disk-full");
+    if (!expected || this.disk.state === "well") this.#world.fail("node-failed", `${this.name} stopped: ${String(error)}`);
+    else this.#world.coverage.count(this.disk.state === "full" ? "disk-full" : "disk-failed");
+    this.#world.say(() => `${this.name} stops: ${String(error)}`);
+  }
+}
+
+/** Where several nodes lose their folders, nobody may be left who knows that they belonged together: then people have to say so. */
+function clusterOf({ faults, isNamed }: Plan): string {
+  const losses = faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
+  return isNamed === true || losses.length > 1 ? "sim" : "";
+}

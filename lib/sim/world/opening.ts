@@ -1,0 +1,23 @@
+/** What a node may find wrong with the folder that it opens, and what it must find. */
+import type { Opened } from "../../core/store/store-open.ts";
+import type { Disk } from "./disk.ts";
+import type { DiskFate } from "../plan.ts";
+import type { World } from "./world.ts";
+
+/** `wasHit`: bits have flipped since the opening began, so it may have been past them. */
+export function checkOpening(
+  world: World,
+  { name, disk }: { readonly name: string; readonly disk: Disk },
+  { rebuilt, healed }: Pick<Opened, "rebuilt" | "healed">,
+  fate: DiskFate,
+  wasHit: boolean,
+): void {
+  const isExcused = disk.damaged || disk.damage.happened;
+  if (rebuilt !== undefined) world.coverage.count("rebuilt");
+  if (rebuilt !== undefined && !isExcused) world.fail("needless-rebuild", `${name} rebuilt its store: ${rebuilt}`);
+  if (healed !== undefined) world.coverage.count("healed-at-open");
+  if (healed !== undefined && !isExcused) world.fail("needless-healing", `${name}: ${healed}`);
+  if (disk.damage.size > 0 && !wasHit) world.fail("damage-left", `${name} opened a folder and left what cannot be read as it was`);
+  if (rebuilt === undefined && healed === undefined && fate === "lost-entries")
+    world.fail("loss-unnoticed", `${name} opened a folder that lost entries`);
+}

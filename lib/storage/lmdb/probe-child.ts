@@ -1,0 +1,80 @@
+/** The child process that reads a data file before this one opens it (probe.ts): what it runs, and how it is started. */
+import { spawn } from "node:child_process";
+import { createRequire } from "node:module";
+import { CORRUPTED, storageError } from "../failure.ts";
+
+/** More than the child ever says. */
+const OUTPUT_BYTES_MAX = 65_536;
+
+/**
+ * Address space, not memory and not disk: what can be mapped without mapping anew. lmdb doubles it when the file outgrows it, which is
+ * safe but leaves the old map in place, so most stores should never come there. 64-bit systems have at least 256 GiB of addresses.
+ */
+export const MAP_BYTES = 16 * 1024 * 1024 * 1024;
+
+/** In both of lmdb's meta pages. With one of them gone lmdb would take the other, and silently lose the last batch. */
+const META_MAGIC = "dec0efbe";
+
+/** Runs as `node -e`, so that it is the same from source and from the built package. Its arguments: lmdb, the folder, milliseconds to read. */
+export const CHILD = `
+const { openSync, fstatSync, readSync } = require("node:fs");
+const [, lmdb, folder, readMs] = process.argv;
+let last;
+const report = (finding) => process.stdout.write(JSON.stringify(finding));
+try {
+  const database = require(lmdb).open({ path: folder, noSubdir: false, readOnly: true, encoding: "binary", keyEncoding: "binary", maxDbs: 1, mapSize: ${MAP_BYTES} });
+  const readers = database.readerList().split("\\n").map((line) => parseInt(line, 10));
+  const holders = readers.filter((pid) => pid > 0 && pid !== process.pid);
+  if (holders.length === 0) {
+    const { pageSize, lastPageNumber } = database.getStats();
+    const file = openSync(folder + "/data.mdb");
+    for (const page of [0, 1]) {
+      const head = Buffer.alloc(32);
+      readSync(file, head, 0, head.length, page * pageSize);
+      if (!head.includes("${META_MAGIC}", 0, "hex")) throw Object.assign(new Error("meta page " + page + " is lost"), { code: ${CORRUPTED} });
+    }
+    const short = fstatSync(file).size < (lastPageNumber + 1) * pageSize;
+    for (const { value } of database.getRange({ reverse: true, limit: 100 })) value.length;
+    const deadline = Date.now() + Number(readMs);
+    for (const { key, value } of database.getRange()) {
+      // The last byte lies beyond the file when the size is wrong.
+      value.length > 0 && value[value.length - 1];
+      if (last !== undefined && Buffer.compare(last, key) >= 0) throw Object.assign(new Error("keys out of order"), { code: ${CORRUPTED} });
+      last = key;
+      if (!short && Date.now() > deadline) break;
+    }
+  }
+  report({ holders });
+} catch (error) {
+  report({ message: error.message, code: error.code });
+}
+`;
+
+export interface Ending {
+  readonly exitCode: number | null;
+  readonly signal: NodeJS.Signals | null;
+  readonly output: string;
+  readonly complaints: string;
+}
+
+/** Returns how the child ended, and what it said. */
+export function readInChild(folder: string, readMs: number, giveUpMs: number): Promise<Ending> {
+  const lmdb = createRequire(import.meta.url).resolve("lmdb");
+  // Without NODE_OPTIONS: loaders and debuggers of this process are none of the child's business.
+  const { NODE_OPTIONS: _, ...env } = process.env;
+  return new Promise((resolve, reject) => {
+    const child = spawn(process.execPath, ["-e", CHILD, lmdb, folder, String(readMs)], {
+      env,
+      stdio: ["ignore", "pipe", "pipe"],
+      timeout: giveUpMs,
+      killSignal: "SIGKILL",
+      windowsHide: true,
+    });
+    let output = "";
+    let complaints = "";
+    child.stdout.setEncoding("utf8").on("data", (text: string) => (output = (output + text).slice(0, OUTPUT_BYTES_MAX)));
+    child.stderr.setEncoding("utf8").on("data", (text: string) => (complaints = (complaints + text).slice(0, OUTPUT_BYTES_MAX)));
+    child.on("error", (error) => reject(storageError(folder, error)));
+    child.on("close", (exitCode, signal) => resolve({ exitCode, signal, output, complaints }));
+  });
+}

@@ -1,0 +1,203 @@
+/**
+ * The rows of the index from dots to keys (core/data/layout.ts), as far as they lie above the tree.
+ *
+ * Each write adds one such row and removes another, so they are two thirds of all rows. Their keys count up. So sixteen neighbours share one row of a table, a
+ * block, in which each has a number that says where its value is: there is a sixteenth as much to hash and to sort.
+ *
+ * When a key is written again and again, most of these rows are removed soon after they were added. The tree need not hear of those at all.
+ */
+import { INDEX, INDEX_KEY_BYTES } from "../../core/data/layout.ts";
+import type { Storage, StorageKey } from "../../core/ports.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
+import { NO_ROW, RowTable, type Expected } from "../../core/rows/row-table.ts";
+import { RowOrder } from "./row-order.ts";
+
+/** Rows of a block. Its key is that of the first. */
+const BLOCK_ROWS = 16;
+const LAST = INDEX_KEY_BYTES - 1;
+const COUNTER_BYTES = 4;
+/** Of so many removed keys one is named all the same: whoever asks may not need to go any further. */
+const PASSED_MAX = 256;
+const KIND = INDEX.charCodeAt(0);
+
+/** What a block says of a row, besides the place of its value and one. */
+const UNKNOWN = 0;
+const REMOVED = -1;
+const CAME_AND_WENT = -2;
+
+/** A block that knows nothing. Whoever looks for a block writes its key here. */
+const wanted = RowPack.of([{ key: INDEX.padEnd(INDEX_KEY_BYTES), value: new Uint8Array(4 * BLOCK_ROWS) }]);
+
+export function isIndexKey(key: StorageKey): boolean {
+  return key.length === INDEX_KEY_BYTES && key.charCodeAt(0) === KIND;
+}
+
+export function isIndexRow(source: RowPack, row: number): boolean {
+  return source.kindOf(row) === KIND && source.keyBytes(row) === INDEX_KEY_BYTES;
+}
+
+export function expectBlock(expected: Expected, source: RowPack, row: number): void {
+  wantBlockOf(source, row);
+  expected.addRow(wanted, 0);
+}
+
+export class IndexRows {
+  /** How many rows it holds or removes. */
+  size = 0;
+  readonly #blocks = new RowTable();
+  readonly #order = new RowOrder(this.#blocks.rows);
+  /** Rows without keys. */
+  readonly #values = new RowPack();
+
+  get bytes(): number {
+    return this.#blocks.rows.end + this.#values.end;
+  }
+
+  /** Null when the key is removed, undefined when nothing is known of it. */
+  get(key: StorageKey): Uint8Array | null | undefined {
+    const said = this.#saidOf(key);
+    return said > 0 ? this.#values.valueIn(said - 1) : said === UNKNOWN ? undefined : null;
+  }
+
+  knows(key: StorageKey): boolean {
+    return this.#saidOf(key) !== UNKNOWN;
+  }
+
+  fetch(blocks: Expected): void {
+    this.#blocks.fetch(blocks);
+  }
+
+  /** Sets what a row of a pack says. */
+  set(source: RowPack, row: number): void {
+    const slot = wantBlockOf(source, row);
+    let block = this.#blocks.findRow(wanted, 0);
+    if (block === NO_ROW) this.#order.add((block = this.#blocks.setRow(wanted, 0, NO_ROW)));
+    const before = this.#saidIn(block, slot);
+    const valueBytes = source.valueBytes(row);
+    let said = before === UNKNOWN || before === REMOVED ? REMOVED : CAME_AND_WENT;
+    if (valueBytes >= 0) {
+      const added = this.#values.begin(0, valueBytes);
+      this.#values.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES + INDEX_KEY_BYTES, valueBytes);
+      said = added + 1;
+    }
+    if (before === UNKNOWN) this.size++;
+    this.#blocks.rows.memory.words.setInt32(slotAt(block, slot), said, true);
+  }
+
+  clear(): void {
+    this.#blocks.clear();
+    this.#order.clear();
+    this.#values.clear();
+    this.size = 0;
+  }
+
+  /** The keys from `from` to before `to`, in order or the last one first. */
+  *keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
+    const { places } = this.#order;
+    // The block before the first may reach into the range.
+    const [first, end] = [BLOCK_ROWS * Math.max(0, this.#order.firstFrom(from) - 1), BLOCK_ROWS * this.#order.firstFrom(to)];
+    for (let done = 0, passed = 0; done < end - first; done++) {
+      const at = isBack ? end - 1 - done : first + done;
+      const block = places[Math.floor(at / BLOCK_ROWS)]!;
+      const said = this.#saidIn(block, at % BLOCK_ROWS);
+      if (said === UNKNOWN || (said < 0 && !withRemoved && ++passed % PASSED_MAX !== 0)) continue;
+      const key = this.#keyOf(block, at % BLOCK_ROWS);
+      if (key >= from && key < to) yield key;
+    }
+    return undefined;
+  }
+
+  /**
+   * Adds the rows that the tree needs to a part, in order, from a position on and until the part has so many. Returns the position of the next one; undefined
+   * when there is none.
+   */
+  copyTo(part: RowPack, from: number, rowsMax: number, tree: Storage): number | undefined {
+    const { places } = this.#order;
+    const ends = new IndexEnds(tree);
+    let treeSlots = 0;
+    let looked = NO_ROW;
+    for (let at = from; at < BLOCK_ROWS * places.length; at++) {
+      const block = places[Math.floor(at / BLOCK_ROWS)]!;
+      const slot = at % BLOCK_ROWS;
+      const said = this.#saidIn(block, slot);
+      if (said === CAME_AND_WENT && looked !== block) treeSlots = ends.slotsIn(this.#blocks.rows.keyOf((looked = block)));
+      if (said === UNKNOWN || (said === CAME_AND_WENT && slot >= treeSlots)) continue;
+      if (part.length >= rowsMax) return at;
+      this.#copy(part, block, slot, said);
+    }
+    return undefined;
+  }
+
+  #copy(part: RowPack, block: number, slot: number, said: number): void {
+    const valueBytes = said > 0 ? this.#values.valueBytes(said - 1) : -1;
+    const keyAt = part.begin(INDEX_KEY_BYTES, valueBytes) + ROW_HEAD_BYTES;
+    part.memory.put(keyAt, this.#blocks.rows.memory, block + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
+    part.memory.bytes[keyAt + LAST]! += slot;
+    if (said > 0) part.memory.put(keyAt + INDEX_KEY_BYTES, this.#values.memory, said - 1 + ROW_HEAD_BYTES, valueBytes);
+  }
+
+  #saidOf(key: StorageKey): number {
+    const last = key.charCodeAt(LAST);
+    const block = this.size === 0 ? NO_ROW : this.#blocks.find(withLast(key, last - (last % BLOCK_ROWS)));
+    return block === NO_ROW ? UNKNOWN : this.#saidIn(block, last % BLOCK_ROWS);
+  }
+
+  #saidIn(block: number, slot: number): number {
+    return this.#blocks.rows.memory.words.getInt32(slotAt(block, slot), true);
+  }
+
+  #keyOf(block: number, slot: number): StorageKey {
+    const first = this.#blocks.rows.keyOf(block);
+    return withLast(first, first.charCodeAt(LAST) + slot);
+  }
+}
+
+function slotAt(block: number, slot: number): number {
+  return block + ROW_HEAD_BYTES + INDEX_KEY_BYTES + 4 * slot;
+}
+
+/** Gives `wanted` the key of the block of a row. Returns which of the block's rows it is. */
+function wantBlockOf(source: RowPack, row: number): number {
+  wanted.memory.put(ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
+  const { bytes } = wanted.memory;
+  const slot = bytes[ROW_HEAD_BYTES + LAST]! % BLOCK_ROWS;
+  bytes[ROW_HEAD_BYTES + LAST]! -= slot;
+  return slot;
+}
+
+function withLast(key: StorageKey, last: number): StorageKey {
+  return key.slice(0, LAST) + String.fromCharCode(last);
+}
+
+/** How far the tree's rows of an incarnation reach. It is asked once for each; they come in order. */
+class IndexEnds {
+  readonly #tree: Storage;
+  /** What the keys of the last incarnation begin with. */
+  #stem: string | undefined;
+  /** No key of the tree with that beginning is greater. */
+  #last: StorageKey = "";
+
+  constructor(tree: Storage) {
+    this.#tree = tree;
+  }
+
+  /** Of the rows of the block with this key, the tree may have the first so many, and no others. */
+  slotsIn(block: StorageKey): number {
+    if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#ask(block.slice(0, -COUNTER_BYTES));
+    if (this.#last < block) return 0;
+    return this.#last.startsWith(block.slice(0, LAST)) ? this.#last.charCodeAt(LAST) - block.charCodeAt(LAST) + 1 : BLOCK_ROWS;
+  }
+
+  #ask(stem: string): void {
+    const end = stem + "\xff".repeat(COUNTER_BYTES + 1);
+    this.#stem = stem;
+    try {
+      const page = this.#tree.rangeBack?.(stem, end, 1);
+      this.#last = page === undefined ? end : (page.rows[0]?.key ?? "");
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+      this.#last = error.key;
+    }
+  }
+}

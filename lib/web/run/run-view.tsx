@@ -1,0 +1,91 @@
+/** Run, for operators: a sentence that says how the cluster is, what is worth a look, and the figures behind both. All nodes are seen through the one that is asked. */
+import type { Asker } from "../request.ts";
+import { useWatched } from "../hooks.tsx";
+import { Problem } from "../parts.tsx";
+import { nameOf, type Cluster, type ClusterNode, type Minute } from "../status.ts";
+import { duration, size } from "../words.ts";
+import { AgreementCard } from "./agreement-card.tsx";
+import { Curve, type CurvePoint } from "./curve.tsx";
+import { FindingsCard } from "./findings-card.tsx";
+import { fullInMs } from "./findings.ts";
+import { NodesCard } from "./nodes-card.tsx";
+import { useRates, type Rate } from "./rates.tsx";
+import { RepairsCard } from "./repairs-card.tsx";
+import { verdictOf } from "./verdict.ts";
+
+const LOOK_MS = 3_000;
+
+/** What is further away is no forecast. */
+const YEAR_MS = 365 * 86_400_000;
+
+export function RunView({ asker }: { readonly asker: Asker }) {
+  const { value: cluster, problem } = useWatched<Cluster>(asker, "v1/cluster?history=true", LOOK_MS);
+  const rates = useRates(cluster);
+  if (cluster === undefined) return <Problem of={problem} />;
+  const [asked] = cluster.nodes;
+  const verdict = verdictOf(cluster);
+  return (
+    <div class="run">
+      <p class="verdict">{verdict}</p>
+      {/* To be said when it is something else, and not whenever a second has passed. */}
+      <p class="unseen" role="status">
+        {verdict.replace(/ for \d+ \w+/g, "")}
+      </p>
+      <FindingsCard asker={asker} cluster={cluster} />
+      <DiskCard nodes={cluster.nodes} />
+      <NodesCard cluster={cluster} rates={rates} />
+      <RequestsCard node={asked!} nowMs={cluster.nowMs} rates={rates.get(asked!.address) ?? []} />
+      <AgreementCard cluster={cluster} />
+      <RepairsCard cluster={cluster} />
+    </div>
+  );
+}
+
+function DiskCard({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
+  const withDisk = nodes.flatMap(({ name, status }) => (status?.disk === undefined ? [] : [{ name, status, disk: status.disk }]));
+  return (
+    <section class="card side" aria-label="Disk">
+      <h2>Disk</h2>
+      {withDisk.length === 0 && <p class="soft">The data is in memory.</p>}
+      {withDisk.map(({ name, status, disk }) => {
+        const fullMs = fullInMs(disk, status.uptimeMs);
+        const share = 1 - disk.freeBytes / disk.sizeBytes;
+        return (
+          <div key={name} class="disk">
+            <p>
+              <strong>{name}</strong> <span class="soft">{size(disk.usedBytes)} of data</span>
+              <span class={share > 0.9 ? "warn" : "soft"}>{size(disk.freeBytes)} free</span>
+            </p>
+            <div class="bar">
+              <div class={share > 0.9 ? "short" : ""} style={{ width: `${share * 100}%` }} />
+            </div>
+            {fullMs !== undefined && fullMs < YEAR_MS && <p class="soft small">At this pace full in {duration(fullMs)}</p>}
+          </div>
+        );
+      })}
+    </section>
+  );
+}
+
+function RequestsCard({ node, nowMs, rates }: { readonly node: ClusterNode; readonly nowMs: number; readonly rates: readonly Rate[] }) {
+  // The last minute is still running, and tells nothing in its first seconds.
+  const minutes = (node.status?.history?.minutes ?? []).filter(({ fromMs }) => nowMs - fromMs > 10_000);
+  const endOf = ({ fromMs }: Minute): number => Math.min(fromMs + 60_000, nowMs);
+  const pointsOf = (what: "reads" | "writes"): CurvePoint[] => {
+    const past = minutes.map((minute) => ({ atMs: endOf(minute), value: (minute[what] * 1_000) / (endOf(minute) - minute.fromMs) }));
+    // Before there is an hour, or a few minutes, the curve is what this page has seen itself.
+    return past.length > 3 ? past : rates.map((rate) => ({ atMs: rate.atMs, value: rate[what] }));
+  };
+  const slow = minutes.flatMap((minute) => (minute.slowMs === undefined ? [] : [{ atMs: endOf(minute), value: minute.slowMs }]));
+  const aSecond = (value: number): string =>
+    `${value > 0 && value < 10 ? value.toFixed(1) : Math.round(value).toLocaleString("en")} a second`;
+  return (
+    <section class="card side" aria-label="Requests">
+      <h2>Requests of {nameOf(node)}</h2>
+      {rates.length === 0 && minutes.length === 0 && <p class="soft">Counting …</p>}
+      <Curve name="Reads" points={pointsOf("reads")} say={aSecond} />
+      <Curve name="Writes" points={pointsOf("writes")} say={aSecond} />
+      <Curve name="99 of 100 took at most" points={slow} say={(ms) => `${ms} ms`} />
+    </section>
+  );
+}

@@ -1,0 +1,188 @@
+/** gRPC on the port of HTTP, asked by grpc-js. */
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { credentials, status, type ServiceError } from "@grpc/grpc-js";
+import test, { type ExecutionContext } from "ava";
+import { listenHttp } from "../../../lib/net/listener/server.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
+import { createGrpcDoor } from "../../../lib/api/grpc/handler.ts";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { send } from "../../support/http.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { grpcClient, type GrpcClient } from "./support.ts";
+
+const kvStore = (t: ExecutionContext, node: TestNode): GrpcClient => grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore");
+const clusterNode = (t: ExecutionContext, node: Pick<TestNode, "port">): GrpcClient =>
+  grpcClient(t, node.port, "clusterpb.proto", "clusterpb.ClusterNode");
+const bytes = (...texts: readonly string[]): Buffer[] => texts.map((text) => Buffer.from(text));
+
+async function codeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "OK",
+    (error: ServiceError) => status[error.code],
+  );
+}
+
+interface Version {
+  readonly value: string;
+  readonly data: Buffer;
+  readonly vector_clock: { readonly entries: readonly { readonly node_id: string; readonly counter: string }[] };
+  readonly timestamp: string;
+  readonly writer_node_id: string;
+}
+
+/** Whether the first has seen all that the second has. */
+function isAhead({ vector_clock: { entries } }: Version, other: Version): boolean {
+  const counters = new Map(other.vector_clock.entries.map(({ node_id: id, counter }) => [id, BigInt(counter)]));
+  return entries.every(({ node_id: id, counter }) => BigInt(counter) >= (counters.get(id) ?? 0n));
+}
+
+test("Put and Get: a text, its writer, and clocks that tell what has seen what", async (t) => {
+  const node = await startTestNode(t, { name: "n1" });
+  const { call } = kvStore(t, node);
+  t.deepEqual(await call("Put", { key: "hello", value: "world" }), { success: true, error_message: "" });
+  const { versions, error_message: error } = await call("Get", { key: "hello" });
+  const [first] = versions as [Version];
+  t.deepEqual([versions.length, error, first.value, first.writer_node_id], [1, "", "world", "n1"]);
+  t.true(Math.abs(Number(first.timestamp) / 1e6 - Date.now()) < 60_000, "nanoseconds");
+  t.is((await send(node.url, "GET", "/store/key?key=hello")).text, '{"value":"world"}');
+
+  await call("Put", { key: "hello", value: "5 Körbe" });
+  const [second] = (await call("Get", { key: "hello" })).versions as [Version];
+  t.deepEqual([isAhead(second, first), isAhead(first, second)], [true, false]);
+
+  await node.kv.write([{ key: "hello", value: Buffer.from('"beside"'), beside: true }]);
+  const both = (await call("Get", { key: "hello" })).versions as Version[];
+  t.deepEqual(both.map(({ value }) => value).sort(), ["5 Körbe", "beside"]);
+
+  await call("Put", { key: "bin", data: Buffer.from([0xff, 0]) });
+  t.deepEqual([...(await call("Get", { key: "bin" })).versions[0].data], [0xff, 0]);
+  t.deepEqual(await call("Get", { key: "none" }), { versions: [], error_message: "key not found" });
+  const refused = await call("Put", { key: "x".repeat(2_000), value: "v" });
+  t.false(refused.success);
+  t.regex(refused.error_message, /key/);
+});
+
+test("commands: one by one, many on a call, and what is wrong with one", async (t) => {
+  const node = await startTestNode(t, { name: "n1" });
+  const { call, stream } = clusterNode(t, node);
+  const run = (command: string, key: string, ...args: string[]) => call("RunCommand", { command, key, args: bytes(...args) });
+  t.is((await run("HSET", "h", "name", "Ann")).number, "1");
+  t.is(String((await run("hget", "h", "name")).value), "Ann");
+  t.is((await run("HSET", "h", "town", "Bern")).result, "number");
+  const { fields } = (await run("HGETALL", "h")).fields as { fields: Record<string, Buffer> };
+  t.deepEqual(Object.entries(fields).map(([name, value]) => `${name}=${value.toString()}`).sort(), ["name=Ann", "town=Bern"]); // prettier-ignore
+  t.is((await run("HDEL", "h", "name", "town")).number, "2");
+  t.is(String((await run("SET", "s", "1")).value), "OK");
+  t.is((await run("EXPIRE", "s", "1000")).number, "1");
+  t.true((node.kv.get("s")?.expiresInMs ?? 0) > 900_000, "seconds");
+  t.is((await run("DEL", "s")).number, "1");
+  t.is((await run("GET", "s")).result, undefined);
+  t.regex((await run("LPUSH", "l", "x")).error_message, /^ERR /);
+
+  await run("HSET", "session", "user", "Ann");
+  await run("HSET", "session", "code", "1234", "2");
+  t.is(String((await run("HGET", "session", "code")).value), "1234", "seconds, and not at once");
+  t.is(Number((await run("HTTL", "session", "FIELDS", "1", "code")).list.values[0]) > 0, true);
+  await until(t, "the field has expired", async () => (await run("HGET", "session", "code")).result === undefined);
+  t.deepEqual(Object.keys((await run("HGETALL", "session")).fields.fields as object), ["user"]);
+
+  const conversation = stream("StreamCommand");
+  const answers: { number?: string; error_message: string }[] = [];
+  conversation.on("data", (answer) => answers.push(answer));
+  for (let i = 0; i < 50; i++) conversation.write({ command: "INCR", key: "n" });
+  conversation.end({ command: "NONSENSE" });
+  await once(conversation, "end");
+  t.deepEqual(answers.slice(0, 50).map(({ number }) => number), Array.from({ length: 50 }, (_, i) => String(i + 1))); // prettier-ignore
+  t.regex(answers[50]!.error_message, /unknown command/);
+
+  const heartbeat = await call("Heartbeat", { node_id: "me" });
+  t.deepEqual([heartbeat.node_id, heartbeat.hash], ["n1", node.kv.hash()]);
+});
+
+test("tokens in the metadata, over TLS", async (t) => {
+  const certificates = await certificatesFor(t, ["localhost"]);
+  const tls = certificates.paths("localhost");
+  const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), tls });
+  const secure = credentials.createSsl(readFileSync(tls.ca));
+  const kv = grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore", secure);
+  const commands = grpcClient(t, node.port, "clusterpb.proto", "clusterpb.ClusterNode", secure);
+  const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
+  t.is(await codeOf(kv.call("Put", { key: "k", value: "v" })), "UNAUTHENTICATED");
+  t.is(await codeOf(kv.call("Get", { key: "k" }, bearer("not-one-of-these-tokens"))), "UNAUTHENTICATED");
+  t.is(await codeOf(kv.call("Put", { key: "k", value: "v" }, bearer(READ_TOKEN))), "PERMISSION_DENIED");
+  t.is(await codeOf(kv.call("Put", { key: "k", value: "v" }, bearer(WRITE_TOKEN))), "OK");
+  t.is((await kv.call("Get", { key: "k" }, bearer(READ_TOKEN))).versions[0].value, "v");
+  t.is(await codeOf(commands.call("RunCommand", { command: "DEL", key: "k" }, bearer(READ_TOKEN))), "PERMISSION_DENIED");
+  t.is(await codeOf(commands.call("RunCommand", { command: "GET", key: "k" }, bearer(READ_TOKEN))), "OK");
+  const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health", secure);
+  t.is((await health.call("Check", {})).status, "SERVING");
+});
+
+test("health and reflection, methods that are not there, and what metrics tell", async (t) => {
+  const node = await startTestNode(t);
+  const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health");
+  t.is((await health.call("Check", { service: "kvstore.KvStore" })).status, "SERVING");
+  const unknown: ServiceError = await t.throwsAsync(health.call("Check", { service: "a:b; c, ä" }));
+  t.deepEqual([unknown.code, unknown.details], [status.NOT_FOUND, 'there is no service "a:b; c, ä" here']);
+  for (const version of ["v1", "v1alpha"]) {
+    const file = version === "v1" ? "reflection.proto" : "reflection-v1alpha.proto";
+    const info = grpcClient(t, node.port, file, `grpc.reflection.${version}.ServerReflection`).stream("ServerReflectionInfo");
+    info.write({ list_services: "" });
+    const [listed] = await once(info, "data");
+    t.is(listed.list_services_response.service[0].name, "kvstore.KvStore");
+    info.write({ file_containing_symbol: "clusterpb.ClusterNode" });
+    const [described] = await once(info, "data");
+    t.regex(String(described.file_descriptor_response.file_descriptor_proto[0]), /StreamCommand/);
+    info.end({ file_by_filename: "none.proto" });
+    t.is((await once(info, "data"))[0].error_response.error_code, status.NOT_FOUND);
+  }
+  const { text } = await send(node.url, "GET", "/metrics");
+  t.regex(text, /concord_grpc_calls_total\{method="grpc.health.v1.Health\/Check",code="OK"\} 1\n/);
+  t.regex(text, /concord_http_requests_total\{route="POST \/grpc.health.v1.Health\/Check",status="2xx"\} 2\n/);
+});
+
+test("clients beyond those that are served are told to come back, and the health all the same", async (t) => {
+  const { kv } = await startTestNode(t);
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 1 });
+  t.teardown(() => server.close(0));
+  const commands = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const gate = { isOpen: true, opened: Promise.resolve() };
+  const rest = { access: undefined, log: { write: () => undefined }, notReady: () => undefined, valueBytesMax: 1_000_000 };
+  const door = createGrpcDoor({ kv, commands, gate, meter: server.meter, stopping: new AbortController().signal, ...rest });
+  server.offerCalls?.(door.take);
+  const first = grpcClient(t, server.port, "kvstore.proto", "kvstore.KvStore");
+  t.is((await first.call("Get", { key: "k" })).error_message, "key not found");
+  // Each client has a connection of its own.
+  const [late, health] = [clusterNode(t, server), grpcClient(t, server.port, "health.proto", "grpc.health.v1.Health")];
+  t.is(await codeOf(late.call("RunCommand", { command: "GET", key: "k" })), "UNAVAILABLE");
+  t.is((await health.call("Check", {})).status, "SERVING");
+  t.is(await codeOf(first.call("Get", { key: "k" })), "OK");
+});
+
+test("a stop answers the call under way, and sends those who stay connected elsewhere", async (t) => {
+  const inner = createMemoryStorage();
+  let release: () => void = () => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const node = await startTestNode(t, { storage: { ...inner, write: (batch) => released.then(() => inner.write(batch)) } });
+  const [kv, commands] = [kvStore(t, node), clusterNode(t, node)];
+  const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health").watch("Watch", {});
+  const told: string[] = [];
+  health.on("data", (answer: { status: string }) => told.push(answer.status)).on("error", () => undefined);
+  const conversation = commands.stream("StreamCommand");
+  const parted = once(conversation, "error");
+  conversation.write({ command: "GET", key: "k" });
+  await once(conversation, "data");
+  await until(t, "it is watched", () => told.length === 1);
+  const writing = kv.call("Put", { key: "k", value: "v" });
+  await until(t, "the write has come", () => kv.call("Get", { key: "k" }).then(() => true));
+  const stopped = node.stop();
+  t.is(((await parted) as [ServiceError])[0].code, status.UNAVAILABLE);
+  release();
+  t.true((await writing).success);
+  await stopped;
+  t.deepEqual(told, ["SERVING", "NOT_SERVING"]);
+  t.is(await codeOf(kv.call("Get", { key: "k" })), "UNAVAILABLE");
+});

@@ -1,0 +1,48 @@
+/** Clients of gRPC that know of a node what its .proto files say. */
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import * as grpc from "@grpc/grpc-js";
+import { loadSync, type Options } from "@grpc/proto-loader";
+import type { Teardown } from "../../e2e/support.ts";
+
+const FOLDER = fileURLToPath(new URL("../../../lib/grpc/proto/", import.meta.url));
+const OPTIONS: Options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };
+
+/* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call -- answers of all shapes */
+export interface GrpcClient {
+  /** Rejects with grpc-js's ServiceError. */
+  readonly call: (method: string, request: object, metadata?: Record<string, string>) => Promise<any>;
+  readonly stream: (method: string, metadata?: Record<string, string>) => grpc.ClientDuplexStream<object, any>;
+  readonly watch: (method: string, request: object) => grpc.ClientReadableStream<any>;
+}
+
+export const proto = (file: string): ReturnType<typeof loadSync> => loadSync(join(FOLDER, file), OPTIONS);
+
+/** `service` as in "kvstore.KvStore". */
+export function grpcClient(
+  t: Teardown,
+  port: number,
+  file: string,
+  service: string,
+  credentials: grpc.ChannelCredentials = grpc.credentials.createInsecure(),
+): GrpcClient {
+  const Client = service.split(".").reduce<any>((found, name) => found[name], grpc.loadPackageDefinition(proto(file)));
+  const client = new Client(`localhost:${port}`, credentials, { "grpc.enable_retries": 0, "grpc.use_local_subchannel_pool": 1 });
+  t.teardown(() => client.close());
+  const metadataOf = (given: Record<string, string>): grpc.Metadata => {
+    const metadata = new grpc.Metadata();
+    for (const [name, value] of Object.entries(given)) metadata.set(name, value);
+    return metadata;
+  };
+  return {
+    call: (method, request, metadata = {}) =>
+      new Promise((resolve, reject) =>
+        client[method](request, metadataOf(metadata), { deadline: Date.now() + 60_000 }, (error: Error | null, answer: unknown) =>
+          error === null ? resolve(answer) : reject(error),
+        ),
+      ),
+    stream: (method, metadata = {}) => client[method](metadataOf(metadata)),
+    watch: (method, request) => client[method](request),
+  };
+}
+/* eslint-enable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call */

@@ -1,0 +1,86 @@
+/** What browsers get from a node: the client as one file that runs, its types, and the page. */
+import { createHash } from "node:crypto";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import ts from "typescript";
+import type * as client from "../../../lib/client/sdk/connect.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+
+/** It is made by a compiler, which on a busy machine may take longer than a request. */
+async function load(t: ExecutionContext, url: string): Promise<Response> {
+  let answer = await fetch(url);
+  await until(t, `${url} is made`, async () => answer.status === 200 || (answer = await fetch(url)).status === 200);
+  return answer;
+}
+
+test("a page loads the client from its node, and asks whether it is still the same", async (t) => {
+  const node = await startTestNode(t);
+  const answer = await load(t, `${node.url}/client.js`);
+  t.is(answer.headers.get("content-type"), "text/javascript; charset=utf-8");
+  t.is(answer.headers.get("x-content-type-options"), "nosniff");
+  t.is(answer.headers.get("cache-control"), "no-cache");
+  const again = await fetch(`${node.url}/client.js`, { headers: { "if-none-match": answer.headers.get("etag")! } });
+  t.deepEqual([again.status, await again.text()], [304, ""]);
+
+  const text = await answer.text();
+  t.notRegex(text, /\bimport\b\s*[{("']/, "it needs no other file");
+  const { connect, ClientError } = (await import(`data:text/javascript,${encodeURIComponent(text)}`)) as typeof client;
+  const store = connect(node.url);
+  await store.put("a/1", { x: [1] });
+  const mirror = store.mirror({ prefix: "a/" });
+  await mirror.ready;
+  t.deepEqual([...mirror], [["a/1", { x: [1] }]]);
+  mirror.close();
+  await t.throwsAsync(store.put("a/1", 1, { ifAbsent: true }), { instanceOf: ClientError, code: "condition-failed" });
+});
+
+const PROGRAM = `
+import { connect, type Connection, type Mirror } from "./client.js";
+const store: Connection = connect(location.origin);
+const flags: Mirror<boolean> = store.mirror<boolean>({ prefix: "flag/" });
+export const isOn: boolean | undefined = flags.get("flag/a");
+// @ts-expect-error -- nobody but the nodes changes it
+flags.set("flag/a", true);
+const typed = connect<{ list: string[]; user: { name: string; age?: number } }>("http://localhost:8001");
+await typed.add("list", ["tea"]);
+await typed.patch("user", { age: undefined });
+// @ts-expect-error -- no element of that set
+await typed.add("list", [1]);
+// @ts-expect-error -- no property of that object
+await typed.patch("user", { town: "London" });
+`;
+
+test("its types compile by themselves, as a page's program has them", async (t) => {
+  const node = await startTestNode(t);
+  const answer = await load(t, `${node.url}/client.d.ts`);
+  const folder = await mkdtemp(join(tmpdir(), "concord-client-"));
+  t.teardown(() => rm(folder, { recursive: true }));
+  await writeFile(join(folder, "client.d.ts"), await answer.text());
+  await writeFile(join(folder, "page.ts"), PROGRAM);
+  const { ESNext } = ts.ModuleKind;
+  const lib = ["lib.es2022.d.ts", "lib.dom.d.ts"];
+  const options = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, module: ESNext, lib, skipDefaultLibCheck: true, types: [] };
+  const program = ts.createProgram([join(folder, "page.ts")], { ...options, moduleResolution: ts.ModuleResolutionKind.Bundler });
+  const problems = ts.getPreEmitDiagnostics(program).map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
+  t.deepEqual(problems, []);
+});
+
+test("at / a browser gets the page, whole and under a policy that names its script, and everybody else some commands", async (t) => {
+  const node = await startTestNode(t);
+  const text = await (await fetch(node.url)).text();
+  t.true(text.includes(`  curl ${node.url.replace("http://", "")}/store -d '{"key":"hello","value":"world"}'\n`), text);
+  const headers = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
+  let page = await fetch(node.url, { headers });
+  await until(t, "the page is made", async () => page.status === 200 || (page = await fetch(node.url, { headers })).status === 200);
+  const html = await page.text();
+  t.true(Buffer.byteLength(html) < 100_000, `it has ${Buffer.byteLength(html)} bytes`);
+  t.notRegex(html, /(?:src|href)="?(?:https?:)?\/\//, "it loads nothing");
+  t.regex(html, /preact [\d.]+\. Copyright[^]*Permission is hereby granted/);
+  const [, script = ""] = /<script type="module">([^]*?)<\/script>/.exec(html) ?? [];
+  const hash = createHash("sha256").update(script).digest("base64");
+  t.true(page.headers.get("content-security-policy")!.includes(`default-src 'none'; script-src 'sha256-${hash}'; style-src 'sha256-`));
+  const again = await fetch(node.url, { headers: { ...headers, "if-none-match": page.headers.get("etag")! } });
+  t.deepEqual([again.status, await again.text()], [304, ""]);
+});

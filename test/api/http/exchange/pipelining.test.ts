@@ -1,0 +1,234 @@
+/** Requests that are sent ahead on one connection do what they would have done one after the other, wherever the bytes are cut. */
+import assert from "node:assert/strict";
+import { createServer, type ServerResponse } from "node:http";
+import { connect, type AddressInfo, type Socket } from "node:net";
+import { getRequestListener } from "@hono/node-server";
+import test from "ava";
+import fc from "fast-check";
+import { Hono } from "hono";
+import { createPipelines, type Placed } from "../../../../lib/net/listener/pipelining.ts";
+import type { Storage } from "../../../../lib/core/ports.ts";
+import { createNode } from "../../../../lib/server/embedded.ts";
+import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
+import { pause, startTestNode } from "../../../support/nodes.ts";
+import { holdsAsync } from "../../../support/property.ts";
+
+interface Call {
+  readonly method: string;
+  readonly path: string;
+  readonly body?: string;
+  readonly headers?: string;
+}
+
+/** What a body's length is told by. */
+type Framing = "declared" | "chunked";
+
+function bytesOf({ method, path, body, headers = "" }: Call, framing: Framing): string {
+  const head = `${method} ${path} HTTP/1.1\r\nhost: localhost\r\n${headers}`;
+  if (body === undefined) return `${head}\r\n`;
+  if (framing === "declared") return `${head}content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`;
+  const half = Math.ceil(body.length / 2);
+  const chunks = [body.slice(0, half), body.slice(half)].filter((chunk) => chunk !== "");
+  return `${head}transfer-encoding: chunked\r\n\r\n${chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join("")}0\r\n\r\n`;
+}
+
+/** Sends the pieces one after the other, and reads as many answers as requests were sent. All bodies are of one line. */
+function exchange(port: number, pieces: readonly string[], count: number): Promise<string[]> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(port, "127.0.0.1");
+    let received = "";
+    socket.setNoDelay(true).setEncoding("latin1");
+    socket.on("data", (text: string) => {
+      received += text;
+      const answers = answersIn(received);
+      if (answers.length < count) return;
+      socket.destroy();
+      resolve(answers);
+    });
+    socket.on("error", reject);
+    socket.on("close", () => reject(new Error(`closed after ${answersIn(received).length} of ${count} answers: ${received}`)));
+    const sendNext = (at: number): void => {
+      if (at < pieces.length) socket.write(pieces[at]!, "latin1", () => setTimeout(sendNext, 1, at + 1));
+    };
+    sendNext(0);
+  });
+}
+
+/** Status and body of each answer that is complete. */
+function answersIn(received: string): string[] {
+  const answers: string[] = [];
+  for (let from = 0; ;) {
+    const headEnd = received.indexOf("\r\n\r\n", from);
+    if (headEnd < 0) return answers;
+    const head = received.slice(from, headEnd).toLowerCase();
+    const length = /content-length: (\d+)/.exec(head)?.[1];
+    const end = length === undefined ? received.indexOf("0\r\n\r\n", headEnd + 4) + 5 : headEnd + 4 + Number(length);
+    if ((length === undefined && end < 5) || end > received.length) return answers;
+    answers.push(`${head.slice(9, 12)} ${received.slice(headEnd + 4, end)}`);
+    from = end;
+  }
+}
+
+const LARGE = "x".repeat(100_000);
+const json = "content-type: application/json\r\n";
+
+/** Each writes, reads or counts the same few keys: `~` stands for what tells two runs apart. */
+const CALLS: readonly ((value: string) => Call)[] = [
+  (value) => ({ method: "POST", path: "/store", body: `{"key":"~a","value":"${value}"}` }),
+  (value) => ({ method: "POST", path: "/store?w=1", body: `{"key":"~a","value":"${value}"}` }),
+  (value) => ({ method: "POST", path: "/store", body: `[{"key":"~a","value":"${value}"},{"key":"~b","value":"${value}"}]` }),
+  (value) => ({
+    method: "POST",
+    path: "/store",
+    body: `[${`{"key":"~b","value":"${value}"},`.repeat(2_500)}{"key":"~a","value":"${value}"}]`,
+  }),
+  (value) => ({ method: "POST", path: "/store", body: `{"key":"~a","value":"${value}${LARGE}"}` }),
+  () => ({ method: "POST", path: "/store", body: '{"key":"~a","value":' }),
+  () => ({ method: "DELETE", path: "/store/key?key=~a" }),
+  () => ({ method: "DELETE", path: "/store/key", body: '{"key":"~b"}' }),
+  () => ({ method: "GET", path: "/store/key?key=~a" }),
+  () => ({ method: "GET", path: "/store/key?key=~b&x=1" }),
+  () => ({ method: "GET", path: "/key/~a" }),
+  (value) => ({ method: "POST", path: "/replicate", body: `{"key":"~r","value":"${value}"}` }),
+  () => ({ method: "GET", path: "/store/key?key=~r" }),
+  (value) => ({ method: "POST", path: "/key", body: `{"~a":"${value}"}` }),
+  () => ({ method: "DELETE", path: "/key/~a" }),
+  (value) => ({ method: "PUT", path: "/v1/kv/~a", body: `"${value}"`, headers: json }),
+  (value) => ({ method: "PUT", path: "/v1/kv/~b", body: `"${value}"`, headers: `${json}if-none-match: *\r\n` }),
+  () => ({ method: "DELETE", path: "/v1/kv/~a" }),
+  () => ({ method: "POST", path: "/v1/kv/~a/touch?ttl=100" }),
+  () => ({ method: "POST", path: "/v1/kv/~n/increment", body: '{"by":2}' }),
+  () => ({ method: "DELETE", path: "/v1/kv/~n" }),
+  () => ({ method: "GET", path: "/v1/kv?prefix=~" }),
+  (value) => ({
+    method: "POST",
+    path: "/v1/batch",
+    body: `{"operations":[{"op":"put","key":"~a","value":"${value}"},{"op":"delete","key":"~b"}]}`,
+  }),
+];
+
+const call = fc.record({
+  make: fc.constantFrom(...CALLS),
+  framing: fc.constantFrom<Framing>("declared", "chunked"),
+  /** Where its bytes are cut, from the beginning or from the end. */
+  cuts: fc.array(fc.oneof(fc.integer({ min: 0, max: 120 }), fc.integer({ min: -8, max: -1 })), { maxLength: 2 }),
+});
+
+/** Without what differs from one run to the next, and the number that an increment shows: that of the moment when it is answered. */
+function comparable(answer: string): string {
+  return answer
+    .replace(/"value":\d+,"copies"/, '"copies"')
+    .replace(/,?"(token|etag|dot|time|writtenAt|id)":"(\\.|[^"\\])*"/g, "")
+    .replace(/"expiresIn":[\d.]+/g, "");
+}
+
+test("sent ahead, they are answered as if each had waited for the one before it, and leave the same", async (t) => {
+  const { port } = await startTestNode(t);
+  let run = 0;
+  const property = fc.asyncProperty(fc.array(call, { minLength: 2, maxLength: 8 }), async (calls) => {
+    run++;
+    const last: Call[] = ["a", "b", "n", "r"].map((key) => ({ method: "GET", path: `/store/key?key=~${key}` }));
+    const textsFor = (side: string): string[] => {
+      const named = (text: string) => text.replaceAll("~", `${side}${run}`);
+      const texts = calls.map(({ make, framing }, i) => {
+        const { body, ...made } = make(`v${i}`);
+        return bytesOf({ ...made, path: named(made.path), ...(body === undefined ? {} : { body: named(body) }) }, framing);
+      });
+      return [...texts, ...last.map((made) => bytesOf({ ...made, path: named(made.path) }, "declared"))];
+    };
+    const inTurn: string[] = [];
+    for (const text of textsFor("p")) inTurn.push(...(await exchange(port, [text], 1)));
+    const texts = textsFor("q");
+    const pieces = [""];
+    texts.forEach((text, i) => {
+      const cuts = (calls[i]?.cuts ?? []).map((at) => Math.min(text.length, at < 0 ? text.length + at : at)).sort((a, b) => a - b);
+      const parts = [0, ...cuts].map((from, at) => text.slice(from, cuts[at] ?? text.length));
+      pieces[pieces.length - 1] += parts[0]!;
+      pieces.push(...parts.slice(1));
+    });
+    const ahead = await exchange(port, pieces, texts.length);
+    assert.deepEqual(
+      ahead.map((answer) => comparable(answer).replaceAll(`q${run}`, "~")),
+      inTurn.map((answer) => comparable(answer).replaceAll(`p${run}`, "~")),
+    );
+  });
+  await holdsAsync(t, property, { numRuns: 60 });
+});
+
+test("the same under a path of a program's own server", async (t) => {
+  const node = await createNode({
+    address: "http://localhost:1/kv",
+    log: { silent: true },
+    createTicker: () => ({ stop: () => undefined }),
+  });
+  t.teardown(() => node.stop());
+  const listener = getRequestListener(new Hono().route("/kv", node.app).fetch, { overrideGlobalObjects: false });
+  const server = createServer((incoming, outgoing) => void listener(incoming, outgoing));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.teardown(() => server.close());
+  const text = [1, 2, 3].map((value) => bytesOf({ method: "POST", path: "/kv/store", body: `{"key":"a","value":${value}}` }, "chunked"));
+  const read = bytesOf({ method: "GET", path: "/kv/store/key?key=a" }, "declared");
+  const pieces = [`${text[0]}${read}${text[1]!.slice(0, -1)}`, text[1]!.slice(-1) + text[2]! + read];
+  const answers = await exchange((server.address() as AddressInfo).port, pieces, 5);
+  t.deepEqual([answers[1], answers[4]], ['200 {"value":1}', '200 {"value":3}']);
+});
+
+/** A storage that counts what it is given, and writes when it is told to. */
+function watchedStorage(isHeld = false) {
+  const inner = createMemoryStorage();
+  let release: () => void = () => undefined;
+  const released = isHeld ? new Promise<void>((resolve) => (release = resolve)) : Promise.resolve();
+  const watched = { batches: 0, release: () => release() };
+  const storage: Storage = { ...inner, write: (batch) => (watched.batches++, released.then(() => inner.write(batch))) };
+  return { storage, watched };
+}
+
+test("writes sent ahead share their way to the disk, whatever the route", async (t) => {
+  const { storage, watched } = watchedStorage();
+  const { port } = await startTestNode(t, { storage });
+  const writes = CALLS.map((make) => make("v")).filter(
+    ({ method, path, body }) => method !== "GET" && path !== "/replicate" && (body?.length ?? 0) < 1_000,
+  );
+  for (const made of writes) {
+    const text = bytesOf(made, "declared").replaceAll("~", "k");
+    // The first one may have to wait for its route to be loaded.
+    await exchange(port, [text], 1);
+    const before = watched.batches;
+    await exchange(port, [text.repeat(100)], 100);
+    t.true(watched.batches - before <= 30, `${made.method} ${made.path}: ${watched.batches - before} batches for 100 writes`);
+  }
+});
+
+test("requests wait behind a write that is not durable yet, and all are answered", async (t) => {
+  const { storage, watched } = watchedStorage(true);
+  const { port } = await startTestNode(t, { storage });
+  const write = bytesOf({ method: "POST", path: "/store", body: '{"key":"a","value":1}' }, "declared");
+  const read = bytesOf({ method: "GET", path: "/store/key?key=a" }, "declared");
+  let isReleased = false;
+  const answers = exchange(port, [write + read.repeat(2_500)], 2_501).finally(() => t.true(isReleased));
+  await pause(200);
+  isReleased = true;
+  watched.release();
+  t.deepEqual(new Set((await answers).slice(1)), new Set(['200 {"value":1}']));
+});
+
+test("of a client whose requests wait no more is read than fits, until they have begun", (t) => {
+  const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++ };
+  const pipelines = createPipelines();
+  let begun = 0;
+  const send = (method: string, isFirst = false): Placed => {
+    const outgoing = { socket: isFirst ? socket : null } as Placed;
+    const effect = { reads: method === "GET", writes: method !== "GET" };
+    pipelines.enter(socket as unknown as Socket, outgoing as ServerResponse & Placed, effect, () => void begun++);
+    return outgoing;
+  };
+  const first = send("POST", true);
+  for (let i = 0; i < 999; i++) send("GET");
+  t.deepEqual([begun, socket.pauses], [1, 0]);
+  for (let i = 0; i < 10; i++) send("GET");
+  t.deepEqual([begun, socket.pauses, socket.resumes], [1, 10, 0]);
+  first.place?.handOver();
+  t.is(begun, 1, "a read waits until the write is durable");
+  first.place?.answer();
+  t.deepEqual([begun, socket.resumes], [1_010, 1]);
+});

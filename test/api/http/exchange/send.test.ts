@@ -1,0 +1,83 @@
+/** Answers on their way to the socket: whole, in parts, to who asks for the head alone, and to who leaves. */
+import { once } from "node:events";
+import { createServer, get, type IncomingMessage } from "node:http";
+import { connect, type AddressInfo } from "node:net";
+import test, { type ExecutionContext } from "ava";
+import { answer, json, type Answer } from "../../../../lib/api/http/exchange/answer.ts";
+import { send as sendAnswer, toResponse } from "../../../../lib/api/http/exchange/send.ts";
+import { send } from "../../../support/http.ts";
+import { until } from "../../../support/nodes.ts";
+
+async function serve(t: ExecutionContext, answerTo: (incoming: IncomingMessage) => Answer): Promise<string> {
+  const server = createServer((incoming, outgoing) => sendAnswer(incoming, outgoing, answerTo(incoming)));
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.teardown(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** So many parts of this size, and what becomes of them. */
+function parts(count: number, bytes: number) {
+  const seen = { made: 0, isCancelled: false };
+  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
+    if (seen.made++ < count) controller.enqueue(Buffer.alloc(bytes, "x"));
+    else controller.close();
+  };
+  const stream = () => new ReadableStream<Uint8Array>({ pull, cancel: () => void (seen.isCancelled = true) }, { highWaterMark: 0 });
+  return { seen, stream };
+}
+
+test("a text says its length in bytes, also to who asks for the head alone; no body has none", async (t) => {
+  const url = await serve(t, ({ url: path }) => (path === "/none" ? answer(undefined, { etag: '"x"' }, 304) : json('"é"', 201)));
+  const whole = await send(url, "GET", "/");
+  t.deepEqual([whole.status, whole.text, whole.headers["content-length"]], [201, '"é"', "4"]);
+  const head = await send(url, "HEAD", "/");
+  t.deepEqual([head.status, head.text, head.headers["content-length"]], [201, "", "4"]);
+  const none = await send(url, "GET", "/none");
+  t.deepEqual([none.status, none.text, none.headers.etag], [304, "", '"x"']);
+});
+
+test("a stream arrives whole, is not begun for the head alone, and ends when the client leaves", async (t) => {
+  const few = parts(100, 100_000);
+  const endless = parts(Infinity, 1_000_000);
+  const url = await serve(t, ({ url: path }) => answer((path === "/few" ? few : endless).stream()));
+  t.is((await send(url, "GET", "/few")).bytes.length, 10_000_000);
+  t.is((await send(url, "HEAD", "/")).text, "");
+  t.is(endless.seen.made, 0);
+  endless.seen.isCancelled = false;
+  const asked = get(url, { agent: false });
+  asked.on("error", () => undefined);
+  const [incoming] = (await once(asked, "response")) as [IncomingMessage];
+  await once(incoming, "data");
+  incoming.destroy();
+  await until(t, "nothing more is made", () => endless.seen.isCancelled);
+  t.true(endless.seen.made < 100, `${endless.seen.made} parts for a client that has read one`);
+});
+
+test("a stream that fails breaks off: its client does not take it for whole", async (t) => {
+  const pull = (): never => {
+    throw new Error("the disk is gone");
+  };
+  const url = await serve(t, () => answer(new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 })));
+  await t.throwsAsync(send(url, "GET", "/"));
+});
+
+test("who goes on sending what nobody reads gets the answer, and is cut a moment later", async (t) => {
+  const url = await serve(t, () => json('"no"', 404));
+  const socket = connect(Number(new URL(url).port), "127.0.0.1");
+  t.teardown(() => socket.destroy());
+  socket.write("POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000000\r\n\r\nx");
+  let text = "";
+  socket.on("data", (chunk: Buffer) => (text += chunk.toString()));
+  await once(socket, "close");
+  t.regex(text, /^HTTP\/1\.1 404 .*"no"$/s);
+});
+
+test("for other servers an answer is a Response that says the same", async (t) => {
+  const given = toResponse(json('{"a":"é"}', 202));
+  t.true(given instanceof Response);
+  t.deepEqual([given.status, given.headers.get("content-length"), await given.text()], [202, "10", '{"a":"é"}']);
+  t.is(toResponse(answer(undefined, {}, 204)).body, null);
+});

@@ -1,0 +1,170 @@
+/** HTTP/2 on the port of HTTP/1.1: the same answers, the same limits, and a stop that loses nothing. */
+import { readFileSync } from "node:fs";
+import { once } from "node:events";
+import { connect as connectHttp2Session, constants } from "node:http2";
+import { connect } from "node:net";
+import test, { type ExecutionContext } from "ava";
+import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
+import { answer, json } from "../../../lib/api/http/exchange/answer.ts";
+import { send, type Sent } from "../../support/http.ts";
+import { answerOf, connectHttp2 } from "../../support/http2.ts";
+import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+
+const LARGE = Buffer.alloc(900_000, "xyz");
+
+/** In this order; what one writes, the next read. */
+const ASKED: readonly (readonly [method: string, path: string, sent?: Sent])[] = [
+  ["GET", "/ping"],
+  ["POST", "/store", { body: '{"key":"hello","value":"world"}' }],
+  ["GET", "/store/key", { body: '{"key":"hello"}', headers: { "content-type": "application/json" } }],
+  ["PUT", "/v1/kv/large", { body: LARGE, headers: { "content-type": "image/png" } }],
+  ["GET", "/v1/kv/large"],
+  ["HEAD", "/v1/kv/large"],
+  ["GET", "/store"],
+  ["GET", "/v1/kv/none"],
+  ["PUT", "/v1/kv/a%2", { body: "1" }],
+  ["DELETE", "/ping"],
+  ["GET", "/nothing/here"],
+  ["POST", "/store", { body: "{" }],
+  ["POST", "/store", { body: "x", headers: { "content-encoding": "gzip" } }],
+  ["OPTIONS", "/store", { headers: { origin: "https://elsewhere.example" } }],
+];
+
+test("the answers are those of HTTP/1.1, one after the other and all at once", async (t) => {
+  const [first, second] = [await startTestNode(t), await startTestNode(t)];
+  const { ask } = await connectHttp2(t, second.url);
+  for (const [method, path, sent] of ASKED) {
+    const [one, other] = [await send(first.url, method, path, sent), await ask(method, path, sent)];
+    t.is(other.status, one.status, `${method} ${path}`);
+    t.is(other.headers["content-type"], one.headers["content-type"]);
+    t.is(other.headers["content-length"], one.headers["content-length"]);
+    t.is(other.headers["allow"], one.headers["allow"]);
+    // Names of writes differ.
+    if (!one.text.includes("token")) t.true(other.bytes.equals(one.bytes), other.text.slice(0, 200));
+  }
+  const answers = await Promise.all(Array.from({ length: 300 }, (_, i) => ask("PUT", `/v1/kv/k${i}`, { body: String(i) })));
+  t.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200, 201].filter((status) => answers[0]!.status === status)));
+  t.is((await ask("GET", "/v1/kv/k299")).text, "299");
+  const { text } = await ask("GET", "/metrics");
+  t.regex(text, /concord_http_requests_total\{route="PUT \/v1\/\*",status="2xx"\} 301\n/);
+  t.regex(text, /concord_http_connections 1\n/);
+});
+
+test("with TLS it is chosen in the handshake, and tokens count as over HTTP/1.1", async (t) => {
+  const certificates = await certificatesFor(t, ["localhost"]);
+  const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), tls: certificates.paths("localhost") };
+  const node = await startTestNode(t, options);
+  const { session, ask } = await connectHttp2(t, node.url, readFileSync(certificates.paths("localhost").ca, "utf8"));
+  t.is(session.alpnProtocol, "h2");
+  const statusWith = async (token: string | undefined, method: string): Promise<number> =>
+    (await ask(method, "/v1/kv/k", { body: "1", headers: token === undefined ? {} : { authorization: `Bearer ${token}` } })).status;
+  t.is(await statusWith(undefined, "PUT"), 401);
+  t.is(await statusWith(READ_TOKEN, "PUT"), 403);
+  t.true((await statusWith(WRITE_TOKEN, "PUT")) < 300);
+  t.is(await statusWith(READ_TOKEN, "GET"), 200);
+});
+
+test("the first bytes may come in pieces, and behind a request of HTTP/1.1 they are none of HTTP/2", async (t) => {
+  const { port } = await startTestNode(t);
+  const pieces = ["P", "RI * HTTP/2", ".0\r\n\r", "\nSM\r\n\r", "\n"];
+  const slow = connect(port, "127.0.0.1").setNoDelay(true);
+  t.teardown(() => slow.destroy());
+  for (const piece of pieces) {
+    slow.write(piece);
+    await pause(5);
+  }
+  slow.write(Buffer.from("000000040000000000", "hex"));
+  const [settings] = (await once(slow, "data")) as [Buffer];
+  t.is(settings[3], constants.NGHTTP2_SETTINGS_HEADER_TABLE_SIZE + 3, "its first frame has its settings");
+  const late = connect(port, "127.0.0.1", () => void late.write(`GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n${pieces.join("")}`));
+  let received = "";
+  late.on("data", (bytes: Buffer) => (received += bytes.toString("latin1")));
+  await once(late, "close");
+  t.regex(received, /^HTTP\/1\.1 [24]00 /);
+});
+
+test("a body that breaks off changes nothing", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const { ask } = await connectHttp2(t, url);
+  await ask("PUT", "/v1/kv/k", { body: "old", headers: { "content-type": "text/plain" } });
+  const socket = connect(Number(new URL(url).port), "127.0.0.1");
+  const session = connectHttp2Session(url, { createConnection: () => socket }).on("error", () => undefined);
+  const broken = session.request({ ":method": "PUT", ":path": "/v1/kv/k", "content-type": "text/plain" });
+  broken.on("error", () => undefined).write("new, but not all of it");
+  await new Promise((resolve) => session.ping(resolve));
+  socket.destroy();
+  await until(t, "it is gone", async () => /concord_http_connections 2\n/.test((await send(url, "GET", "/metrics")).text));
+  t.is(Buffer.from(kv.get("k")!.value).toString(), "old");
+});
+
+test.serial("headers over the limit, and resets by the thousand, end what sent them and nobody else", async (t) => {
+  const { url } = await startTestNode(t);
+  const good = await connectHttp2(t, url);
+  const { ask } = await connectHttp2(t, url);
+  t.is((await ask("GET", "/ping", { headers: { large: "x".repeat(17 * 1024) } })).status, 431);
+  await t.throwsAsync(ask("GET", "/ping", { headers: { large: "x".repeat(70_000) } }));
+  const { session } = await connectHttp2(t, url);
+  for (let i = 0; i < 20_000 && !session.destroyed && !session.closed; i++) {
+    session.request({ ":path": "/store" }).on("error", () => undefined).close(constants.NGHTTP2_CANCEL); // prettier-ignore
+    if (i % 50 === 0) await new Promise(setImmediate);
+  }
+  await until(t, "it is gone", () => session.destroyed || session.closed);
+  t.is((await good.ask("GET", "/ping")).status, 200);
+});
+
+async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): Promise<HttpServer> {
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax, connectionsMax: 20 });
+  t.teardown(() => server.close(0));
+  const large = answer(Buffer.alloc(1_000_000));
+  server.serve({ answer: ({ path }) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path)) });
+  return server;
+}
+
+test("clients beyond those that are served are told to come back, and a ping is answered", async (t) => {
+  let release: () => void = () => undefined;
+  const server = await serve(t, new Promise((resolve) => (release = resolve)));
+  const clients = [await connectHttp2(t, server.url), await connectHttp2(t, server.url), await connectHttp2(t, server.url)];
+  const hanging = clients.map(({ ask }) => ask("GET", "/hang"));
+  await until(t, "all are there", () => server.connections === 3);
+  const late = await connectHttp2(t, server.url);
+  const told = await late.ask("GET", "/quick");
+  t.deepEqual([told.status, told.headers["retry-after"]], [503, "1"]);
+  t.is((await late.ask("GET", "/ping")).text, "/ping");
+  t.is((await send(server.url, "GET", "/quick")).status, 503, "they count for HTTP/1.1 too");
+  release();
+  t.deepEqual(
+    (await Promise.all(hanging)).map(({ text }) => text),
+    ["done", "done", "done"],
+  );
+});
+
+test("who does not send, does not read, or is not answered in time is ended alone", async (t) => {
+  const server = await serve(t, new Promise(() => undefined));
+  const { ask, open, session } = await connectHttp2(t, server.url);
+  const deaf = session.request({ ":path": "/large" });
+  deaf.on("error", () => undefined).pause();
+  const hanging = ask("GET", "/hang");
+  const silent = open("POST", "/hang");
+  silent.write("x");
+  const [late, slow] = await Promise.all([hanging, answerOf(silent), deaf.closed || once(deaf, "close")]);
+  t.is(late.status, 503);
+  t.regex(late.text, /took too long/);
+  t.is(slow.status, 408);
+  t.is((await ask("GET", "/quick")).text, "/quick", "their connection goes on");
+});
+
+test("a stop answers what is under way, and says that this was all", async (t) => {
+  let release: () => void = () => undefined;
+  const server = await serve(t, new Promise((resolve) => (release = resolve)));
+  const { session, ask } = await connectHttp2(t, server.url);
+  const hanging = ask("GET", "/hang");
+  await ask("GET", "/quick");
+  const goodbye = once(session, "goaway");
+  const closed = server.close(60_000);
+  t.is((await goodbye)[0], constants.NGHTTP2_NO_ERROR);
+  release();
+  t.is((await hanging).text, "done");
+  await closed;
+  await until(t, "the connection has ended", () => session.destroyed);
+});

@@ -1,0 +1,129 @@
+/** The table of routes: that each row is reached, by its method alone, and that what follows from it holds for a running node. */
+import type { IncomingMessage } from "node:http";
+import test from "ava";
+import { effectOf, findRoute, whoMay, type FoundCall } from "../../../lib/api/http/find-route.ts";
+import type { Call } from "../../../lib/api/http/exchange/call.ts";
+import { ROUTES } from "../../../lib/api/http/routes.ts";
+import { send } from "../../support/http.ts";
+import { startTestNode } from "../../support/nodes.ts";
+
+function find(method: string, url: string): FoundCall {
+  return findRoute({ method, url } as IncomingMessage, {} as Call["outgoing"]);
+}
+
+const names = ROUTES.map(({ method, path }) => `${method} ${path}`);
+
+test("each row is found by its method and path, and no two are for the same", (t) => {
+  t.is(new Set(names).size, ROUTES.length);
+  for (const route of ROUTES) {
+    const { method, path } = route;
+    const url = path.replace("{key}", "a/b%2Fc");
+    const found = find(method, url);
+    t.is(found.route, route, `${method} ${path}`);
+    t.is(found.key, path.includes("{key}") ? "a/b/c" : "");
+    if (method === "GET") t.is(find("HEAD", url).route, route);
+  }
+});
+
+test("a path is what stood on the wire; keys are decoded", (t) => {
+  const cases: [url: string, path: string | undefined, key?: string][] = [
+    ["/ping?x=1", "/ping"],
+    ["http://localhost:1/ping", "/ping"],
+    ["/pin%67", undefined],
+    ["/x/../ping", undefined],
+    ["/ping/", undefined],
+    ["//ping", undefined],
+    ["/", "/"],
+    ["*", undefined],
+    ["/store/k%65y", undefined],
+    ["/v1", undefined],
+    ["/v1/k%76", "/v1/kv"],
+    ["/v1/kv/", "/v1/kv/{key}", ""],
+    ["/v1/kv/..%2F%61", "/v1/kv/{key}", "../a"],
+    ["/key/%61/b", "/key/{key}", "a/b"],
+    ["/k%65y/a", undefined],
+    ["/v1/kv/{key}", "/v1/kv/{key}", "{key}"],
+  ];
+  for (const [url, path, key = ""] of cases) {
+    const found = find("GET", url);
+    t.deepEqual([found.route?.path, found.key], [path, key], url);
+  }
+  for (const url of ["/store?a=%", "/v1/kv/%ff", "/key/a\\b", `/store/key?key=${"k".repeat(9_000)}`])
+    t.truthy(find("GET", url).badUrl, url);
+  t.is(find("GET", "/v1/kv/%ff").route?.path, "/v1/kv/{key}", "it is refused as this route refuses");
+  t.deepEqual([...find("GET", "/store/key?key=a.b").query], [["key", "a.b"]]);
+  t.deepEqual([...find("GET", "/store/key?key=a+b&x").query], [["key", "a b"], ["x", ""]]); // prettier-ignore
+});
+
+test("what is not in the table is guarded like a write, unless it can only read", (t) => {
+  const cases: [method: string, url: string, who: string][] = [
+    ["GET", "/nothing", "reader"],
+    ["HEAD", "/v1/nothing", "reader"],
+    ["POST", "/nothing", "writer"],
+    ["OPTIONS", "/store", "writer"],
+    ["POST", "/ping", "writer"],
+    ["GET", "/peer", "peer"],
+    ["PUT", "/replicate", "peer or writer"],
+    ["POST", "/v1/read", "reader"],
+    ["GET", "/ping", "anybody"],
+  ];
+  for (const [method, url, who] of cases) t.is(whoMay(find(method, url)), who as never, `${method} ${url}`);
+});
+
+test("what only reads does not hold up others that only read", (t) => {
+  const effects: [method: string, url: string, effect: string][] = [
+    ["GET", "/store", "reads"],
+    ["POST", "/v1/read", "reads"],
+    ["POST", "/store", "writes"],
+    ["POST", "/peer", "writes"],
+    ["PATCH", "/nothing", "writes"],
+    ["POST", "/replicate", "reads,writes"],
+    ["DELETE", "/v1/kv?prefix=a", "reads,writes"],
+    ["DELETE", "/v1/kv/a", "writes"],
+  ];
+  for (const [method, url, effect] of effects) {
+    const { reads, writes } = effectOf(find(method, url));
+    t.is([reads && "reads", writes && "writes"].filter(Boolean).join(), effect, `${method} ${url}`);
+  }
+});
+
+test("a method that a path does not take is 405, and Allow says which it takes", async (t) => {
+  const { url } = await startTestNode(t);
+  for (const path of new Set(ROUTES.map((route) => route.path))) {
+    const { status, headers } = await send(url, "PATCH", path.replace("{key}", "k"));
+    t.is(status, 405, path);
+    const allowed = String(headers.allow).split(", ");
+    for (const { method } of ROUTES.filter((route) => route.path === path)) t.true(allowed.includes(method), `${method} ${path}`);
+    t.is(allowed.includes("HEAD"), allowed.includes("GET"), path);
+  }
+});
+
+test("the names in the metrics are those that dashboards know; a watch is counted apart", async (t) => {
+  const { url } = await startTestNode(t);
+  const asked: [method: string, path: string, body?: string][] = [
+    ["POST", "/store", '{"key":"k","value":1}'],
+    ["GET", "/store/key?key=k"],
+    ["HEAD", "/store/key?key=k"],
+    ["GET", "/key/k"],
+    ["GET", "/v1/kv/k"],
+    ["HEAD", "/v1/kv/k"],
+    ["GET", "/v1/nothing"],
+    ["HEAD", "/v1/watch"],
+    ["GET", "/openapi.json"],
+    ["GET", "/nothing"],
+    ["PATCH", "/store"],
+  ];
+  for (const [method, path, body] of asked) await send(url, method, path, { body });
+  const { text } = await send(url, "GET", "/metrics");
+  const counted = Array.from(text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm), ([, name, count]) => `${name}: ${count}`); // prettier-ignore
+  t.deepEqual(counted.sort(), [
+    "GET /key/*: 1",
+    "GET /openapi.json: 1",
+    "GET /store/key: 2",
+    "GET /v1/*: 2",
+    "GET /v1/watch: 1",
+    "HEAD /v1/*: 1",
+    "POST /store: 1",
+    "other: 2",
+  ]);
+});

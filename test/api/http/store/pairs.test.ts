@@ -1,0 +1,108 @@
+/** What GET /store gives, POST /store takes back: types, bytes and expiry; what it does not know it names; what it refuses it names too. */
+import test from "ava";
+import { send, type Answer } from "../../../support/http.ts";
+import { startTestNode } from "../../../support/nodes.ts";
+
+const PNG = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00]);
+
+test("a store is posted to another one, as an array and as lines, and holds the same there", async (t) => {
+  const one = await startTestNode(t);
+  await one.kv.write([
+    { key: "json", value: Buffer.from('{"a":[1.0,"é"]}') },
+    { key: "logo.png", value: PNG, contentType: "image/png" },
+    { key: "note", value: Buffer.from("\ufefftwo\r\nlines\u0000"), contentType: "text/plain; charset=utf-8" },
+    { key: "latin", value: Buffer.from([0xe9]), contentType: "text/plain; charset=iso-8859-1" },
+    { key: "empty", value: Buffer.alloc(0), contentType: "text/plain" },
+    { key: "session", value: Buffer.from('"abc"'), ttlMs: 60_000 },
+  ]);
+  const { text, json } = await send(one.url, "GET", "/store");
+  t.true((json as { key: string; ttl: number }[]).find(({ key }) => key === "session")!.ttl > 30);
+  const lines = text.trim().slice(1, -1).replaceAll(",\n", "\n");
+  for (const body of [text, lines]) {
+    const other = await startTestNode(t);
+    t.like((await send(other.url, "POST", "/store", { body })).json, { stored: 6, ignored: undefined });
+    for (const { key, value } of one.kv.list({ limit: 10 }).entries) {
+      const back = other.kv.get(key)!;
+      t.deepEqual([back.contentType, Buffer.from(back.value)], [value.contentType, Buffer.from(value.value)], key);
+      t.is(back.expiresInMs === undefined, value.expiresInMs === undefined);
+      t.true((back.expiresInMs ?? 60_000) <= 60_000 && (back.expiresInMs ?? 60_000) > 10_000);
+    }
+  }
+});
+
+test("ttl: in the pair, for all pairs in the query, as text, and refused where it is no time", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const post = (path: string, body: string): Promise<Answer> => send(url, "POST", path, { body });
+  const left = (key: string): number => Math.ceil((kv.get(key)?.expiresInMs ?? 0) / 100_000);
+  await post("/store", '{"key":"a","value":1,"ttl":100}');
+  await post("/store?ttl=100", '{"key":"b","value":1}');
+  await post("/store?ttl=100", '[{"key":"c","value":1},{"key":"d","value":1,"ttl":"200"},{"key":"e","value":1,"ttl":null}]');
+  await post("/store", '{"key":"f","value":1,"ttl":null}');
+  t.deepEqual(["a", "b", "c", "d", "e", "f"].map(left), [1, 1, 1, 2, 1, 0]);
+  for (const ttl of ["0", "-1", '"soon"', "[1]", "1e99"]) {
+    const { status, json } = await post("/store", `[{"key":"x","value":1},{"key":"y","value":1,"ttl":${ttl}}]`);
+    t.is(status, 400, ttl);
+    t.regex(json.error, /^pair 1: "ttl" is .* \(its key is "y"\)$/);
+  }
+  t.is((await post("/store?ttl=never", '{"key":"x","value":1}')).status, 400);
+  t.is(kv.get("x"), undefined);
+});
+
+test("what is not known is taken, and named as ignored", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const ignored = async (path: string, pairs: unknown): Promise<unknown> => {
+    const { status, json } = await send(url, "POST", path, { body: JSON.stringify(pairs) });
+    t.is(status, 200);
+    return json.ignored;
+  };
+  const exported = [
+    { key: "app/host", flags: 0, value: "ZGI=" },
+    { key: "app/port", flags: 42, value: "MQ==" },
+  ];
+  t.deepEqual(await ignored("/store", exported), ["flags"]);
+  t.is(Buffer.from(kv.get("app/host")!.value).toString(), '"ZGI="', "it does not say that it is base64");
+  t.deepEqual(await ignored("/store?pretty&w=1", { key: "a", value: 1, tags: [] }), ["tags", "pretty"]);
+  t.deepEqual(await ignored("/store?token=x", [{ key: "a", value: 1 }]), ["token"], "a token is of one key");
+  t.deepEqual(await ignored("/store", { key: "a", value: { b: 1 }, contentType: "text/plain", encoding: "gzip" }), [
+    "encoding",
+    "contentType",
+  ]);
+  t.deepEqual(JSON.parse(Buffer.from(kv.get("a")!.value).toString()), { b: 1 });
+  t.is(await ignored("/store", { key: "a", value: "x", contentType: "application/json" }), undefined);
+  t.is(kv.get("a")!.contentType, "");
+  const many = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`${i}`.padEnd(500, "x"), 1]));
+  const names = (await ignored("/store", { key: "a", value: 1, ...many })) as string[];
+  t.is(names.length, 20);
+  t.true(names.every((name) => name.length <= 61));
+  t.deepEqual((await send(url, "DELETE", "/store/key?key=a&force=1")).json.ignored, ["force"]);
+});
+
+test("one bad pair of many is named, by its number and its key, and none is stored", async (t) => {
+  const { url, kv } = await startTestNode(t, { merge: [{ prefix: "n:", policy: "counter" }] });
+  const cases: [pairs: string, error: RegExp][] = [
+    ['{"key":"a","value":1},{"key":"","value":3}', /pair 1: "key" is empty.*its key is ""/],
+    ['{"key":"n:ok","value":1},{"key":"n:bad","value":"text"}', /^pair 1: .*\(its key is "n:bad"\)$/],
+    ['{"key":"a","value":1},{"key":"b"}', /pair 1: "value" is missing \(its key is "b"\)/],
+    ['{"key":"a","value":1},{"key":"b","value":{"x":1,"x":2}}', /pair 1: duplicate property "x" \(its key is "b"\)/],
+    [
+      '{"key":"a","value":1},{"key":"b","value":"ew==","encoding":"base64","contentType":"application/json"}',
+      /pair 1: .*not the JSON.*"b"/,
+    ],
+    ['{"key":"a","value":1},{"key":"b","value":"AP8","encoding":"base64"}', /pair 1: .*base64.*its key is "b"/],
+  ];
+  for (const [pairs, error] of cases) {
+    const { status, json } = await send(url, "POST", "/store", { body: `[${pairs}]` });
+    t.is(status, 400);
+    t.regex(json.error, error);
+    t.deepEqual(kv.list({ limit: 1 }).entries, []);
+  }
+  t.regex((await send(url, "POST", "/store", { body: '{"key":"a","value":1}\n{"key":"b"}' })).json.error, /pair 1: "value" is missing/);
+});
+
+test("a byte order mark is left out, of a body and of JSON under /v1", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  t.is((await send(url, "POST", "/store", { body: '\ufeff[{"key":"a","value":1}]\n' })).json.stored, 1);
+  await send(url, "PUT", "/v1/kv/b", { body: '\ufeff{"a":1}', headers: { "content-type": "application/json" } });
+  await send(url, "PUT", "/v1/kv/c", { body: "\ufeffc", headers: { "content-type": "text/plain" } });
+  t.deepEqual(["a", "b", "c"].map((key) => Buffer.from(kv.get(key)!.value).toString()), ["1", '{"a":1}', "\ufeffc"]); // prettier-ignore
+});

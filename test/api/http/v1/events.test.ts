@@ -1,0 +1,185 @@
+/**
+ * What a node tells of itself and the others over real sockets: its events, the status of all nodes through one, and the last hour.
+ */
+import { get, type IncomingMessage } from "node:http";
+import test, { type ExecutionContext } from "ava";
+import { readEvents } from "../../../../lib/client/sdk/watch.ts";
+import { createCluster } from "../../../../lib/server/observability/cluster.ts";
+import { send } from "../../../support/http.ts";
+import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
+import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
+
+interface Told {
+  readonly id: string;
+  readonly event: string;
+  readonly data: Readonly<Record<string, any>>; // eslint-disable-line @typescript-eslint/no-explicit-any -- events of all shapes
+}
+
+async function listen(t: ExecutionContext, url: string, query = "", lastEventId?: string) {
+  const headers = lastEventId === undefined ? {} : { "last-event-id": lastEventId };
+  const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
+    get(`${url}/v1/events${query}`, { agent: false, headers }, resolve).on("error", reject);
+  });
+  t.is(incoming.statusCode, 200);
+  const events: Told[] = [];
+  const collect = async (): Promise<void> => {
+    for await (const { id, event, data } of readEvents(incoming))
+      if (data !== "") events.push({ id, event, data: JSON.parse(data) as Told["data"] });
+  };
+  const ended = collect().catch(() => undefined);
+  t.teardown(() => incoming.destroy());
+  const find = (event: string, like: object = {}): Told | undefined =>
+    events.find((one) => one.event === event && Object.entries(like).every(([name, value]) => one.data[name] === value));
+  return { events, ended, find, stop: () => incoming.destroy() };
+}
+
+const put = (key: string, text: string) => ({ key, value: Buffer.from(text) });
+
+test("pings, pushes, and what the nodes hold, as it happens", async (t) => {
+  const nodes = await startCluster(t, 2);
+  const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
+  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  const [first, second] = [await listen(t, one.url), await listen(t, two.url, "?keys=true")];
+  await until(t, "the beginning", () => first.events.length > 0 && second.events.length > 0);
+  t.like(first.events[0], { event: "store", data: { keys: 0, values: 0, hash: one.kv.hash(), seen: {}, shown: undefined } });
+  t.deepEqual(second.events[0]?.data["shown"], []);
+
+  await one.kv.write([put("apple", "7"), put("pear", '"<b>green</b>"')]);
+  await until(t, "the push has come and is answered", () => second.find("push-ack") !== undefined && first.find("push-ack") !== undefined);
+  const [sent, received] = [first.find("push"), second.find("push")];
+  t.like(sent?.data, { way: "sent", peer: two.address, name: two.name, entries: 2, exchange: received?.data["exchange"] });
+  t.like(received?.data, { way: "received", peer: one.address, name: one.name });
+  t.deepEqual([received?.data["puts"], received?.data["deletes"]], [["apple", "pear"], []]);
+  t.true(sent!.data["machineMs"] < received!.data["machineMs"], "one clock for both: first said, then heard");
+  const held = second.events.findLast(({ event }) => event === "store")!.data;
+  t.like(held, { keys: 2, hash: one.kv.hash(), writesAs: undefined });
+  t.deepEqual(Object.values(held["seen"] as object), ["1-2"]);
+  const { dot } = one.kv.get("apple")!;
+  t.deepEqual(held["shown"][0], { key: "apple", values: [{ text: "7", dot, node: one.name, bytes: 1 }] });
+  t.is(held["shown"][1].values[0].text, '"<b>green</b>"');
+  t.is(first.events.findLast(({ event }) => event === "store")!.data["shown"], undefined, "nobody asked for it here");
+
+  await one.kv.write([{ key: "pear", value: undefined }]);
+  await until(t, "the deletion is pushed", () =>
+    second.events.some(({ event, data }) => event === "push" && data["deletes"][0] === "pear"),
+  );
+  await until(t, "a ping that found both equal", () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }), nodes); // prettier-ignore
+});
+
+test("a peer that goes and comes back, and the steps of its repair", async (t) => {
+  const nodes = await startCluster(t, 2);
+  const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
+  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  const first = await listen(t, one.url);
+  await two.stop();
+  await until(t, "its end is noticed", () => first.find("peer-down"), [one]);
+  t.like(first.find("peer-down")?.data, { peer: two.address, name: two.name, why: "connection refused" });
+  await one.kv.write([put("missed", "1")]);
+  const again = await startTestNode(t, { port: two.port, peers: [one.address] });
+  const second = await listen(t, again.url);
+  await until(t, "it is repaired", () => again.kv.get("missed") !== undefined && second.find("store", { keys: 1 }), [one, again]);
+  await until(t, "all is told", () => first.find("peer-up") && first.find("in-sync"), [one, again]);
+  t.deepEqual(first.find("repair-answer", { way: "sent" })?.data["puts"], ["missed"]);
+  t.like(first.find("repair-request", { way: "received" })?.data, { peer: two.address, seen: {} });
+});
+
+test("after a break it goes on where it was; what is not known any more is a reset", async (t) => {
+  const node = await startTestNode(t);
+  const first = await listen(t, node.url);
+  await node.kv.write([put("a", "1")]);
+  await until(t, "a is told", () => first.find("store", { keys: 1 }));
+  first.stop();
+  await node.kv.write([put("b", "1")]);
+  const second = await listen(t, node.url, "", first.events.at(-1)!.id);
+  await until(t, "b is told", () => second.events.length > 0);
+  t.like(second.events[0], { event: "store", data: { keys: 2, changed: ["b"] } });
+  const recent = await listen(t, node.url, "?recent=true");
+  await until(t, "all since the first reader", () => recent.events.length > 3);
+  t.deepEqual(recent.events.map(({ data }) => data["changed"] as unknown), [undefined, ["a"], ["b"], undefined]); // prettier-ignore
+  const lost = await listen(t, node.url, "", "0123456789ab-7");
+  await until(t, "the beginning", () => lost.events.length > 1);
+  t.deepEqual(lost.events.map(({ event }) => event), ["reset", "store"]); // prettier-ignore
+  const refused = await send(node.url, "GET", "/v1/events?key=a");
+  t.like(refused.json, { status: 400, field: "key" });
+  await node.stop();
+  await Promise.all([second.ended, lost.ended]);
+});
+
+test("every node's status through one, asked with the cluster key; a node that is down is told as down", async (t) => {
+  const nodes = await startCluster(t, 3, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
+  const [one, two, three] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
+  const peersOf = ({ kv }: typeof one) => kv.status().peers;
+  await until(t, "all agree", () => nodes.every((node) => peersOf(node).every(({ inSync }) => inSync === true)), nodes);
+  const look = (query = "") => send(one.url, "GET", `/v1/cluster${query}`, { headers: { authorization: `Bearer ${READ_TOKEN}` } });
+  t.is((await send(one.url, "GET", "/v1/cluster")).status, 401);
+  t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
+  const told = (await look()).json as { nodes: Told["data"][] };
+  const shown = told.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
+  t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]); // prettier-ignore
+
+  await three.stop();
+  await until(t, "its end is noticed", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
+  const { nodes: now } = (await look("?history=true")).json as { nodes: Told["data"][] };
+  t.like(
+    now.find(({ name }) => name === three.name),
+    { state: "down", why: "connection refused", status: undefined },
+  );
+  t.is(typeof now.find(({ name }) => name === three.name)!["sinceMs"], "number");
+  t.true(Array.isArray(now.find(({ name }) => name === two.name)!["status"].history.peers));
+});
+
+test("a node that takes the question and does not answer holds nobody up, and is not asked again meanwhile", async (t) => {
+  const nodes = await startCluster(t, 2);
+  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  let asked = 0;
+  const hangs = (): Promise<never> => (asked++, new Promise(() => undefined));
+  const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 7 };
+  const look = createCluster({
+    ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}) },
+    replica: { membership: { members: () => [member] } } as never,
+    clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
+    links: { request: hangs, sideOf: () => undefined },
+  });
+  for (let i = 0; i < 2; i++) t.like(await look(false), { nodes: [{ name: "n" }, { state: "up", lagMs: 7, why: "no answer in time" }] });
+  t.is(asked, 1);
+});
+
+test("what a peer says instead of its status is told", async (t) => {
+  const answers = [
+    [401, '{"error":"a token is needed here"}', "it answered 401: a token is needed here"],
+    [200, "null", "what it answered is no status"],
+    [200, "<html>", "its answer cannot be read"],
+  ] as const;
+  for (const [status, text, why] of answers) {
+    const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 0 };
+    const look = createCluster({
+      ...{ name: "n", address: "http://n", status: () => ({}) },
+      replica: { membership: { members: () => [member] } } as never,
+      clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
+      links: { request: () => Promise.resolve({ status, body: Buffer.from(text) }), sideOf: () => undefined },
+    });
+    t.like(await look(false), { nodes: [{ name: "n" }, { state: "up", why }] });
+  }
+});
+
+test("the last hour: who agreed with whom, what repairs moved and why, and what was refused", async (t) => {
+  const nodes = await startCluster(t, 2, { valueBytesMax: 100 });
+  const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
+  await until(t, "both agree", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  await two.stop();
+  await until(t, "its end is noticed", () => one.kv.status().peers[0]?.status === "dead", [one]);
+  const again = await startTestNode(t, { port: two.port, peers: [one.address], tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
+  await again.kv.write([put("meanwhile", "1")], { local: true });
+  await until(t, "it has come", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [one, again]);
+  t.is((await send(one.url, "PUT", "/v1/kv/report%3A1", { body: "x".repeat(200) })).status, 413);
+  const { history, requests, repairing } = (await send(one.url, "GET", "/status?history=true")).json;
+  t.deepEqual([requests.writes, requests.refused, repairing], [1, 1, undefined]);
+  const [{ peer, name, spans }] = history.peers as [{ peer: string; name: string; spans: readonly { is: string }[] }];
+  t.deepEqual([peer, name], [again.address, again.name]);
+  const seen = spans.map(({ is }) => is).filter((is) => is === "same" || is === "away");
+  t.deepEqual(seen.slice(-3), ["same", "away", "same"], "the first to start has found the other away");
+  t.like(history.repairs[0], { peer: again.address, entriesIn: 1, cause: "away" });
+  t.true(history.repairs[0].awayMs > 0);
+  t.like((history.minutes as object[]).at(-1), { writes: 1, refused: 1 });
+  t.like(history.refusals[0], { status: 413, route: "PUT /v1/kv/{key}", key: "report:1" });
+});

@@ -1,0 +1,85 @@
+/** What is drafted and then written as one batch comes to the same as what is written step by step. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import type { Kv, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
+import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
+import { createClock } from "../../support/chance.ts";
+import { createTestNode } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+
+const ttlMs = fc.constantFrom(undefined, 5_000, 60_000);
+const bytes = (text: string) => Buffer.from(text);
+
+const anyOperation: fc.Arbitrary<KvOperation> = fc
+  .record({
+    key: fc.constantFrom("a", "b"),
+    what: fc.oneof(
+      fc.record({ value: fc.constantFrom("1", "7").map(bytes), ttlMs }),
+      fc.record({ value: fc.constant(bytes("text")), contentType: fc.constant("text/plain"), ttlMs }),
+      fc.record({ value: fc.constantFrom('{"a":1}', '{"b":2}').map(bytes), parts: fc.constant("fields" as const), ttlMs }),
+      fc.record({
+        value: fc.constantFrom('{"a":1}', '{"a":1,"b":2.5}').map(bytes),
+        parts: fc.constant("fields" as const),
+        partTtlsMs: fc.constantFrom(new Map([["a", 7_000]]), new Map([["a", undefined]])),
+      }),
+      fc.record({
+        value: fc.constant(undefined),
+        increments: fc.constantFrom(
+          new Map([["a", 2]]),
+          new Map([
+            ["a", "0.5"],
+            ["b", "1"],
+          ]),
+        ),
+      }),
+      fc.record({ value: fc.constant(undefined), increment: fc.constantFrom("0.5", "2") }),
+      fc.constant({ value: undefined }),
+      fc.record({ value: fc.constant(undefined), touch: fc.constant(true), ttlMs }),
+      fc.record({ value: fc.constant(undefined), increment: fc.integer({ min: -3, max: 3 }), ttlMs }),
+    ),
+  })
+  .map(({ key, what }) => ({ key, ...what }));
+
+const shownBy = (kv: Kv) => ["a", "b"].map((key) => summary(kv.get(key)));
+
+function summary(value: KvValue | undefined): unknown {
+  const { contentType, value: shown, expiresInMs, partsExpireAtMs } = value ?? {};
+  if (shown === undefined) return undefined;
+  const text = Buffer.from(shown).toString();
+  // The order of properties means nothing.
+  const content = text.startsWith("{") ? new Map(Object.entries(JSON.parse(text) as object).sort()) : text;
+  return [contentType, content, expiresInMs, new Map([...(partsExpireAtMs ?? [])].sort())];
+}
+
+/** Each alone: whether it changed anything, or that it was refused. */
+async function carryOut(kv: Kv, operations: readonly KvOperation[]): Promise<unknown[]> {
+  const outcomes: unknown[] = [];
+  for (const operation of operations) {
+    outcomes.push(
+      await kv.write([operation]).then(
+        ({ changed }) => changed[0],
+        () => "refused",
+      ),
+    );
+  }
+  return outcomes;
+}
+
+test("a draft shows, and comes to, what the same operations come to one by one", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.array(anyOperation, { maxLength: 5 }), fc.array(anyOperation, { maxLength: 8 }), async (before, operations) => {
+      const clock = createClock();
+      const [{ kv: one }, { kv: other }] = [await createTestNode("a", { clock }), await createTestNode("b", { clock })];
+      for (const kv of [one, other]) await carryOut(kv, before);
+      const draft = createDraft(other, () => clock.now().wallMs);
+      assert.deepEqual(await carryOut(draft.kv, operations), await carryOut(one, operations));
+      assert.deepEqual(shownBy(draft.kv), shownBy(one));
+      const batch = draft.operations();
+      if (batch.length > 0) await other.write(batch);
+      assert.deepEqual(shownBy(other), shownBy(one));
+    }),
+    { numRuns: 300 },
+  );
+});

@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { parseGlob } from "../../../lib/api/commands/glob.ts";
+import { holds } from "../../support/property.ts";
+
+const CASES: readonly (readonly [pattern: string, matching: string, other: string])[] = [
+  ["user:*", "user:1", "user"],
+  ["h?llo", "hallo", "hllo"],
+  ["h[ae]llo", "hello", "hillo"],
+  ["h[^e]llo", "hallo", "hello"],
+  ["h[a-c]llo", "hbllo", "hdllo"],
+  ["a\\*b", "a*b", "axb"],
+  ["*ab*b", "xababab", "xaba"],
+  ["?", "ü", "üü"],
+  ["[\\]]", "]", "\\"],
+];
+
+test("patterns mean what they mean in Redis", (t) => {
+  for (const [pattern, matching, other] of CASES) {
+    t.true(parseGlob(pattern).matches(matching), `${pattern} ${matching}`);
+    t.false(parseGlob(pattern).matches(other), `${pattern} ${other}`);
+  }
+});
+
+test("what matches begins with the prefix, and stars take any text", (t) => {
+  const text = fc.string({ unit: fc.constantFrom("a", "b", "*", "?", "[", "]", "\\", "-", "^"), maxLength: 8 });
+  holds(
+    t,
+    fc.property(text, text, (pattern, tried) => {
+      const glob = parseGlob(pattern);
+      assert(!glob.matches(tried) || tried.startsWith(glob.prefix));
+      assert(parseGlob(`*${pattern.replace(/[*?[\]\\^-]/g, "\\$&")}*`).matches(`${tried}${pattern}${tried}`));
+    }),
+  );
+});
+
+test("a pattern full of stars takes no longer than it is long", (t) => {
+  const { matches } = parseGlob(`${"*a".repeat(500)}b`);
+  t.false(matches("a".repeat(1_000)));
+});

@@ -1,0 +1,133 @@
+/** Commands are the same however the network cuts them. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { CommandReader } from "../../../lib/api/redis/reader.ts";
+import { Refused } from "../../../lib/api/commands/reply.ts";
+import { anyCharacter, holds } from "../../support/property.ts";
+
+const LIMITS = { argumentsMax: 100, bytesMax: 10_000 };
+
+function encode(command: readonly Uint8Array[]): Buffer {
+  const parts = command.flatMap((given) => [Buffer.from(`$${given.length}\r\n`), given, Buffer.from("\r\n")]);
+  return Buffer.concat([Buffer.from(`*${command.length}\r\n`), ...parts]);
+}
+
+/** The commands that come out, and what the reader gives up with. */
+function readAll(packets: readonly Buffer[], limits = LIMITS): { readonly commands: string[][]; readonly problem: string | undefined } {
+  const reader = new CommandReader(limits);
+  const commands: string[][] = [];
+  try {
+    for (const packet of packets) {
+      reader.push(packet);
+      for (let command = reader.next(); command !== undefined; command = reader.next())
+        commands.push(command.map((given) => given.toString("hex")));
+    }
+  } catch (error) {
+    assert(error instanceof Refused);
+    return { commands, problem: error.message };
+  }
+  return { commands, problem: undefined };
+}
+
+function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
+  const ends = [...new Set(places.map((place) => place % (bytes.length + 1)))].sort((a, b) => a - b);
+  return [...ends, bytes.length].map((end, i) => bytes.subarray(i === 0 ? 0 : ends[i - 1], end));
+}
+
+const places = fc.array(fc.nat(), { maxLength: 20 });
+
+test("any bytes, cut anywhere, come out as they were sent", (t) => {
+  const command = fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 5 });
+  holds(
+    t,
+    fc.property(fc.array(command, { maxLength: 6 }), places, (commands, where) => {
+      const packets = cut(Buffer.concat(commands.map(encode)), where);
+      const expected = commands.map((given) => given.map((bytes) => Buffer.from(bytes).toString("hex")));
+      assert.deepEqual(readAll(packets), { commands: expected, problem: undefined });
+    }),
+  );
+});
+
+test("plain reads and writes that are taken at a glance are those that would have come", (t) => {
+  const name = fc.constantFrom("GET", "get", "SET", "Set", "DEL", "SETX");
+  const text = fc.oneof(fc.string({ maxLength: 12, unit: anyCharacter }), fc.string({ minLength: 500, maxLength: 600 }));
+  const get = fc.tuple(fc.constant("GET"), fc.tuple(fc.string({ maxLength: 3 })));
+  const command = fc.oneof(fc.tuple(name, fc.array(text, { maxLength: 3 })), get);
+  holds(
+    t,
+    fc.property(fc.array(command, { maxLength: 10 }), places, fc.boolean(), (given, where, mayRead) => {
+      const commands = given.map(([first, rest]) => [first, ...rest].map((one) => Buffer.from(one, "utf8")));
+      const reader = new CommandReader(LIMITS);
+      const found: string[][] = [];
+      const expected: (readonly [at: number, key: string])[] = [];
+      for (const packet of cut(Buffer.concat(commands.map(encode)), where)) {
+        reader.push(packet);
+        for (;;) {
+          const plain = reader.nextPlain(mayRead);
+          if (plain === "GET") assert(mayRead);
+          if (plain !== undefined) expected.push(...reader.getsAhead().map((ahead, i) => [found.length + 1 + i, ahead] as const));
+          const { key, value } = reader;
+          const next = plain === undefined ? reader.next()?.map(String) : plain === "GET" ? [plain, key] : [plain, key, String(value)];
+          if (next === undefined) break;
+          found.push([next[0]!.toUpperCase(), ...next.slice(1)]);
+        }
+      }
+      assert.deepEqual(
+        found,
+        commands.map(([first, ...rest]) => [String(first).toUpperCase(), ...rest.map(String)]),
+      );
+      for (const [at, key] of expected) assert.deepEqual(found[at], ["GET", key]);
+    }),
+  );
+});
+
+test("what is no command is refused alike wherever it is cut, and never breaks the reader", (t) => {
+  const pieces = fc.constantFrom(
+    "*1\r\n",
+    "*2\r\n",
+    "*-1\r\n",
+    "$3\r\n",
+    "$-1\r\n",
+    "$9\r\n",
+    "GET",
+    "\r\n",
+    "\n",
+    "\r",
+    " ",
+    '"',
+    "'",
+    "\\x4",
+    "1",
+    "*",
+    "$",
+    "\xff",
+  );
+  holds(
+    t,
+    fc.property(fc.array(pieces, { maxLength: 12 }), places, (texts, where) => {
+      const bytes = Buffer.from(texts.join(""), "latin1");
+      assert.deepEqual(readAll(cut(bytes, where)), readAll([bytes]));
+    }),
+  );
+});
+
+test("a line that is typed is a command, with quotes as redis-cli has them", (t) => {
+  const words = (line: string) => {
+    const { commands, problem } = readAll([Buffer.from(line)]);
+    return problem ?? commands.map((command) => command.map((hex) => Buffer.from(hex, "hex").toString("latin1")));
+  };
+  t.deepEqual(words('\r\nSET key  "a \\"b\\" \\x41\\n" \'it\\\'s\'\r\nPING\n'), [["SET", "key", 'a "b" A\n', "it's"], ["PING"]]);
+  t.deepEqual(words('SET key ""\r\n'), [["SET", "key", ""]]);
+  t.deepEqual(words("SET key à\r\n"), [["SET", "key", Buffer.from("à").toString("latin1")]]);
+  t.is(words('SET key "a\r\n'), "ERR Protocol error: unbalanced quotes in request");
+});
+
+test("limits hold before anything is kept for them", (t) => {
+  const problemOf = (text: string) => readAll([Buffer.from(text)]).problem;
+  t.regex(problemOf("*101\r\n") ?? "", /100 arguments at most/);
+  t.regex(problemOf("*1\r\n$10001\r\n") ?? "", /10000 bytes at most/);
+  t.regex(problemOf(`*3\r\n$5000\r\n${"a".repeat(5000)}\r\n$5001\r\n`) ?? "", /10000 bytes at most/);
+  t.regex(problemOf("a".repeat(10_001)) ?? "", /too big inline request/);
+  t.regex(problemOf("*99999999999999999999999\r\n") ?? "", /invalid length/);
+});

@@ -1,0 +1,71 @@
+/** How many requests go to one node at once, and what becomes of those that wait. */
+import { getEventListeners } from "node:events";
+import test from "ava";
+import { onAbort } from "../../../lib/client/sdk/signals.ts";
+import { ClientError } from "../../../lib/client/sdk/error.ts";
+import { exchange, type Transport } from "../../../lib/client/sdk/exchange.ts";
+import { createGate } from "../../../lib/client/sdk/gate.ts";
+
+const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+test("eight side by side, the others in their order; an aborted one leaves the line", async (t) => {
+  const gate = createGate("n");
+  const ends: (() => void)[] = [];
+  const begun: number[] = [];
+  const controller = new AbortController();
+  const calls = Array.from({ length: 12 }, (_, i) =>
+    gate.pass(i === 9 ? controller.signal : undefined, () => {
+      begun.push(i);
+      return new Promise<number>((resolve) => ends.push(() => resolve(i)));
+    }),
+  );
+  const aborted = t.throwsAsync(calls[9]!, { message: "enough" });
+  await tick();
+  t.is(begun.length, 8);
+  controller.abort(new Error("enough"));
+  await aborted;
+  for (let i = 0; i < 11; i++) {
+    ends[i]!();
+    await tick();
+  }
+  t.deepEqual(begun, [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 11]);
+  t.deepEqual(await Promise.all(calls.filter((_, i) => i !== 9)), begun);
+});
+
+test("when the node is silent for a whole deadline, those that wait are let go as not sent; when it answers others, they stay", async (t) => {
+  for (const answersOthers of [false, true]) {
+    const gate = createGate("n");
+    const timeout = new ClientError("timeout", "late", { mayBeStored: true });
+    const failing: ((error: Error) => void)[] = [];
+    const answering: (() => void)[] = [];
+    const running = Array.from({ length: 8 }, () =>
+      gate.pass(undefined, () => new Promise<void>((resolve, reject) => void (answering.push(resolve), failing.push(reject)))),
+    );
+    const [first, second] = [gate.pass(undefined, async () => "first"), gate.pass(undefined, () => new Promise<string>(() => undefined))]; // prettier-ignore
+    second.catch(() => undefined);
+    if (answersOthers) {
+      answering[0]!();
+      t.is(await first, "first");
+    } else first.catch(() => undefined);
+    failing[1]!(timeout);
+    await t.throwsAsync(running[1]!, { code: "timeout" });
+    if (!answersOthers) t.like(await t.throwsAsync(first), { code: "unreachable", mayBeStored: false });
+    const state = await Promise.race([second.catch(() => "let go"), tick().then(() => "stays")]);
+    t.is(state, answersOthers ? "stays" : "let go");
+  }
+});
+
+test("a hundred requests with one signal give it one listener, and all end with it", async (t) => {
+  const { signal } = new AbortController();
+  const transport: Transport = { fetch: async () => new Response("{}"), token: undefined, timeoutMs: 1_000 };
+  await Promise.all(
+    Array.from({ length: 100 }, () => exchange(transport, "http://n", { method: "GET", path: "/", signal, accepted: [200] })),
+  );
+  t.is(getEventListeners(signal, "abort").length, 1);
+  const controller = new AbortController();
+  let told = 0;
+  const stops = Array.from({ length: 100 }, () => onAbort(controller.signal, () => told++));
+  stops[0]!();
+  controller.abort();
+  t.is(told, 99);
+});

@@ -1,0 +1,71 @@
+/** A node that hears nobody looks like one where nothing happens: it is noticed, and left for a better one. */
+import test, { type ExecutionContext } from "ava";
+import { connect, type WatchState } from "../../../lib/client/sdk/connect.ts";
+import { watchConnectivity } from "../../../lib/client/sdk/watch.ts";
+import { createNodes } from "../../../lib/client/sdk/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { NOBODY, problem, startStub } from "./support.ts";
+
+type PeerStatus = "alive" | "dead" | "unknown";
+
+/** What says this of its peers, or refuses to. */
+function startSaying(t: ExecutionContext, ...peers: readonly PeerStatus[]): Promise<string> {
+  return startStub(t, (incoming, outgoing) => {
+    if (incoming.url === "/status") return void outgoing.end(JSON.stringify({ ready: true, peers: peers.map((status) => ({ status })) }));
+    outgoing.writeHead(200, { "content-type": "text/event-stream" }).write("id: a-1\n\n");
+  });
+}
+
+interface Outcome {
+  /** Where the next request goes, if the stream was closed. */
+  readonly left: string | undefined;
+  readonly state: string | undefined;
+}
+
+async function lookFrom(t: ExecutionContext, addresses: readonly string[]): Promise<Outcome> {
+  const nodes = createNodes(addresses, { fetch: (input, init) => fetch(input, init), token: undefined, timeoutMs: 10_000 });
+  let preferred: string | undefined;
+  let isClosed = false;
+  let state: string | undefined;
+  const chunks = (async function* () {})();
+  const stream = { node: addresses[0]!, chunks, close: () => (isClosed = true) };
+  const stop = watchConnectivity({ ...nodes, prefer: (address) => (preferred = address) }, stream, (next) => (state = next), 10);
+  await until(t, "it has looked", () => isClosed || state !== undefined);
+  stop();
+  return { left: isClosed ? preferred : undefined, state };
+}
+
+test("a node that hears enough is stayed with", async (t) => {
+  const full = await startSaying(t, "alive", "alive");
+  const most = await startSaying(t, "alive", "dead");
+  const fresh = await startSaying(t, "unknown", "unknown");
+  const alone = await startSaying(t);
+  for (const watched of [full, most, fresh, alone]) t.deepEqual(await lookFrom(t, [watched, full]), { left: undefined, state: "live" });
+  const silent = await startStub(t, (_, outgoing) => void outgoing.writeHead(401).end(problem("no-token", 401)));
+  t.deepEqual(await lookFrom(t, [silent, full]), { left: undefined, state: "live" });
+});
+
+test("one that is cut off, or gone, is left for one that hears more; without one the watch is behind", async (t) => {
+  const cut = await startSaying(t, "dead", "dead");
+  const good = await startSaying(t, "dead", "alive");
+  t.deepEqual(await lookFrom(t, [cut, NOBODY, good]), { left: good, state: undefined });
+  t.deepEqual(await lookFrom(t, [NOBODY, cut]), { left: cut, state: undefined });
+  t.deepEqual(await lookFrom(t, [cut, cut, NOBODY]), { left: undefined, state: "behind" });
+  t.deepEqual(await lookFrom(t, [cut]), { left: undefined, state: "behind" });
+});
+
+test("a watch moves on by itself, and tells its states", async (t) => {
+  const cut = await startSaying(t, "dead", "dead");
+  const node = await startTestNode(t);
+  const states: WatchState[] = [];
+  const watch = connect({ nodes: [cut, node.url] }).watch({ onState: (state) => states.push(state) });
+  t.is(watch.state, "connecting");
+  await watch.opened;
+  t.is(watch.node, cut);
+  for await (const change of watch) {
+    t.deepEqual(change, { kind: "reset" });
+    break;
+  }
+  t.is(watch.node, node.url);
+  t.deepEqual(states, ["live", "reconnecting", "live", "closed"]);
+});

@@ -1,0 +1,85 @@
+/** Mirrors of real nodes: filled, kept up to date, moved to another node, and ended. */
+import test from "ava";
+import { ClientError, connect, type Mirror } from "../../../lib/client/sdk/connect.ts";
+import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { NOBODY } from "./support.ts";
+
+function shown(mirror: Mirror<unknown>): Record<string, unknown> {
+  return Object.fromEntries([...mirror].sort());
+}
+
+test("it holds what is there, and follows what changes", async (t) => {
+  const node = await startTestNode(t, { valueBytesMax: 2_000_000 });
+  const store = connect(node.url);
+  await store.put("flag/a", true);
+  await store.put("other", 1);
+  const mirror = store.mirror({ prefix: "flag/" });
+  t.is(mirror.state, "connecting");
+  await mirror.ready;
+  t.deepEqual([mirror.state, mirror.size, mirror.get("flag/a"), mirror.has("other")], ["live", 1, true, false]);
+  let calls = 0;
+  const stop = mirror.subscribe(() => calls++);
+  await store.put("flag/b", { on: 1 });
+  await store.delete("flag/a");
+  await store.put("flag/c", 3, { ttlMs: 300 });
+  const large = "x".repeat(1_100_000);
+  await store.put("flag/large", large);
+  await until(t, "all is shown", () => mirror.has("flag/large") && !mirror.has("flag/c"), [node]);
+  t.deepEqual(shown(mirror), { "flag/b": { on: 1 }, "flag/large": large });
+  t.deepEqual(
+    [...mirror.keys()],
+    [...mirror.entries()].map(([key]) => key),
+  );
+  const each: unknown[] = [];
+  mirror.forEach((value, key, map) => each.push([key, value, map === mirror]));
+  t.deepEqual(each[0], ["flag/b", { on: 1 }, true]);
+  t.true(calls > 0);
+  stop();
+  calls = 0;
+  await store.put("flag/b", 2);
+  await until(t, "the last is shown", () => mirror.get("flag/b") === 2);
+  t.is(calls, 0);
+  mirror.close();
+  t.deepEqual([mirror.state, mirror.failure, mirror.get("flag/b")], ["closed", undefined, 2]);
+});
+
+test("when its node is gone it goes on at another, shows all the while what it had, and says how it is", async (t) => {
+  const [first, second] = await startCluster(t, 2);
+  const nodes = [first!, second!];
+  await connect(first!.url).put("k1", 1);
+  await until(t, "both hold it", async () => (await connect(second!.url).get("k1")) === 1, nodes);
+  const mirror = connect({ nodes: nodes.map(({ url }) => url) }).mirror<number>();
+  await mirror.ready;
+  const seen = new Set<string>();
+  const sizes = new Set<number>();
+  mirror.subscribe(() => {
+    seen.add(mirror.state);
+    sizes.add(mirror.size);
+  });
+  await first!.stop();
+  await connect(second!.url).put("k2", 2);
+  await until(t, "it follows the second", () => mirror.get("k2") === 2 && mirror.state === "live", [second!]);
+  t.true(seen.has("reconnecting"));
+  t.false(sizes.has(0));
+  mirror.close();
+});
+
+test("what keeps it from being filled ends it, and is said", async (t) => {
+  const nowhere = connect(NOBODY).mirror();
+  await t.throwsAsync(nowhere.ready, { instanceOf: ClientError, code: "unreachable" });
+  t.deepEqual([nowhere.state, (nowhere.failure as ClientError).code], ["closed", "unreachable"]);
+
+  const node = await startTestNode(t);
+  const store = connect(node.url);
+  await store.batch([1, 2, 3].map((number) => ({ op: "put", key: `k${number}`, value: number })));
+  const small = store.mirror({ keysMax: 2 });
+  await t.throwsAsync(small.ready, { instanceOf: ClientError, code: "too-large" });
+  t.is(small.state, "closed");
+
+  const enough = new AbortController();
+  const stopped = store.mirror({ signal: enough.signal });
+  const reason = new Error("enough");
+  enough.abort(reason);
+  t.is(await t.throwsAsync(stopped.ready), reason);
+  t.deepEqual([stopped.state, stopped.failure], ["closed", undefined]);
+});

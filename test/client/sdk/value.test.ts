@@ -1,0 +1,40 @@
+/** Values as JSON answers carry them: what is no JSON comes as bytes, whether it travelled as text or as base64. */
+import { runInNewContext } from "node:vm";
+import test from "ava";
+import { ClientError } from "../../../lib/client/sdk/error.ts";
+import { carry, encodeValue, jsonOf, typeOf, valueOf } from "../../../lib/client/sdk/value.ts";
+
+test("a text of a media type is bytes, as get gives them; JSON is what it says", (t) => {
+  const bytes = new TextEncoder().encode("hé");
+  t.deepEqual(valueOf({ value: "hé", contentType: "text/plain" }), bytes);
+  t.deepEqual(valueOf({ value: btoa("h\xc3\xa9"), contentType: "text/plain", encoding: "base64" }), bytes);
+  t.is(valueOf({ value: "hé" }), "hé");
+  t.deepEqual(valueOf({ value: { a: 1 } }), { a: 1 });
+});
+
+test("what is carried into a batch comes out of an answer", (t) => {
+  for (const [value, type] of [
+    ["a", undefined],
+    [{ a: 1 }, undefined],
+    [new Uint8Array([0, 255]), "image/png"],
+  ] as const) {
+    // prettier-ignore
+    const carried = carry(value, type);
+    t.deepEqual(valueOf(carried), value);
+    t.is(typeOf(carried), type ?? "application/json");
+  }
+});
+
+test("bytes are bytes in whatever class they come; what JavaScript would write as {} is refused by its name", (t) => {
+  const bytes = Uint8Array.of(0, 0, 192, 63);
+  const { buffer } = Uint8Array.of(9, ...bytes, 9);
+  const foreign: unknown = runInNewContext("Uint8Array.of(0, 0, 192, 63)");
+  for (const value of [bytes, bytes.buffer, Float32Array.of(1.5), new DataView(buffer, 1, 4), Buffer.from(bytes), foreign]) {
+    t.deepEqual(encodeValue(value), { contentType: "application/octet-stream", body: bytes });
+  }
+  const lost = { Map: new Map(), Set: new Set([1]), Promise: Promise.resolve(1), Blob: new Blob(["a"]), DataView: new DataView(buffer) };
+  for (const [name, value] of Object.entries(lost)) {
+    t.throws(() => jsonOf({ a: [value] }), { instanceOf: ClientError, code: "invalid", message: new RegExp(` a ${name}, which JSON`) });
+  }
+  t.is(jsonOf({ a: {}, b: new Date(0), c: "{}" }), '{"a":{},"b":"1970-01-01T00:00:00.000Z","c":"{}"}');
+});

@@ -1,0 +1,64 @@
+/** Who is up, as others have heard; and who pings whom in a large cluster. */
+import test from "ava";
+import fc from "fast-check";
+import { Hearsay } from "../../../lib/cluster/membership/liveness-gossip.ts";
+import { neighboursOf, PING_ALL_MAX } from "../../../lib/cluster/membership/neighbours.ts";
+import { holds } from "../../support/property.ts";
+
+const IDS = ["a", "b", "c"];
+const SILENT_MS = 60_000;
+
+test("news grows old on its way, and nobody seems to be heard later than it was", (t) => {
+  holds(
+    t,
+    fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(9_999)), { maxLength: 30 }), (steps) => {
+      const tellers = [new Hearsay(), new Hearsay(), new Hearsay()];
+      let nowMs = 1_000_000;
+      tellers[0]!.hear("c", nowMs);
+      const heardMs = nowMs;
+      for (const [to, afterMs] of steps) {
+        nowMs += afterMs;
+        tellers[to]!.take(IDS, tellers[(to + 1) % 3]!.tell(IDS, "", nowMs), nowMs);
+      }
+      return tellers.every((one) => one.heardMs("c") <= heardMs);
+    }),
+  );
+});
+
+test("who does not answer one is up as long as others hear it", (t) => {
+  const [here, there] = [new Hearsay(), new Hearsay()];
+  t.is(here.isUp("c", SILENT_MS, 0), undefined);
+  there.hear("c", 100_000);
+  there.miss("c", false, 110_000);
+  here.take(IDS, there.tell(IDS, "b", 110_000), 110_000);
+  t.true(here.isUp("c", SILENT_MS, 115_000), "somebody may object");
+  t.false(here.isUp("c", SILENT_MS, 118_000));
+  there.hear("c", 119_000);
+  here.take(IDS, there.tell(IDS, "b", 119_000), 119_000);
+  t.true(here.isUp("c", SILENT_MS, 119_000));
+  t.false(here.isUp("c", SILENT_MS, 180_001), "nobody has heard it for long");
+});
+
+test("a process that is gone is down at once, for everybody", (t) => {
+  const [here, there] = [new Hearsay(), new Hearsay()];
+  there.hear("c", 100_000);
+  here.take(IDS, there.tell(IDS, "b", 100_000), 100_000);
+  there.miss("c", true, 101_000);
+  here.take(IDS, there.tell(IDS, "b", 102_500), 102_500);
+  t.false(here.isUp("c", SILENT_MS, 102_500));
+});
+
+test("in a small cluster everybody is a neighbour; in a large one a few are, and any member is a few steps away", (t) => {
+  const idsOf = (count: number) => Array.from({ length: count }, (_, at) => String(at).padStart(4, "0"));
+  t.is(neighboursOf("0000", idsOf(PING_ALL_MAX)), undefined);
+  for (const count of [17, 100, 200]) {
+    const ids = idsOf(count);
+    const near = new Map(ids.map((id) => [id, neighboursOf(id, ids)!]));
+    t.true([...near.values()].every(({ pinged }) => pinged.size === Math.ceil(Math.log2(count)) && !pinged.has("")));
+    for (const [id, { pinged, all }] of near) for (const other of pinged) t.true(all.has(other) && near.get(other)!.all.has(id));
+    let reached = new Set(["0000"]);
+    let steps = 0;
+    for (; reached.size < count; steps++) reached = new Set([...reached].flatMap((id) => [id, ...near.get(id)!.all]));
+    t.true(steps <= 5, `${steps} steps among ${count}`);
+  }
+});

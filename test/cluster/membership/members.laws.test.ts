@@ -1,0 +1,130 @@
+/** The law of membership: however addresses are written, and in whatever order nodes start and pings arrive, the members are the other nodes, each once. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { holds } from "../../support/property.ts";
+import { LOCAL, SpelledNodes, type SpelledNode } from "../../support/spelled-nodes.ts";
+
+const SPELLINGS = 3;
+
+const anyNodes: fc.Arbitrary<SpelledNode[]> = fc.integer({ min: 2, max: 4 }).chain((count) => {
+  const all = Array.from({ length: count * SPELLINGS }, (_, i) => `${"abc".charAt(i % SPELLINGS)}${Math.floor(i / SPELLINGS)}`);
+  const addressesOf = (node: number) => all.slice(node * SPELLINGS, (node + 1) * SPELLINGS);
+  const node = (at: number) =>
+    fc.record({
+      addresses: fc.constant(addressesOf(at)),
+      told: fc.constantFrom(...addressesOf(at), LOCAL),
+      peers: fc.uniqueArray(fc.constantFrom(...all), { maxLength: all.length }),
+      isReleased: fc.boolean(),
+    });
+  return fc.tuple(...Array.from({ length: count }, (_, at) => node(at)));
+});
+
+/** What happens before all is quiet: a node starts, again or for the first time; time passes; a ping arrives. */
+const anyHistory = fc.array(
+  fc.record({ what: fc.constantFrom("start", "stop", "tick", "deliver", "deliver", "deliver"), which: fc.nat(1_000) }),
+  {
+    maxLength: 60,
+  },
+);
+
+/** Those on its list, and those that can tell it how they are reached. */
+function expected(world: SpelledNodes, node: number): number[] {
+  const lists = (from: number, to: number): boolean => world.nodes[from]!.peers.some((address) => world.leadsTo(address, from) === to);
+  return world.nodes.flatMap(({ told }, other) =>
+    other !== node && (lists(node, other) || (lists(other, node) && told !== LOCAL)) ? [other] : [],
+  );
+}
+
+test("the members are exactly the other nodes, each once", (t) => {
+  holds(
+    t,
+    fc.property(anyNodes, anyHistory, (nodes, history) => {
+      const world = new SpelledNodes(nodes);
+      for (const { what, which } of history) {
+        if (what === "start") world.start(which % nodes.length);
+        else if (what === "stop") world.stop(which % nodes.length);
+        else if (what === "tick") world.tick();
+        else if (world.waiting > 0) world.deliver(which);
+      }
+      nodes.forEach((_, node) => world.start(node));
+      world.settle();
+      nodes.forEach((_, node) => assert.deepEqual(world.membersOf(node), expected(world, node), `the members of ${node}`));
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+test("nodes that start in any order have all met as soon as their pings have arrived, and each is said to be up once", (t) => {
+  const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
+  /** As people start a cluster: each node is told of all others, by one address or another. */
+  const anyCluster = anyNodes.map((nodes) =>
+    nodes.map((node) => ({
+      ...node,
+      peers: [...new Set([...node.peers, ...nodes.map(({ addresses, told }) => (told === LOCAL ? addresses[1]! : told))])],
+    })),
+  );
+  holds(
+    t,
+    fc.property(anyCluster, anyOrder, (nodes, choices) => {
+      const world = new SpelledNodes(nodes);
+      const toStart = nodes.map((_, node) => node);
+      for (const choice of choices) {
+        if (choice % 3 > 0 && world.waiting > 0) world.deliver(choice);
+        else if (toStart.length > 0) world.start(toStart.splice(choice % toStart.length, 1)[0]!);
+      }
+      for (const node of toStart) world.start(node);
+      while (world.waiting > 0) world.deliver(0);
+      nodes.forEach((_, node) => {
+        const others = expected(world, node);
+        assert.deepEqual(world.membersOf(node), others, `the members of ${node}, which said: ${world.events[node]!.join(", ")}`);
+        const ups = world.events[node]!.filter((event) => event.startsWith("peer-up"));
+        assert.equal(ups.length, others.length, ups.join(", "));
+        assert.ok(!world.events[node]!.some((event) => event.startsWith("peer-learned")), "all are on the list");
+      });
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+test("nodes that a broker tells of each other are members, each once, whatever their lists say", (t) => {
+  const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
+  const told = anyNodes.map((nodes) => nodes.map((node) => ({ ...node, isReleased: false })));
+  holds(
+    t,
+    fc.property(told, anyOrder, (nodes, choices) => {
+      const world = new SpelledNodes(nodes);
+      const sight = (node: number, other: number): void => world.sight(node, other, nodes[other]!.addresses.at(-1)!);
+      for (const choice of choices) {
+        const [node, other] = [choice % nodes.length, (choice >> 4) % nodes.length];
+        if (choice % 3 === 0) world.start(node);
+        else if (choice % 3 === 1 && world.waiting > 0) world.deliver(choice);
+        else sight(node, other);
+      }
+      nodes.forEach((_, node) => world.start(node));
+      for (let round = 0; round < 2; round++) {
+        nodes.forEach((_, node) => nodes.forEach((__, other) => sight(node, other)));
+        world.settle();
+      }
+      const all = nodes.map((_, node) => node);
+      for (const node of all) {
+        const others = all.filter((other) => other !== node);
+        assert.deepEqual(world.membersOf(node), others, `the members of ${node}, which said: ${world.events[node]!.join(", ")}`);
+      }
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+test("nodes that all call themselves localhost, and know each other in a ring, do not ping without a pause", (t) => {
+  const told = LOCAL;
+  const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], told, peers: [`a${(i + 1) % 3}`], isReleased: false }));
+  const world = new SpelledNodes(ring);
+  ring.forEach((_, node) => world.start(node));
+  for (let second = 0; second < 5; second++) {
+    world.tick();
+    let pings = 0;
+    for (; world.waiting > 0 && pings < 100; pings++) world.deliver(0);
+    t.true(pings < 20, `${pings} pings in a second`);
+  }
+});

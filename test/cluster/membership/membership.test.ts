@@ -1,0 +1,90 @@
+/** The static list: who is on it stays; who pings without being on it is learned, within limits, and forgotten when silent. */
+import test from "ava";
+import {
+  createStaticMembership,
+  FORGET_AFTER_MS,
+  LEARNED_MAX,
+  type Membership,
+  type NodeIds,
+} from "../../../lib/cluster/membership/membership.ts";
+
+const create = (...peers: string[]): Membership => createStaticMembership({ self: "a", instance: "aaaaaaaa", peers, timeoutMs: 1000 }, 5);
+const addresses = (membership: Membership): string[] => membership.members().map(({ address }) => address);
+
+test("the list, without this node itself and without doubles, in its order", (t) => {
+  const membership = create("c", "a", "b", "c");
+  t.deepEqual(addresses(membership), ["c", "b"]);
+  t.deepEqual(
+    membership.members().map(({ listed, status, name, sinceMs, isUp }) => ({ listed, status, name, sinceMs, isUp })),
+    [1, 2].map(() => ({ listed: true, status: "unknown", name: "", sinceMs: 5, isUp: false })),
+  );
+  t.is(membership.find("b")?.address, "b");
+  t.is(membership.find("a"), undefined);
+});
+
+test("a stranger is learned once; this node, members and nobody are not", (t) => {
+  const membership = create("b");
+  t.false(membership.learn("c", 9)?.listed);
+  t.is(membership.find("c")?.sinceMs, 9);
+  for (const address of ["c", "b", "a", ""]) t.is(membership.learn(address, 9), undefined, address);
+  t.deepEqual(addresses(membership), ["b", "c"]);
+});
+
+test("so many strangers are learned and no more; one who is forgotten makes room", (t) => {
+  const membership = create("b");
+  for (let n = 0; n < LEARNED_MAX; n++) t.not(membership.learn(`s${n}`, 0), undefined);
+  t.is(membership.learn("one-more", 0), undefined);
+  for (const member of membership.members()) member.lastHeardMs = 0;
+  membership.find("s3")!.lastHeardMs = -1;
+  membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS });
+  t.is(membership.find("s3"), undefined);
+  t.not(membership.learn("one-more", 0), undefined);
+});
+
+test("who is silent for long is forgotten, unless it is listed or up", (t) => {
+  const membership = create("b");
+  for (const address of ["heard", "up", "silent"]) membership.learn(address, 0);
+  membership.find("heard")!.lastHeardMs = 1;
+  membership.find("up")!.status = "suspect";
+  membership.find("silent")!.lastHeardMs = 0;
+  membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS });
+  t.deepEqual(addresses(membership), ["b", "heard", "up", "silent"]);
+  membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS + 1 });
+  t.deepEqual(addresses(membership), ["b", "heard", "up"]);
+});
+
+const sighting = (instance: string, id = ""): NodeIds => ({ instance, id });
+
+test("a node that answers at two addresses is one member, the listed one; one that is this node itself is none", (t) => {
+  const membership = create("http://b", "http://127.0.0.1:b", "http://me");
+  membership.learn("http://b.local", 0);
+  membership.identify("http://b.local", sighting("bbbbbbbb"), 0);
+  t.is(membership.identify("http://b", sighting("bbbbbbbb"), 0).gone?.address, "http://b.local");
+  t.deepEqual(addresses(membership), ["http://b", "http://127.0.0.1:b", "http://me"]);
+  t.is(membership.identify("http://127.0.0.1:b", sighting("bbbbbbbb"), 0).member?.address, "http://b");
+  t.deepEqual(membership.find("http://b")?.routes, ["http://127.0.0.1:b", "http://b"]);
+  t.is(membership.find("http://127.0.0.1:b"), membership.find("http://b"));
+  t.is(membership.identify("http://me", sighting("aaaaaaaa"), 0).member, undefined);
+  t.is(membership.learn("http://me", 0), undefined, "nor later");
+  t.deepEqual(addresses(membership), ["http://b"]);
+  t.is(membership.identify("http://b", sighting("b-again-"), 0).gone, undefined, "a restart draws another number");
+});
+
+test("a node that is back at another address is the member that was away", (t) => {
+  const membership = create("http://old");
+  const before = membership.find("http://old")!;
+  membership.identify("http://old", sighting("before--", "the-id--"), 0);
+  membership.learn("http://new", 0);
+  t.is(membership.identify("http://new", sighting("after---", "the-id--"), 0).member, before);
+  t.deepEqual([addresses(membership), before.route], [["http://old"], "http://new"]);
+});
+
+test("an address of several that leads to another node now is another member", (t) => {
+  const membership = create("http://b", "http://c");
+  membership.identify("http://b", sighting("bbbbbbbb", "id-of-b-"), 0);
+  membership.identify("http://c", sighting("bbbbbbbb", "id-of-b-"), 0);
+  t.deepEqual(addresses(membership), ["http://b"]);
+  t.is(membership.identify("http://c", sighting("cccccccc", "id-of-c-"), 0).member?.address, "http://c");
+  t.deepEqual(addresses(membership), ["http://b", "http://c"]);
+  t.deepEqual(membership.members().map(({ routes }) => routes), [["http://b"], ["http://c"]]); // prettier-ignore
+});

@@ -1,0 +1,362 @@
+/** Pings, as transcripts: who is asked when, who is said to be up or down, and when a difference is worth a repair. */
+import test from "ava";
+import { NEWEST_MESSAGE, type Ping, type Summary } from "../../../lib/core/wire/message.ts";
+import type { Output } from "../../../lib/core/interface/output.ts";
+import { createStaticMembership, FORGET_AFTER_MS, type Membership } from "../../../lib/cluster/membership/membership.ts";
+import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
+import { at } from "../../support/chance.ts";
+
+const PING_MS = 1000;
+const TICK_MS = 1000;
+const TIMEOUT_MS = 1500;
+const summary = (letter: string): Summary => ({ root: letter.repeat(16), dotRoot: letter.repeat(16), count: 1, context: letter.repeat(8) });
+const MINE = summary("m");
+
+interface Bench {
+  readonly membership: Membership;
+  readonly pinger: Pinger;
+  tick(elapsedMs: number): string[];
+  /** The peer answers its last ping. */
+  pong(from: string, elapsedMs: number, theirs?: Summary, extras?: Ping["extras"]): string[];
+  ping(from: string, elapsedMs: number, theirs?: Summary, extras?: Ping["extras"]): string[];
+  unreachable(to: string, elapsedMs: number): string[];
+}
+
+const instanceOf = (address: string): string => address.padEnd(8, "-").slice(-8);
+
+function createBench(...peers: string[]): Bench {
+  return benchOf(peers, PING_MS);
+}
+
+function benchOf(peers: readonly string[], pingEveryMs: number): Bench {
+  let exchange = 0;
+  const membership = createStaticMembership({ self: "a", instance: instanceOf("a"), peers, timeoutMs: TIMEOUT_MS }, 0);
+  const self = { name: "node-a", address: "a", instance: instanceOf("a"), id: "id-of-a-" };
+  const pinger = new Pinger(self, { pingEveryMs, timeoutMs: TIMEOUT_MS }, membership, () => ++exchange);
+  const from = (kind: Ping["kind"], address: string, theirs: Summary, extras?: Ping["extras"]): Ping => {
+    const number = kind === "ping" ? 77 : (membership.find(address)?.ping?.exchange ?? 999);
+    return { kind, exchange: number, name: `node-${address}`, address, instance: instanceOf(address), summary: theirs, extras };
+  };
+  const heard = ({ outputs, pullFrom }: ReturnType<Pinger["onPong"]>): string[] => {
+    return [...shown(outputs), ...(pullFrom === undefined ? [] : [`pull from ${pullFrom.address}`])];
+  };
+  return {
+    membership,
+    pinger,
+    tick: (elapsedMs) => shown(pinger.onTick(() => MINE, at(elapsedMs))),
+    pong: (address, elapsedMs, theirs = MINE, extras = undefined) =>
+      heard(pinger.onPong(address, from("pong", address, theirs, extras), MINE, at(elapsedMs))),
+    ping: (address, elapsedMs, theirs = MINE, extras = undefined) =>
+      heard(pinger.onPing(from("ping", address, theirs, extras), MINE, at(elapsedMs))),
+    unreachable: (to, elapsedMs) => shown(pinger.onUnreachable(to, "connection refused", () => MINE, at(elapsedMs))),
+  };
+}
+
+function shown(outputs: readonly Output[]): string[] {
+  return outputs.map((output) => {
+    if (output.type === "send") return `${output.message.kind} ${output.to}`;
+    if (output.type === "reply") return output.message.kind;
+    if (output.type !== "event") return output.type;
+    return "peer" in output.event ? `${output.event.kind} ${output.event.peer}` : output.event.kind;
+  });
+}
+
+test("each peer is pinged every so often, and never again before it has answered", (t) => {
+  const bench = createBench("b", "c");
+  t.deepEqual(bench.tick(0), ["ping b", "ping c"]);
+  t.deepEqual(bench.tick(PING_MS), []);
+  bench.pong("b", PING_MS);
+  t.deepEqual(bench.tick(PING_MS), ["ping b"], "c has not answered");
+  bench.pong("b", PING_MS + 1);
+  t.deepEqual(bench.tick(2 * PING_MS - 600), []);
+  t.deepEqual(bench.tick(2 * PING_MS), ["ping b", "peer-down c", "ping c"]);
+});
+
+for (const seconds of [1, 2, 7]) {
+  test(`every ${seconds} s means that, although ticks come some milliseconds early or late`, (t) => {
+    const bench = benchOf(["b"], seconds * TICK_MS);
+    const pinged: number[] = [];
+    for (let tick = 0; tick < 50; tick++) {
+      const elapsedMs = tick * TICK_MS + ((tick * 7) % 13);
+      if (bench.tick(elapsedMs).includes("ping b")) pinged.push(tick);
+      bench.pong("b", elapsedMs + 1);
+    }
+    t.deepEqual(
+      pinged,
+      Array.from({ length: Math.ceil(50 / seconds) }, (_, i) => i * seconds),
+    );
+  });
+}
+
+test("a ping says who we are and what we hold; a ping is answered by the same", (t) => {
+  const { pinger } = createBench("b");
+  const [sent] = pinger.onTick(() => MINE, at(0));
+  t.deepEqual(sent, {
+    type: "send",
+    to: "b",
+    message: {
+      kind: "ping",
+      exchange: 1,
+      name: "node-a",
+      address: "a",
+      instance: instanceOf("a"),
+      summary: MINE,
+      extras: { id: "id-of-a-", reads: NEWEST_MESSAGE },
+    },
+  });
+  const theirs: Ping = { kind: "ping", exchange: 42, name: "node-b", address: "b", instance: instanceOf("b"), summary: MINE };
+  t.deepEqual(pinger.onPing(theirs, MINE, at(0)).outputs, [
+    {
+      type: "reply",
+      message: {
+        kind: "pong",
+        exchange: 42,
+        name: "node-a",
+        address: "a",
+        instance: instanceOf("a"),
+        summary: MINE,
+        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE },
+      },
+    },
+  ]);
+});
+
+test("the first answer makes a peer up; the last of them makes all up", (t) => {
+  const bench = createBench("b", "c");
+  bench.tick(0);
+  t.deepEqual(bench.pong("b", 7), ["peer-up b", "in-sync b"]);
+  t.deepEqual(bench.pong("c", 9), ["peer-up c", "all-peers-up", "in-sync c"]);
+  const { name, roundTripMs, sinceMs, status } = bench.membership.find("c")!;
+  t.deepEqual({ name, roundTripMs, sinceMs, status }, { name: "node-c", roundTripMs: 9, sinceMs: at(9).wallMs, status: "alive" });
+});
+
+test("when the last peer that is down is removed, all are up, and that is said once", (t) => {
+  const bench = createBench("b", "c");
+  bench.tick(0);
+  bench.pong("b", 7);
+  bench.unreachable("c", 9);
+  t.deepEqual(bench.tick(10), []);
+  bench.membership.remove(bench.membership.find("c")!);
+  t.deepEqual(bench.tick(11), ["all-peers-up"]);
+  t.deepEqual(bench.tick(12), []);
+});
+
+test("answers that are late, doubled, of strangers or to nothing change nothing", (t) => {
+  const bench = createBench("b");
+  t.deepEqual(bench.pong("b", 0), []);
+  bench.tick(0);
+  t.deepEqual(bench.pong("z", 1), []);
+  const { exchange } = bench.membership.find("b")!.ping!;
+  const late: Ping = { kind: "pong", exchange: exchange - 1, name: "b", address: "b", instance: instanceOf("b"), summary: MINE };
+  t.deepEqual(bench.pinger.onPong("b", late, MINE, at(2)).outputs, []);
+  t.is(bench.membership.find("b")!.status, "unknown");
+  bench.pong("b", 3);
+  t.deepEqual(bench.pong("b", 4), []);
+});
+
+test("a silent peer is suspect without a word, then down; it is asked on, and comes up when it answers", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  t.deepEqual(bench.tick(1000), ["ping b"]);
+  t.deepEqual(bench.tick(1800), []);
+  t.is(bench.membership.find("b")!.status, "suspect");
+  t.true(bench.membership.find("b")!.isUp);
+  t.deepEqual(bench.tick(2500), ["peer-down b", "ping b"]);
+  t.deepEqual([2600, 2999].flatMap((ms) => bench.tick(ms)), []); // prettier-ignore
+  t.deepEqual(bench.tick(3500), ["ping b"]);
+  t.deepEqual(bench.pong("b", 3600), ["peer-up b", "all-peers-up", "in-sync b"]);
+});
+
+test("a refused connection is down at once, and said once", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  bench.tick(1000);
+  t.deepEqual(bench.unreachable("b", 1001), ["peer-down b"]);
+  t.deepEqual(bench.tick(2000), ["ping b"]);
+  t.deepEqual(bench.unreachable("b", 2001), []);
+  t.deepEqual(bench.unreachable("z", 2001), []);
+});
+
+test("a first meeting that differs is worth a repair at once", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  t.deepEqual(bench.pong("b", 1, summary("x")), ["peer-up b", "all-peers-up", "differs b", "ping b", "pull from b"]);
+});
+
+test("a peer that has come up with other contents hears of what was written since it was asked, and looks at once", (t) => {
+  const { pinger, membership } = createBench("b");
+  const { exchange } = (pinger.onTick(() => MINE, at(0))[0] as { message: Ping }).message;
+  const pong: Ping = { kind: "pong", exchange, name: "b", address: "b", instance: instanceOf("b"), summary: summary("x") };
+  const written = summary("w");
+  const again = pinger.onPong("b", pong, written, at(1)).outputs.find((output) => output.type === "send")?.message as Ping;
+  t.deepEqual(again.summary, written);
+  t.true(membership.find("b")!.isUp);
+});
+
+test("later, one difference is a write on its way; the second in a row is worth a repair, and so is each after it", (t) => {
+  const bench = createBench("b");
+  const round = (n: number, theirs: Summary): string[] => {
+    bench.tick(n * PING_MS);
+    return bench.pong("b", n * PING_MS + 1, theirs);
+  };
+  bench.tick(0);
+  bench.pong("b", 1);
+  t.deepEqual(round(1, summary("x")), []);
+  t.deepEqual(round(2, MINE), ["in-sync b"]);
+  t.deepEqual(round(3, summary("x")), []);
+  t.deepEqual(round(4, summary("y")), ["differs b", "pull from b"]);
+  t.deepEqual(round(5, summary("x")), ["pull from b"]);
+  t.deepEqual(round(6, MINE), ["in-sync b"]);
+  t.deepEqual(round(7, MINE), []);
+});
+
+test("what a peer says in its own pings is compared too, once it is up", (t) => {
+  const bench = createBench("b");
+  t.deepEqual(bench.ping("b", 0, summary("x")), ["pong", "ping b"], "that it reaches us does not mean that we reach it");
+  bench.pong("b", 1);
+  t.deepEqual(bench.ping("b", 2, summary("x")), ["pong"]);
+  t.deepEqual(bench.ping("b", 3, summary("x")), ["pong", "differs b", "pull from b"]);
+});
+
+test("equal contents with other contexts differ: deletions that one has not heard of", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  t.deepEqual(bench.pong("b", 1, { ...MINE, context: "other..." }), ["peer-up b", "all-peers-up", "differs b", "ping b", "pull from b"]);
+});
+
+test("a dead peer that pings us is pinged back at once", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.unreachable("b", 1);
+  t.deepEqual(bench.ping("b", 2), ["pong", "ping b"]);
+  t.deepEqual(bench.ping("b", 3), ["pong"], "once");
+  t.deepEqual(bench.pong("b", 4), ["peer-up b", "all-peers-up", "in-sync b"]);
+});
+
+test("a peer that comes up while a ping is on its way to nobody is asked again as soon as that is clear", (t) => {
+  const refused = createBench("b");
+  refused.tick(0);
+  t.deepEqual(refused.ping("b", 500), ["pong"]);
+  t.deepEqual(refused.unreachable("b", 900), ["peer-down b", "ping b"]);
+  t.deepEqual(refused.unreachable("b", 901), [], "once");
+
+  const silent = createBench("b");
+  silent.tick(0);
+  t.deepEqual(silent.ping("b", 400), ["pong"]);
+  t.deepEqual([...silent.tick(900), ...silent.tick(1_100)], ["ping b"]);
+});
+
+test("a node that pings us without being on our list is learned, pinged, and up when it answers", (t) => {
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1);
+  t.deepEqual(bench.ping("c", 2, summary("x")), ["pong", "peer-learned c", "ping c"]);
+  t.deepEqual(bench.pong("c", 3, summary("x")), ["peer-up c", "differs c", "ping c", "pull from c"]);
+  t.deepEqual(bench.ping("c", 4), ["pong", "in-sync c"], "and known from then on");
+});
+
+test("a stranger may be a peer of the list that calls itself something else: that one is asked first", (t) => {
+  const bench = createBench("127.0.0.1:b");
+  bench.tick(0);
+  bench.unreachable("127.0.0.1:b", 1);
+  t.deepEqual(bench.ping("localhost:b", 2), ["pong", "ping 127.0.0.1:b"]);
+  const pong = { kind: "pong", name: "b", address: "localhost:b", instance: instanceOf("localhost:b"), summary: MINE } as const;
+  const { exchange } = bench.membership.find("127.0.0.1:b")!.ping!;
+  t.deepEqual(shown(bench.pinger.onPong("127.0.0.1:b", { ...pong, exchange }, MINE, at(3)).outputs), [
+    ...["peer-up 127.0.0.1:b", "all-peers-up", "in-sync 127.0.0.1:b"],
+  ]);
+  t.deepEqual(bench.ping("localhost:b", 4), ["pong"]);
+  t.deepEqual(bench.tick(400), []);
+});
+
+test("when none of those that are not up is the stranger, or they stay silent for long, it is learned", (t) => {
+  const bench = createBench("b", "silent");
+  t.deepEqual(bench.ping("c", 0), ["pong", "ping b", "ping silent"]);
+  t.deepEqual(bench.unreachable("b", 1), ["peer-down b"]);
+  t.deepEqual(bench.tick(400), []);
+  t.deepEqual(bench.tick(1_500), ["ping b", "peer-down silent", "ping silent", "peer-learned c", "ping c"]);
+});
+
+test("two nodes on copies of one folder are two peers, also when neither ever reaches the other", (t) => {
+  const extras = { id: "one-id--" };
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1, MINE, extras);
+  t.deepEqual(bench.ping("c", 2, MINE, extras), ["pong", "ping b"], "it may be b, started again elsewhere");
+  t.deepEqual(bench.pong("b", 3, MINE, extras), ["peer-learned c", "ping c"]);
+  t.deepEqual(bench.pong("c", 4, MINE, extras), ["peer-up c", "in-sync c"]);
+  t.deepEqual(
+    bench.membership.members().map(({ address, isUp }) => [address, isUp]),
+    [
+      ["b", true],
+      ["c", true],
+    ],
+  );
+});
+
+test("a node that comes back at an address that nobody was told of is the member that was away", (t) => {
+  const extras = { id: "one-id--" };
+  const bench = createBench("b");
+  bench.tick(0);
+  bench.pong("b", 1, MINE, extras);
+  bench.tick(1_000);
+  t.deepEqual(bench.unreachable("b", 1_001), ["peer-down b"]);
+  t.deepEqual(bench.ping("c", 1_002, MINE, extras), ["pong", "ping b"]);
+  t.deepEqual(bench.unreachable("b", 1_003), ["peer-learned c", "ping c"]);
+  t.deepEqual(bench.pong("c", 1_004, MINE, extras), ["peer-merged c", "peer-up b", "all-peers-up", "in-sync b"]);
+  t.deepEqual(
+    bench.membership.members().map(({ address, route }) => [address, route]),
+    [["b", "c"]],
+  );
+});
+
+test("an address of this node itself is no peer, and does not keep the others from being all up", (t) => {
+  const bench = createBench("me", "b");
+  bench.tick(0);
+  t.deepEqual(bench.pong("b", 1), ["peer-up b", "in-sync b"]);
+  const { exchange } = bench.membership.find("me")!.ping!;
+  const pong: Ping = { kind: "pong", exchange, name: "node-a", address: "a", instance: instanceOf("a"), summary: MINE };
+  t.deepEqual(shown(bench.pinger.onPong("me", pong, MINE, at(2)).outputs), ["peer-merged me", "all-peers-up"]);
+});
+
+test("when the address in use fails, another one of the node is tried before it counts as down", (t) => {
+  const bench = createBench("lan", "vpn");
+  const both = (exchange: number): Ping => ({
+    kind: "pong",
+    exchange,
+    name: "b",
+    address: "lan",
+    instance: instanceOf("b"),
+    summary: MINE,
+  });
+  const answer = (from: string, elapsedMs: number): string[] => {
+    const { exchange } = bench.membership.find(from)!.ping!;
+    return shown(bench.pinger.onPong(from, both(exchange), MINE, at(elapsedMs)).outputs);
+  };
+  bench.tick(0);
+  t.deepEqual(answer("lan", 1), ["peer-up lan", "in-sync lan"]);
+  t.deepEqual(answer("vpn", 2), ["peer-merged vpn", "all-peers-up"]);
+  t.deepEqual(bench.tick(1_000), ["ping lan"]);
+  t.deepEqual(bench.unreachable("lan", 1_001), ["ping vpn"]);
+  t.deepEqual(bench.unreachable("lan", 1_001), [], "a push that was on its way there as well");
+  t.deepEqual(answer("vpn", 1_002), []);
+  t.deepEqual(bench.tick(2_000), ["ping vpn"]);
+  t.deepEqual(bench.tick(2_750), ["ping lan"], "it is silent for half the timeout");
+  t.deepEqual(bench.unreachable("lan", 2_751), ["ping vpn"]);
+  t.deepEqual(bench.unreachable("vpn", 2_752), ["peer-down lan"]);
+});
+
+test("a learned node stays while it pings, though it cannot be reached, and is forgotten when it falls silent", (t) => {
+  const bench = createBench();
+  bench.ping("c", 0);
+  bench.tick(0);
+  bench.unreachable("c", 1);
+  bench.ping("c", FORGET_AFTER_MS);
+  bench.tick(FORGET_AFTER_MS + 1);
+  t.not(bench.membership.find("c"), undefined);
+  bench.unreachable("c", FORGET_AFTER_MS + 2);
+  bench.tick(2 * FORGET_AFTER_MS + 1);
+  t.is(bench.membership.find("c"), undefined);
+});

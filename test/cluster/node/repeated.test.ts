@@ -1,0 +1,59 @@
+/** A write that too few nodes confirmed, made once more with the token of the refusal: it is known again, and nobody else's is taken for it. */
+import test from "ava";
+import type { ConcordError } from "../../../lib/core/errors.ts";
+import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
+import { createClock } from "../../support/chance.ts";
+import { createTestNode, quiet, type TestNode } from "../../support/driven-nodes.ts";
+
+const put = (text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key: "k", value: Buffer.from(text), ...more });
+const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
+const absent = { kind: "absent" } as const;
+
+/** A node that knows of a peer which never answers. */
+async function alone() {
+  const clock = createClock();
+  const node = await createTestNode("a", { clock, peers: ["b"] });
+  const tooFew = async (operation: KvOperation): Promise<string> => {
+    const written = node.kv.write([operation], { copies: 2 });
+    const refused = written.then(
+      () => undefined,
+      (error: unknown) => error as ConcordError,
+    );
+    await giveUp(node, clock);
+    const error = await refused;
+    if (error?.code !== "too-few-copies") throw error ?? new Error("it was not refused");
+    return error.tokens![0]!;
+  };
+  return { ...node, tooFew };
+}
+
+async function giveUp({ node }: TestNode, clock: ReturnType<typeof createClock>): Promise<void> {
+  await quiet();
+  clock.advance(60_000);
+  node.tick();
+  await quiet();
+}
+
+test("a create, and a compare-and-set, that was stored at too few nodes succeeds when it is repeated", async (t) => {
+  const { kv, tooFew } = await alone();
+  const token = await tooFew(put("1", { condition: absent }));
+  await t.throwsAsync(kv.write([put("1", { condition: absent })]), { code: "condition-failed" });
+  const again = await tooFew(put("1", { condition: absent, token }));
+  await kv.write([put("1", { condition: absent, token: again })]);
+  t.deepEqual([textOf(kv.get("k")), kv.get("k")!.siblings], ["1", 1]);
+
+  const condition = { kind: "matching", tags: [kv.get("k")!.tag] } as const;
+  const second = await tooFew(put("2", { condition }));
+  await kv.write([put("2", { condition, token: second })]);
+  t.is(textOf(kv.get("k")), "2");
+});
+
+test("what somebody else has written since, and what was merely read, is not taken for one's own", async (t) => {
+  const { kv, tooFew } = await alone();
+  const token = await tooFew(put("1", { condition: absent }));
+  const read = kv.get("k")!.token;
+  await t.throwsAsync(kv.write([put("1", { condition: absent, token: read })]), { code: "condition-failed" });
+  await kv.write([put('"other"')]);
+  await t.throwsAsync(kv.write([put("1", { condition: absent, token })]), { code: "condition-failed" });
+  t.is(textOf(kv.get("k")), '"other"');
+});

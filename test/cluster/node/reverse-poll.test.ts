@@ -1,0 +1,288 @@
+/** Two nodes of which only one can connect: what each hears, without a network and without waiting. */
+import test from "ava";
+import { Context } from "../../../lib/core/data/context.ts";
+import type { Message, Ping } from "../../../lib/core/wire/message.ts";
+import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
+import { Visits } from "../../../lib/cluster/node/reverse-poll.ts";
+import { at } from "../../support/chance.ts";
+
+const LINK_MS = 10;
+const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
+
+interface Host {
+  readonly name: string;
+  /** Drawn at its start. */
+  instance: string;
+  readonly visits: Visits;
+  /** What its node heard, with whom it takes it to be from. */
+  readonly heard: string[];
+  readonly up: Set<string>;
+  /** The exchanges of the answers to its pings. */
+  readonly pongs: number[];
+  ping(to: string): void;
+  push(to: string): void;
+}
+
+/** Hosts on links that take some time. `shut` holds "from→to" where `from` cannot connect. */
+class Town {
+  nowMs = 0;
+  readonly hosts = new Map<string, Host>();
+  readonly shut = new Set<string>();
+  /** Visits that wait somewhere, and those that were made. */
+  waiting = 0;
+  made = 0;
+  exchange = 0;
+  #due: { readonly atMs: number; readonly run: () => void }[] = [];
+
+  later(afterMs: number, run: () => void): void {
+    this.#due.push({ atMs: this.nowMs + afterMs, run });
+    this.#due.sort((a, b) => a.atMs - b.atMs);
+  }
+
+  pass(ms: number): void {
+    const untilMs = this.nowMs + ms;
+    while (this.#due[0] !== undefined && this.#due[0].atMs <= untilMs) {
+      const { atMs, run } = this.#due.shift()!;
+      this.nowMs = atMs;
+      run();
+    }
+    this.nowMs = untilMs;
+  }
+
+  addHost(name: string): Host {
+    const [heard, up]: [string[], Set<string>] = [[], new Set()];
+    const known = new Set<string>();
+    const pingOf = (kind: Ping["kind"], exchange: number): Ping => ({
+      kind,
+      exchange,
+      name,
+      address: name,
+      instance: host.instance,
+      summary,
+    });
+    const receive = (from: string, message: Message, reply?: (message: Message | undefined) => void): void => {
+      heard.push(`${message.kind} of ${from}`);
+      if (message.kind === "pong") {
+        up.add(from);
+        host.pongs.push(message.exchange);
+      }
+      if (message.kind === "ping") {
+        known.add(message.address);
+        reply?.(pingOf("pong", message.exchange));
+        if (!up.has(message.address)) host.ping(message.address);
+      }
+      if (message.kind === "push") reply?.({ kind: "push-ack", exchange: message.exchange, accepted: true });
+    };
+    const unreachable = (to: string): void => {
+      heard.push(`${to} is not reached`);
+      up.delete(to);
+    };
+    const visits = new Visits({
+      address: name,
+      transport: { send: (to, message) => this.#send(host, to, message) },
+      visit: (to, message, waits, hear) => this.#visit(host, to, message, waits, hear),
+      node: { receive, unreachable },
+      membership: { find: (address) => (known.has(address) ? ({ isUp: up.has(address) } as never) : undefined) },
+      clock: { now: () => at(this.nowMs) },
+      later: (afterMs, run) => this.later(afterMs, run),
+    });
+    const host: Host = {
+      ...{ name, instance: `${name}1`.padEnd(8), visits, heard, up, pongs: [] },
+      ping: (to) => visits.send(to, pingOf("ping", ++this.exchange)),
+      push: (to) => visits.send(to, { kind: "push", exchange: ++this.exchange, entries: [], context: new Context() }),
+    };
+    this.hosts.set(name, host);
+    return host;
+  }
+
+  #send(from: Host, to: string, message: Message): void {
+    this.later(LINK_MS, () => {
+      const host = this.hosts.get(to);
+      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return from.visits.unreachable(to, "connection refused");
+      host.visits.request(from.name, message, (reply) => {
+        if (reply !== undefined) this.later(LINK_MS, () => from.visits.receive(to, reply));
+      });
+    });
+  }
+
+  #visit(from: Host, to: string, message: Message, waits: boolean, hear: (said: Message | undefined | "failed") => void): void {
+    if (waits) this.made++;
+    this.later(LINK_MS, () => {
+      const host = this.hosts.get(to);
+      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return hear("failed");
+      if (!waits) return hear(host.visits.take(message) ? undefined : "failed");
+      this.waiting++;
+      host.visits.wait(message as Ping, (said) => {
+        this.waiting--;
+        this.later(LINK_MS, () => hear(said));
+      });
+    });
+  }
+}
+
+/** `home` reaches `office`, which does not reach it; they have met. */
+function met() {
+  const town = new Town();
+  const [office, home] = [town.addHost("office"), town.addHost("home")];
+  town.shut.add("office→home");
+  home.ping("office");
+  town.pass(2_000);
+  return { town, office, home };
+}
+
+test("a peer that answers and never pings is visited, and pings in return", (t) => {
+  const { town, office, home } = met();
+  t.true(office.up.has("home"));
+  t.true(home.up.has("office"));
+  t.is(town.waiting, 1);
+  t.deepEqual([office.visits.sideOf("home"), home.visits.sideOf("office")], ["peer", "this-node"]);
+});
+
+test("a push arrives at once, as from a peer that connects, and its acknowledgement too", (t) => {
+  const { town, office, home } = met();
+  for (let i = 0; i < 3; i++) office.push("home");
+  [office.heard.length, home.heard.length] = [0, 0];
+  town.pass(6 * LINK_MS);
+  t.deepEqual(home.heard, ["push of office", "push of office"], "of those that wait only the latest is still awaited");
+  t.deepEqual(office.heard, ["push-ack of home", "push-ack of home"]);
+});
+
+test("of a released node, which does not visit, it is said that it reaches this one; and not for long when it is gone", (t) => {
+  const { town, office, home } = met();
+  home.visits.close();
+  town.shut.add("office→home");
+  town.pass(WAIT_MS + 5_000);
+  office.ping("home");
+  town.pass(100);
+  t.is(office.visits.sideOf("home"), undefined);
+  for (let i = 0; i < 4; i++) {
+    home.ping("office");
+    town.pass(10_000);
+  }
+  t.false(office.up.has("home"));
+  t.is(office.visits.sideOf("home"), "peer");
+  town.pass(60_000);
+  t.is(office.visits.sideOf("home"), undefined);
+});
+
+test("nodes that reach each other are never visited", (t) => {
+  const town = new Town();
+  const [a, b] = [town.addHost("a"), town.addHost("b")];
+  a.ping("b");
+  town.pass(60_000);
+  t.true(a.up.has("b") && b.up.has("a"));
+  t.is(town.made, 0);
+});
+
+test("an idle visitor has one request open, for less than any proxy allows", (t) => {
+  const { town, office, home } = met();
+  const before = town.made;
+  office.heard.length = 0;
+  for (let second = 0; second < 80; second++) {
+    town.pass(1_000);
+    if (second % 10 === 0) {
+      home.ping("office");
+      office.ping("home");
+    }
+    t.true(town.waiting <= 1);
+  }
+  t.true(town.made - before <= 80_000 / WAIT_MS + 9, `${town.made - before} visits`);
+  t.true(WAIT_MS < 10_000);
+  t.false(office.heard.includes("home is not reached"));
+});
+
+test("a visitor that stays away is not reached any more, and is heard again when it is back", (t) => {
+  const { town, office } = met();
+  town.shut.add("home→office");
+  town.pass(WAIT_MS + 5_000);
+  office.ping("home");
+  town.pass(100);
+  t.is(office.heard.at(-1), "home is not reached");
+  town.shut.delete("home→office");
+  town.pass(2_000);
+  t.true(office.up.has("home"), "without waiting for a ping of either");
+  t.is(town.waiting, 1);
+});
+
+test("a peer that starts anew is visited and told nothing old", (t) => {
+  const { town, home } = met();
+  town.hosts.delete("office");
+  town.pass(WAIT_MS + 3_000);
+  const office = town.addHost("office");
+  town.pass(2_000);
+  t.true(office.up.has("home"));
+  t.is(town.waiting, 1);
+  t.is(home.visits.sideOf("office"), "this-node");
+});
+
+test("as soon as the peer can connect the visits end", (t) => {
+  const { town, office, home } = met();
+  town.shut.clear();
+  office.ping("home");
+  town.pass(3_000);
+  t.is(town.waiting, 0);
+  t.deepEqual([office.visits.sideOf("home"), home.visits.sideOf("office")], [undefined, undefined]);
+  const { made } = town;
+  office.push("home");
+  town.pass(60_000);
+  t.is(home.heard.at(-1), "push of office");
+  t.is(town.made, made);
+});
+
+test("somebody else at the visitor's address is not taken for it", (t) => {
+  const { town, office, home } = met();
+  town.shut.clear();
+  const other = town.addHost("other");
+  town.hosts.set("home", other);
+  office.heard.length = 0;
+  office.ping("home");
+  town.pass(100);
+  t.is(office.heard.filter((line) => line === "pong of home").length, 1, "the one that came by the visit");
+  t.true(home.heard.includes("ping of office"));
+  t.is(office.visits.sideOf("home"), "peer");
+});
+
+test("a node that pings faster than the answers come is answered all the same", (t) => {
+  const { town, office } = met();
+  for (let i = 0; i < 100; i++) {
+    office.ping("home");
+    town.pass(1);
+  }
+  const { exchange } = town;
+  town.pass(20 * LINK_MS);
+  t.is(office.pongs.at(-1), exchange);
+  t.true(office.pongs.length < 20, "and does not ask each time");
+});
+
+test("what nobody asked for is not taken, and what was asked for only once", (t) => {
+  const { town, office } = met();
+  const ack: Message = { kind: "push-ack", exchange: 999_999, accepted: true };
+  t.false(office.visits.take(ack));
+  office.push("home");
+  town.pass(5 * LINK_MS);
+  t.is(office.heard.filter((line) => line === "push-ack of home").length, 1);
+});
+
+test("what waits for a visitor is bounded, and too old after a while", (t) => {
+  const { town, office, home } = met();
+  town.shut.add("home→office");
+  const read = (exchange: number): Message => ({ kind: "read-request", exchange, key: "k", held: [] });
+  for (let i = 0; i < 1_000; i++) office.visits.send("home", read(1_000_000 + i));
+  town.pass(1_000);
+  town.shut.delete("home→office");
+  home.heard.length = 0;
+  town.pass(3_900);
+  const reads = home.heard.filter((line) => line.startsWith("read-request")).length;
+  t.true(reads > 10 && reads <= 64, `${reads} reads`);
+});
+
+test("a node that stops lets its visitors go", (t) => {
+  const { town, office, home } = met();
+  office.visits.close();
+  t.is(town.waiting, 0);
+  town.hosts.delete("office");
+  home.visits.close();
+  const { made } = town;
+  town.pass(60_000);
+  t.is(town.made, made);
+});

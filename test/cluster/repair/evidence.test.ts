@@ -1,0 +1,130 @@
+/**
+ * The law of removals by absence: whatever a sound peer has deleted goes here too, however many values that are and however long ago; what a
+ * peer has lost stays. The limits are at nothing in these tests, so that evidence alone decides.
+ */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { decodeSiblings } from "../../../lib/core/data/codec.ts";
+import { entryAt, indexAt } from "../../../lib/core/data/layout.ts";
+import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
+import type { Store } from "../../../lib/core/store/store.ts";
+import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
+import { START_MS as NOW } from "../../support/chance.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { json, openTestStore, stateOf, type TestStore } from "../../support/stores.ts";
+import { exchanged, PULL_OPTIONS } from "../../support/world.ts";
+
+/** As after a restart: no deletion is remembered by its key. */
+const FORGETFUL = { recentDeletionsMax: 0 };
+
+/** A whole repair. `keepsBooks`: the peer is of this version. */
+function repair(by: Store, from: Store, { keepsBooks = true, acceptsRemovals = false } = {}): PullResult {
+  const pull = new Pull(by, "delta", PULL_OPTIONS, false);
+  pull.acceptsRemovals = acceptsRemovals;
+  const asked = (): RepairAnswer => {
+    const answer = exchanged(pull.request(1), from);
+    return answer.more || !keepsBooks ? answer : { ...answer, extras: { gone: from.tally.gone } };
+  };
+  for (;;) {
+    const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(asked(), NOW, []);
+    if (result !== undefined) return result;
+  }
+}
+
+/** As a broken program would: the entry is gone, all sums over the entries are right, and the context still knows it. */
+async function lose({ store, storage, persist }: TestStore, key: string): Promise<void> {
+  await persist();
+  const siblings = decodeSiblings(store.reader.get(entryAt(key))!);
+  await storage.write([
+    { key: entryAt(key), value: undefined },
+    ...siblings.map(({ dot }) => ({ key: indexAt(dot.incarnation, dot.counter), value: undefined })),
+  ]);
+  for (const { dot, digest } of siblings) store.tally.subtract(dot, digest);
+  store.tally.keyCount--;
+}
+
+async function openPair(): Promise<[a: TestStore, b: TestStore]> {
+  const pair: [TestStore, TestStore] = [await openTestStore("a", FORGETFUL), await openTestStore("b", FORGETFUL)];
+  for (const { store } of pair) store.removals.limit({ dropShareMax: 0, dropsAllowed: 0 });
+  return pair;
+}
+
+const key = fc.nat({ max: 11 }).map((n) => `k${n}`);
+const step = fc.oneof(
+  fc.record({ do: fc.constant("put" as const), key, side: fc.nat({ max: 1 }) }),
+  fc.record({ do: fc.constant("remove" as const), key, side: fc.nat({ max: 1 }) }),
+  fc.record({ do: fc.constant("repair" as const), key, side: fc.nat({ max: 1 }) }),
+);
+
+function play(stores: readonly [Store, Store], steps: readonly { do: "put" | "remove" | "repair"; key: string; side: number }[]): void {
+  for (const { do: what, key: at, side } of steps) {
+    const [store, other] = side === 0 ? stores : [stores[1], stores[0]];
+    if (what === "put") store.put(at, json(`${side}`), NOW);
+    else if (what === "remove") store.remove(at, undefined, NOW);
+    else repair(store, other);
+  }
+}
+
+test("what a sound peer has deleted goes, after any history and without any limit to lean on", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+      const [a, b] = await openPair();
+      play([a.store, b.store], steps);
+      for (const [by, from] of [[a, b], [b, a], [a, b]] as const) assert.notEqual(repair(by.store, from.store), "too-many-drops"); // prettier-ignore
+      assert.deepEqual(stateOf(a.store), stateOf(b.store));
+      assert.equal(a.store.tally.unaccounted(a.store.context), 0);
+    }),
+    { numRuns: 150 },
+  );
+});
+
+test("what a peer has lost stays, be it one value, and whatever else it has deleted", async (t) => {
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.nat(), async (steps, choice) => {
+      const [a, b] = await openPair();
+      play([a.store, b.store], steps);
+      b.store.put("always", json("1"), NOW);
+      repair(a.store, b.store);
+      repair(b.store, a.store);
+      const held = Object.keys(stateOf(b.store).entries);
+      await lose(b, held[choice % held.length]!);
+      b.store.remove(held[(choice + 1) % held.length]!, undefined, NOW);
+      const before = stateOf(a.store).entries;
+      assert.equal(repair(a.store, b.store), "too-many-drops");
+      assert.deepEqual(stateOf(a.store).entries, before);
+      assert.equal(repair(a.store, b.store, { acceptsRemovals: true }), "joined", "a person may decide otherwise");
+      assert.deepEqual(stateOf(a.store).entries, stateOf(b.store).entries);
+    }),
+    { numRuns: 100 },
+  );
+});
+
+test("of a node that keeps no books it counts that each deletion has taken a dot", async (t) => {
+  const released = { keepsBooks: false };
+  const [a, b] = await openPair();
+  for (let n = 0; n < 20; n++) b.store.put(`k${n}`, json(`${n}`), NOW);
+  repair(a.store, b.store, released);
+  for (let n = 0; n < 10; n++) b.store.remove(`k${n}`, undefined, NOW);
+  t.is(repair(a.store, b.store, released), "joined");
+  t.is(a.store.count, 10);
+  await lose(b, "k10");
+  t.is(repair(a.store, b.store, released), "too-many-drops");
+  t.is(a.store.count, 10);
+});
+
+test("a store that opens and cannot say what became of a write goes by its entries", async (t) => {
+  const [side] = await openPair();
+  for (let n = 0; n < 5; n++) side.store.put(`k${n}`, json(`${n}`), NOW);
+  side.store.remove("k0", undefined, NOW);
+  await lose(side, "k1");
+  // So that the record of the whole is written anew.
+  side.store.put("k2", json("new"), NOW);
+  await side.persist();
+  const again = await side.reopen();
+  t.regex(again.rebuilt ?? "", /what became of 1 of the writes that it has seen is not known/);
+  t.is(again.store.context.dotCount(), again.store.count, "it has seen what it holds");
+  t.is(again.store.tally.unaccounted(again.store.context), 0);
+});

@@ -1,0 +1,73 @@
+/** Two nodes that live at the same time on copies of one folder: one goes on under another id and another incarnation, and only one. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import type { Message } from "../../../lib/core/wire/message.ts";
+import type { Output } from "../../../lib/core/interface/output.ts";
+import type { Replica } from "../../../lib/cluster/replica/replica.ts";
+import { RENOUNCE_MAX } from "../../../lib/core/store/guards.ts";
+import { at } from "../../support/chance.ts";
+import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+
+const ID = "one-id--";
+
+function write(replica: Replica, key: string): void {
+  const value = { contentType: "", value: Buffer.from("1"), expiresAtMs: 0, observed: undefined };
+  replica.step({ type: "write", ticket: 1, copies: 1, operations: [{ key, write: value }] }, at(0));
+}
+
+/** It pings, and the other answers, if the way back is open. Returns what both have reported. */
+function ping(from: Replica, to: Replica, isAnswered: boolean): string[] {
+  const { name, address, instance, id } = from.self;
+  const message: Message = { kind: "ping", exchange: 7, name, address, instance, summary: from.store.summary(), extras: { id } };
+  const heard = to.step({ type: "message", from: address, message }, at(0));
+  const reply = heard.find((output): output is Extract<Output, { type: "reply" }> => output.type === "reply")!.message;
+  const answered = isAnswered ? from.step({ type: "message", from: to.self.address, message: reply }, at(0)) : [];
+  return shownOutputs([...heard, ...answered]).filter((line) => line.startsWith("id-renewed"));
+}
+
+test("whoever of the two is heard first, and though only one may reach the other, exactly one gives way", async (t) => {
+  const anyPings = fc.array(fc.record({ first: fc.boolean(), isAnswered: fc.boolean() }), { minLength: 1, maxLength: 8 });
+  await holdsAsync(
+    t,
+    fc.asyncProperty(anyPings, fc.constantFrom("b", "c", "d", "e"), async (pings, name) => {
+      const nodes = [
+        await createTestReplica("a", { id: ID, peers: [name] }),
+        await createTestReplica(name, { id: ID, peers: ["a"] }),
+      ] as const;
+      for (const node of nodes) write(node, "k");
+      const before = nodes.map(({ store }) => store.incarnation);
+      const reported = [...pings, { first: true, isAnswered: true }, { first: false, isAnswered: true }].flatMap(({ first, isAnswered }) =>
+        first ? ping(nodes[0], nodes[1], isAnswered) : ping(nodes[1], nodes[0], isAnswered),
+      );
+      assert.equal(reported.length, 1);
+      assert.notEqual(nodes[0].self.id, nodes[1].self.id);
+      for (const node of nodes) write(node, "k2");
+      assert.deepEqual(
+        nodes.map(({ store }, i) => store.incarnation === before[i]),
+        nodes.map(({ self }) => self.id === ID),
+        "who has another id writes under another incarnation",
+      );
+    }),
+    { numRuns: 60 },
+  );
+});
+
+test("somebody who claims this node's id with every ping does not make it change it for ever", async (t) => {
+  const replica = await createTestReplica("a", { peers: [] });
+  const claim = (i: number): string[] => {
+    const summary = replica.store.summary();
+    const message: Message = {
+      kind: "ping",
+      exchange: i,
+      name: "x",
+      address: "x",
+      instance: "\xff".repeat(8),
+      summary,
+      extras: { id: replica.self.id },
+    };
+    return shownOutputs(replica.step({ type: "message", from: "x", message }, at(i))).filter((line) => line.startsWith("id-renewed"));
+  };
+  t.is(Array.from({ length: 3 * RENOUNCE_MAX }, (_, i) => claim(i)).flat().length, RENOUNCE_MAX); // prettier-ignore
+});

@@ -1,0 +1,175 @@
+/** Members come and go: nodes on one network, with a clock that is driven by hand. */
+import test from "ava";
+import type { Output } from "../../../lib/core/interface/output.ts";
+import { withoutExtras } from "../../../lib/core/wire/message.ts";
+import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
+import { createMemoryNetwork, type MemoryNetwork } from "../../../lib/net/transport/memory.ts";
+import { createClock, type ManualClock } from "../../support/chance.ts";
+import { createTestNode, quiet, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+
+class Site {
+  readonly network: MemoryNetwork = createMemoryNetwork();
+  readonly clock: ManualClock = createClock();
+  readonly nodes = new Map<string, TestNode>();
+
+  async start(name: string, options: TestNodeOptions = {}): Promise<TestNode> {
+    const node = await createTestNode(name, { clock: this.clock, network: this.network, ...options });
+    this.nodes.set(name, node);
+    return node;
+  }
+
+  /** The process has ended; what it knew is in its folder. */
+  stop(name: string): Remembered {
+    const { remembered } = this.nodes.get(name)!.node.replica.members;
+    this.nodes.delete(name);
+    this.network.detach(name);
+    return remembered;
+  }
+
+  async run(seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      this.clock.advance(1_000);
+      for (const { node } of this.nodes.values()) node.tick();
+      await quiet();
+    }
+  }
+
+  /** The names of those that a node takes for members and that are up. */
+  up(name: string): string[] {
+    const members = this.nodes.get(name)!.node.replica.membership.members();
+    return members.filter(({ isUp }) => isUp).map((member) => member.name).sort(); // prettier-ignore
+  }
+
+  all(name: string): string[] {
+    return this.nodes.get(name)!.node.replica.membership.members().map((member) => member.name).sort(); // prettier-ignore
+  }
+}
+
+const keysOf = ({ kv }: TestNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
+const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
+
+test("while there is no cluster id, a member that is not configured is kept as soon as it answers, before any tick", async (t) => {
+  const site = new Site();
+  const a = await site.start("a");
+  const b = await site.start("b", { peers: ["a"] });
+  b.node.tick();
+  await quiet();
+  t.deepEqual(site.up("a"), ["b"]);
+  t.true(a.events.some(({ kind }) => kind === "members-changed"));
+  t.is(site.stop("a").members.filter(({ name }) => name === "b").length, 1);
+});
+
+test("who knows one member knows all, and is known by all, within two pings", async (t) => {
+  const site = new Site();
+  await site.start("a", { peers: [] });
+  await site.start("b", { peers: ["a"] });
+  await site.start("c", { peers: ["b"] });
+  await site.run(20);
+  await site.start("d", { peers: ["c"], joins: true });
+  await site.run(20);
+  for (const name of ["a", "b", "c", "d"])
+    t.deepEqual(
+      site.up(name),
+      ["a", "b", "c", "d"].filter((other) => other !== name),
+      name,
+    );
+  const ids = [...site.nodes.values()].map(({ node }) => node.replica.members.cluster.ids);
+  t.is(ids[0]!.length, 1);
+  for (const own of ids) t.deepEqual(own, ids[0]);
+});
+
+test("a wrong address in one list pours nothing from one cluster into another; the same name makes them one", async (t) => {
+  const site = new Site();
+  const [shop] = [await site.start("a-shop", { peers: ["b-shop"] }), await site.start("b-shop", { peers: ["a-shop"] })];
+  await site.start("c-trial", { peers: ["d-trial"] });
+  await write(await site.start("d-trial", { peers: ["c-trial"] }), "trial");
+  await write(shop, "sold");
+  await site.run(5);
+  const remembered = site.stop("c-trial");
+  const trial = await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered });
+  await site.run(60);
+  t.deepEqual(keysOf(trial), ["trial"]);
+  t.deepEqual(keysOf(shop), ["sold"]);
+  t.deepEqual([site.up("a-shop"), site.up("c-trial")], [["b-shop"], ["d-trial"]]);
+  const told = trial.events.filter(({ kind }) => kind === "peer-foreign");
+  t.is(told.length, 1, "said once");
+  t.regex(JSON.stringify(told[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}.*--cluster=NAME/);
+  // Now it is meant.
+  const [left, right] = [site.stop("c-trial"), site.stop("a-shop")];
+  await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered: left, cluster: "all" });
+  const one = await site.start("a-shop", { peers: ["b-shop"], remembered: right, cluster: "all" });
+  await site.run(60);
+  t.deepEqual(keysOf(one), ["sold", "trial"]);
+  t.deepEqual(site.up("b-shop"), ["a-shop", "c-trial", "d-trial"]);
+});
+
+test("who is forgotten is no member any more on any node, though it is on their lists; back again, it is welcome", async (t) => {
+  const site = new Site();
+  const names = ["a", "b", "c"];
+  for (const name of names) await site.start(name, { peers: names });
+  await site.run(5);
+  const remembered = site.stop("c");
+  const { node } = site.nodes.get("a")!;
+  await site.run(40);
+  const gone = node.replica.membership.members().find(({ name }) => name === "c")!;
+  t.false(gone.isUp);
+  node.operate({ type: "forget", id: gone.id, address: gone.address });
+  await site.run(12);
+  t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
+  t.like(await site.nodes.get("b")!.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 }).catch((error: unknown) => error), { code: "invalid" }); // prettier-ignore
+  await site.start("c", { peers: [], remembered });
+  await site.run(12);
+  t.deepEqual(
+    [site.up("a"), site.up("b"), site.up("c")],
+    [
+      ["b", "c"],
+      ["a", "c"],
+      ["a", "b"],
+    ],
+  );
+});
+
+test("who leaves is no member from that moment on", async (t) => {
+  const site = new Site();
+  for (const name of ["a", "b", "c"]) await site.start(name, { peers: ["a", "b", "c"] });
+  await site.run(5);
+  site.nodes.get("c")!.node.operate({ type: "leave" });
+  await quiet();
+  await site.run(1);
+  t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
+  site.stop("c");
+  await site.run(30);
+  t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
+});
+
+test("a joined member is missed however long it is away; others are forgotten after a while", async (t) => {
+  const site = new Site();
+  await site.start("a", { peers: [] });
+  await site.start("long", { peers: ["a"], joins: true });
+  await site.start("brief", { peers: ["a"] });
+  await site.run(12);
+  site.stop("long");
+  site.stop("brief");
+  await site.run(700);
+  t.deepEqual(site.all("a"), ["long"]);
+});
+
+test("a node that is not known yet tells its list with each message, since any of them may be the first to arrive", async (t) => {
+  const site = new Site();
+  const a = (await site.start("a", { peers: [] })).node.replica;
+  const b = (await site.start("b", { peers: ["a"], joins: true })).node.replica;
+  const said = (outputs: Output[], kind: string) =>
+    outputs.flatMap((output) => ("message" in output ? output.message : [])).find((message) => message.kind === kind)!;
+  const tick = () => (site.clock.advance(10_000), b.step({ type: "tick" }, site.clock.now()));
+  // Over HTTP the first ping in each direction has no extras.
+  const ofA = a.step({ type: "message", from: "b", message: withoutExtras(said(tick(), "ping")) }, site.clock.now());
+  b.step({ type: "message", from: "a", message: said(ofA, "pong") }, site.clock.now());
+  t.truthy(said(tick(), "ping").extras?.members?.list, "this one is slow");
+  const ofB = b.step({ type: "message", from: "a", message: withoutExtras(said(ofA, "ping")) }, site.clock.now());
+  a.step({ type: "message", from: "b", message: said(ofB, "pong") }, site.clock.now());
+  t.deepEqual(site.up("a"), ["b"]);
+  t.deepEqual(
+    a.members.remembered.members.map(({ name }) => name),
+    ["b"],
+  );
+});

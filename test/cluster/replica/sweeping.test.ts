@@ -1,0 +1,116 @@
+/** What has expired goes as fast as it comes, once in a cluster, in steps between which others are served, and no faster than the peers take it. */
+import test from "ava";
+import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
+import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
+import { TRUST } from "../../../lib/core/time/time-votes.ts";
+import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
+import type { Output } from "../../../lib/core/interface/output.ts";
+import { Replica } from "../../../lib/cluster/replica/replica.ts";
+import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
+import { at, createClock, createRandom } from "../../support/chance.ts";
+import { createCluster, createTestNode, createTestReplica, meet, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { json, openTestStore } from "../../support/stores.ts";
+
+const TTL_MS = 2_000;
+const COUNT = 1_000;
+const SLICE = 100;
+
+const sessions = (count: number, prefix = "session") =>
+  Array.from({ length: count }, (_, i) => ({ key: `${prefix}${i}`, value: Buffer.from("1"), ttlMs: TTL_MS }));
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
+const sweptIn = (outputs: readonly Output[]): number =>
+  sum(outputs.map((output) => (output.type === "event" && output.event.kind === "swept" ? output.event.siblings : 0)));
+
+/** The values removed by each step of a replica that follows its own `continue`. */
+function steps(replica: Replica, elapsedMs: number, onStep: () => unknown = () => undefined): number[] {
+  const swept: number[] = [];
+  for (let outputs = replica.step({ type: "tick" }, at(elapsedMs)); ; outputs = replica.step({ type: "continue" }, at(elapsedMs))) {
+    swept.push(sweptIn(outputs));
+    if (!outputs.some(({ type }) => type === "continue")) return swept;
+    onStep();
+  }
+}
+
+test("thousands that expire at once are gone after one tick, on all nodes, and each was removed by its writer alone", async (t) => {
+  const { nodes, tick } = await createCluster(["a", "b", "c"], { sweepMax: SLICE, pushKeysMax: COUNT + 1_000 });
+  await Promise.all(nodes.map(({ kv }, i) => kv.write(sessions(COUNT, `of${i} `))));
+  await untilAll(nodes, 3 * COUNT);
+  await tick(TTL_MS);
+  await untilAll(nodes, 0);
+  t.deepEqual(nodes.map(({ node }) => node.replica.store.keyCount), [0, 0, 0], "without another tick"); // prettier-ignore
+  t.deepEqual(nodes.map(removedBy), [COUNT, COUNT, COUNT]);
+  const isDropped = nodes.some(({ events }) => events.some(({ kind }) => kind === "push-dropped"));
+  t.false(isDropped, "no peer is told faster than it takes it");
+});
+
+test("each step removes a few, or as many as were written since the one before", async (t) => {
+  const replica = await createTestReplica("a", { sweepMax: SLICE });
+  const put = (count: number, prefix: string, ttlMs: number) => {
+    const operations = Array.from({ length: count }, (_, i) => ({
+      key: `${prefix}${i}`,
+      write: json("1", { expiresAtMs: at(ttlMs).wallMs }),
+    }));
+    replica.step({ type: "write", ticket: 1, operations, copies: 1 }, at(0));
+  };
+  put(COUNT, "x", 10);
+  const quietly = steps(replica, 1_000);
+  t.deepEqual([quietly.length, Math.max(...quietly)], [COUNT / SLICE + 2, SLICE]);
+  put(COUNT, "y", 10);
+  let round = 0;
+  const busily = steps(replica, 2_000, () => round++ < 2 && put(3 * SLICE, `${round} `, 1_000_000));
+  t.deepEqual(busily.slice(0, 4), [SLICE, 3 * SLICE, 3 * SLICE, SLICE]);
+  t.is(replica.store.keyCount, 2 * 3 * SLICE);
+});
+
+test("while a peer does not take what it is told, no more are removed than a slice at each tick and what is written meanwhile", async (t) => {
+  const held = await createTestNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
+  meet(held, "b");
+  const { replica } = held.node;
+  // For as long as nobody is up, nothing waits for anybody.
+  const operations = Array.from({ length: COUNT }, (_, i) => ({ key: `x${i}`, write: json("1", { expiresAtMs: at(10).wallMs }) }));
+  replica.step({ type: "write", ticket: 1, operations, copies: 1, local: true }, at(0));
+  t.is(sum(steps(replica, 1_000)), 5 * SLICE, "until the queue is half full");
+  t.deepEqual(steps(replica, 2_000), [SLICE]);
+  const more = { key: "y", write: json("1") };
+  const outputs = replica.step({ type: "write", ticket: 2, operations: [more, { ...more, key: "z" }], copies: 1 }, at(2_000));
+  t.true(outputs.some(({ type }) => type === "continue"));
+  t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 2);
+});
+
+test("a value whose writer is gone is removed an hour later, by the one that looks first", async (t) => {
+  const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b", "c"]];
+  const nodes = await Promise.all(names.map((name) => createTestNode(name, { peers: names, clock, network, sweepMax: SLICE })));
+  const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+  for (const { node } of nodes) node.tick();
+  await quiet();
+  await a.kv.write(sessions(COUNT));
+  await untilAll([b, c], COUNT);
+  network.detach("a");
+  await a.node.stop();
+  clock.advance(TTL_MS + SWEEP_FOREIGN_AFTER_MS);
+  b.node.tick();
+  await untilAll([b, c], 0);
+  c.node.tick();
+  t.deepEqual([removedBy(b), removedBy(c)], [COUNT, 0]);
+});
+
+test("a machine that starts with its clock ahead removes nothing by it, also in the turn in which a peer tells the time", async (t) => {
+  const { store } = await openTestStore("a");
+  store.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);
+  const ahead = { wallMs: at(3_600_000).wallMs, monotonicMs: 0 };
+  const boot = () => ({ id: "boot", uptimeMs: 0, countedMs: 0 });
+  const time = new ClusterTime({ now: ahead, boot, kept: undefined, stampMs: 0, isEmpty: false });
+  const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
+  const turnBegan = time.read(ahead);
+  const ms = at(0).wallMs;
+  time.hear("b", "b", { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
+  t.is(sweptIn(replica.step({ type: "tick" }, turnBegan)), 0);
+  t.is(sweptIn(replica.step({ type: "tick" }, at(61_000))), 1);
+});
+
+const removedBy = ({ events }: TestNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));
+
+async function untilAll(nodes: readonly TestNode[], keys: number): Promise<void> {
+  for (let rounds = 0; rounds < 1_000 && nodes.some(({ node }) => node.replica.store.keyCount !== keys); rounds++) await quiet();
+}

@@ -1,0 +1,30 @@
+/** What was parsed lately is not parsed again, is never given for other bytes, and takes bounded memory. */
+import test from "ava";
+import fc from "fast-check";
+import { parsedLately } from "../../../lib/core/data/parse-cache.ts";
+
+const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
+
+test("it gives what parsing gives, also when the same memory holds something else by now", (t) => {
+  const step = fc.record({ at: fc.constantFrom(0, 1_023, 1_999), byte: fc.nat(2), length: fc.constantFrom(10, 1_024, 1_999, 2_000) });
+  fc.assert(
+    fc.property(fc.array(step, { size: "large" }), (steps) => {
+      const [parse, memory] = [parsedLately(textOf), Buffer.alloc(2_000)];
+      for (const { at, byte, length } of steps) {
+        memory[at] = byte;
+        t.is(parse(memory.subarray(0, length)), textOf(memory.subarray(0, length)));
+      }
+    }),
+  );
+});
+
+test("sixteen values are kept, or half a megabyte", (t) => {
+  const parsedInTwoRounds = (values: number, bytes: number): number => {
+    let times = 0;
+    const parse = parsedLately(() => times++);
+    for (let i = 0; i < 2 * values; i++) parse(Buffer.alloc(bytes, i % values));
+    return times;
+  };
+  t.deepEqual([parsedInTwoRounds(16, 2_000), parsedInTwoRounds(17, 2_000)], [16, 34]);
+  t.deepEqual([parsedInTwoRounds(2, 200_000), parsedInTwoRounds(3, 200_000), parsedInTwoRounds(1, 600_000)], [2, 6, 2]);
+});

@@ -1,0 +1,28 @@
+/** As many values as a client writes at once are gone soon after they have expired, everywhere. */
+import test from "ava";
+import { NodeHere } from "./in-process-node.ts";
+import { allUp, createCluster, waitFor } from "./support.ts";
+
+const COUNT = 20_000;
+const PAIRS = 1_000;
+/** At five hundred a second, as it once was, it takes forty seconds. It takes one, and more on a busy machine. */
+const WITHIN_MS = 35_000;
+
+test.serial("20,000 sessions that expire together are gone from both nodes, and from the storage", async (t) => {
+  t.timeout(180_000);
+  const { nodes } = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
+  await Promise.all(nodes.map((node) => node.start()));
+  await allUp(nodes);
+  const [first] = nodes;
+  for (let from = 0; from < COUNT; from += PAIRS) {
+    const operations = Array.from({ length: PAIRS }, (_, i) => ({ op: "put", key: `session${from + i}`, value: i, ttl: 5 }));
+    const answer = await fetch(`${first!.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) });
+    t.is(answer.status, 200);
+  }
+  await first!.client.put("stays", 1);
+  const isSwept = async () => {
+    const counts = await Promise.all(nodes.map(async (node) => (await node.status())?.keys));
+    return counts.every((keys) => keys === 1);
+  };
+  await waitFor("all that has expired to be gone", isSwept, { nodes, withinMs: WITHIN_MS });
+});

@@ -1,0 +1,76 @@
+/** A real node on a disk of 16 MB: it refuses what has no room, goes on, takes it when something was deleted, and gives the room back when it is asked to. */
+import { spawnSync } from "node:child_process";
+import { mkdir } from "node:fs/promises";
+import { join } from "node:path";
+import test from "ava";
+import { backup } from "../../cmd/commands/backup.ts";
+import { compact } from "../../cmd/commands/compact.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { MAIN, ROOT } from "../support/launch.ts";
+import { freePorts, temporaryFolder, TestNode } from "./support.ts";
+
+const MIB = 1024 * 1024;
+const SMALL_BYTES = 60_000;
+const LARGE_BYTES = 500_000;
+const PER_REQUEST = 10;
+
+/** How a process gets a disk of its own: seen by that process alone, and gone with it. Undefined where nobody may have one. */
+function namespaceFor(mount: string, folder: string): string | undefined {
+  return ["-m", "-rm"].find((flags) => spawnSync("unshare", [flags, "sh", "-c", mount, folder]).status === 0);
+}
+
+test.serial("a full disk: 507 for what has no room, reads and deletions as ever, and after them values of any size", async (t) => {
+  t.timeout(170_000);
+  const folder = await temporaryFolder(t);
+  const mount = `mount -t tmpfs -o size=${16 * MIB} none "$0"`;
+  const namespace = namespaceFor(mount, folder);
+  if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
+  const [port = 0] = await freePorts(1);
+  const node = new TestNode(t, port, { folder: join(folder, "data") });
+  await mkdir(folder, { recursive: true });
+  await node.start({ wrap: ["unshare", namespace, "sh", "-c", `${mount} && exec "$@"`, folder] });
+  const batch = async (operations: object[]): Promise<number> =>
+    (await fetch(`${node.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) })).status;
+  const put = (key: string, bytes: number) => ({ op: "put", key, value: "x".repeat(bytes) });
+
+  for (const round of [1, 2]) {
+    const written: string[] = [];
+    for (let status = 200; status === 200;) {
+      const keys = Array.from({ length: PER_REQUEST }, (_, i) => `${round} ${written.length + i}`);
+      status = await batch(keys.map((key) => put(key, SMALL_BYTES)));
+      t.true(status === 200 || status === 507, `${status}`);
+      if (status === 200) written.push(...keys);
+    }
+    t.true(written.length * SMALL_BYTES > 8 * MIB, `${written.length} values fit`);
+    t.is(await batch([put("large", LARGE_BYTES)]), 507);
+    for (const key of written) t.is(await node.client.get(key), "x".repeat(SMALL_BYTES), key);
+    for (let from = 0; from < written.length; from += PER_REQUEST) {
+      t.is(await batch(written.slice(from, from + PER_REQUEST).map((key) => ({ op: "delete", key }))), 200);
+    }
+    t.is(await batch([put("large", LARGE_BYTES)]), 200, "without a restart");
+    t.is(await node.client.get("large"), "x".repeat(LARGE_BYTES));
+  }
+  t.is(await batch([{ op: "delete", key: "large" }]), 200);
+  const { exitCode, failure } = await runCommand(compact, [`--node=${node.url}`]);
+  t.is(exitCode, 0, failure);
+  const { bytesBefore = 0, bytesAfter = Infinity } = (await node.client.status()).compaction!.last!;
+  t.true(bytesBefore > 8 * MIB && bytesAfter < MIB, "what was deleted is given back to the disk, although that is full");
+  t.is((await node.end("SIGTERM")).code, 0);
+});
+
+test.serial("keys are brought back by way of a temporary folder; one without room is named, and how to name another", async (t) => {
+  const folder = await temporaryFolder(t);
+  const mount = `mount -t tmpfs -o size=${MIB} none "$0"`;
+  const namespace = namespaceFor(mount, folder);
+  if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
+  const [port = 0] = await freePorts(1);
+  const node = await new TestNode(t, port, {}).start();
+  await node.client.store.put("a", "1");
+  const file = join(await temporaryFolder(t), "a.backup");
+  t.is((await runCommand(backup, [file, `--node=${node.url}`])).exitCode, 0);
+  const restore = [process.execPath, ...MAIN, "restore", file, `--node=${node.url}`];
+  const wrapped = [namespace, "sh", "-c", `${mount} && TMPDIR="$0" exec "$@"`, folder, ...restore];
+  const { status, stderr } = spawnSync("unshare", wrapped, { cwd: ROOT, encoding: "utf8" });
+  t.is(status, 4);
+  t.regex(stderr, /free some, or name another folder with the variable TMPDIR/);
+});

@@ -1,0 +1,63 @@
+/** Of two nodes only one can connect: what either missed arrives all the same. */
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { clusterKeyFile } from "../support/secrets.ts";
+import { openGate, type Gate } from "./gate.ts";
+import { NodeHere } from "./in-process-node.ts";
+import { freePorts, pairs, putAll, sameData, temporaryFolder, TestNode, waitFor } from "./support.ts";
+
+/** The office cannot reach home: nobody listens where it looks. Home reaches the office, through `gate` if there is one. */
+async function officeAndHome(t: ExecutionContext, Node: typeof TestNode, gate?: (port: number) => Promise<string>) {
+  const folder = await temporaryFolder(t);
+  const [officePort, homePort, nowhere] = (await freePorts(3)) as [number, number, number];
+  const address = `http://localhost:${nowhere}`;
+  const officeUrl = (await gate?.(officePort)) ?? `http://localhost:${officePort}`;
+  const office = new Node(t, officePort, { name: "office", folder: join(folder, "office"), peers: [address], address: officeUrl });
+  const home = new Node(t, homePort, { name: "home", folder: join(folder, "home"), peers: [officeUrl], address });
+  return { office, home };
+}
+
+async function met(office: TestNode, home: TestNode): Promise<void> {
+  const both = async () => (await office.status())?.peers[0]?.connects === "peer" && (await home.status())?.peers[0]?.status === "alive";
+  await waitFor("the office to be visited", both, { nodes: [office, home] });
+}
+
+for (const isSigned of [false, true]) {
+  test(`the node that cannot connect has all that it missed within seconds of its start${isSigned ? ", with a cluster key" : ""}`, async (t) => {
+    const extra = isSigned ? [`--cluster-key-file=${await clusterKeyFile(t)}`] : [];
+    const { office, home } = await officeAndHome(t, NodeHere);
+    await Promise.all([office.start({ extra }), home.start({ extra })]);
+    await met(office, home);
+    await putAll(office, pairs("old", 300));
+    await sameData([office, home], 300);
+
+    await office.end("SIGTERM");
+    await putAll(home, pairs("new", 200));
+    for (let i = 0; i < 100; i++) await home.client.delete(`old${i}`);
+    await office.start({ extra });
+    await sameData([office, home], 400);
+    await met(office, home);
+    await putAll(office, pairs("more", 50));
+    await sameData([office, home], 450);
+    t.deepEqual(
+      (await home.status())?.peers.map(({ status, connects }) => [status, connects]),
+      [["alive", "this-node"]],
+    );
+  });
+}
+
+test("a laptop that slept, and whose connections were forgotten meanwhile, hears what it missed", async (t) => {
+  let gate: Gate | undefined;
+  const { office, home } = await officeAndHome(t, TestNode, async (port) => (gate = await openGate(t, port)).url);
+  await Promise.all([office.start(), home.start()]);
+  await met(office, home);
+  process.kill(home.pid, "SIGSTOP");
+  gate!.forget();
+  await putAll(office, pairs("missed", 50));
+  await waitFor("the office to miss it", async () => (await office.status())?.peers[0]?.status === "dead", { nodes: [office] });
+  process.kill(home.pid, "SIGCONT");
+  await sameData([office, home], 50);
+  await met(office, home);
+  await office.client.delete("missed0");
+  t.is(Object.keys(await sameData([office, home], 49)).length, 49);
+});

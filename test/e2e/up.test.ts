@@ -1,0 +1,262 @@
+/**
+ * `concord up` as a person uses it: started, read, a node killed and started again by the line that it shows, stopped with Ctrl-C.
+ */
+import { spawn, type ChildProcess } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { get, type IncomingMessage } from "node:http";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { createClient } from "../../lib/client/sdk/client.ts";
+import { readEvents } from "../../lib/client/sdk/watch.ts";
+import { send } from "../support/http.ts";
+import { MAIN, ROOT } from "../support/launch.ts";
+import { clusterKeyFile } from "../support/secrets.ts";
+import { freeRange, keepLines, plainEnvironment, temporaryFolder, waitFor, type Exit } from "./support.ts";
+
+interface Up {
+  readonly child: ChildProcess;
+  readonly lines: string[];
+  readonly exited: Promise<Exit>;
+}
+
+function run(t: ExecutionContext, argv: readonly string[]): Up {
+  const child = spawn(process.execPath, [...MAIN, ...argv], { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "pipe"] });
+  const lines: string[] = [];
+  for (const stream of [child.stdout, child.stderr]) keepLines(stream, lines);
+  const exited = new Promise<Exit>((resolve) => child.once("close", (code, signal) => resolve({ code, signal })));
+  t.teardown(async () => {
+    if (child.exitCode === null && child.signalCode === null) child.kill("SIGINT");
+    await exited;
+  });
+  return { child, lines, exited };
+}
+
+/** Shows the lines when it takes too long. */
+async function find(up: Up, what: string, pattern: RegExp): Promise<RegExpExecArray> {
+  try {
+    return await waitFor(what, () => up.lines.map((line) => pattern.exec(line)).find((match) => match !== null), {});
+  } catch (error) {
+    throw new Error(`${String(error)}\n${up.lines.join("\n")}`);
+  }
+}
+
+const isRunning = (pid: number): boolean => {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch {
+    return false;
+  }
+};
+
+test.serial("up: the nodes see each other, a killed one is reported with how to start it again, Ctrl-C ends the rest", async (t) => {
+  t.timeout(180_000);
+  const port = await freeRange(2);
+  const data = await temporaryFolder(t);
+  const up = run(t, ["up", "--nodes=2", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
+  const kill = await find(up, "the guide", /^ {2}kill (\d+)$/);
+  const killed = Number(kill[1]);
+  await find(up, "its end", /^Ctrl-C stops all of them\.$/);
+  await find(up, "what a node says", /^node1 \| Peer http:\/\/localhost:\d+ is up$/);
+  t.false(
+    up.lines.some((line) => line.includes("\u001b")),
+    "no colours where nobody looks",
+  );
+  const [one, two] = [port, port + 1].map((at) => createClient({ node: `http://127.0.0.1:${at}` })) as [
+    ReturnType<typeof createClient>,
+    ReturnType<typeof createClient>,
+  ];
+  t.teardown(() => [one, two].forEach((client) => client.close()));
+  await one.put("hello", "world");
+  await waitFor("the other node", async () => (await two.get("hello")) === "world");
+
+  process.kill(killed, "SIGKILL");
+  const typed = `node ${MAIN.join(" ").replaceAll(".", "\\.")}`;
+  const report = await find(
+    up,
+    "the report",
+    new RegExp(`^node2 \\(pid (\\d+)\\) was killed by SIGKILL; to start it again: ${typed} (.*)$`),
+  );
+  t.is(Number(report[1]), killed);
+  await one.put("missed", "while away");
+  const again = run(t, (report[2] ?? "").split(" "));
+  await waitFor("what it has missed", async () => (await two.get("missed").catch(() => undefined)) === "while away");
+
+  up.child.kill("SIGINT");
+  // npm passes on the signal that the terminal has sent already.
+  up.child.kill("SIGINT");
+  t.deepEqual(await up.exited, { code: 0, signal: null }, up.lines.join("\n"));
+  t.is(again.child.exitCode, null, "what was started elsewhere stays");
+  t.is(await two.get("missed"), "while away");
+  await t.throwsAsync(() => one.get("missed"), { message: /^no node answers at / });
+});
+
+test.serial("up: with a cluster key the nodes sign; when it is killed itself, its nodes end as well", async (t) => {
+  t.timeout(180_000);
+  const port = await freeRange(2);
+  const key = await clusterKeyFile(t);
+  const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--memory", `--cluster-key-file=${key}`]);
+  await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
+  for (const name of ["node1", "node2"]) {
+    await find(up, "how peers know each other", new RegExp(`^${name} \\| peers sign with the cluster key`));
+    await find(up, "the peers", new RegExp(`^${name} \\| .*All peers are up$`));
+  }
+  const pids = up.lines.flatMap((line) => /^ {2}node\d .* pid (\d+) /.exec(line)?.[1] ?? []).map(Number);
+  t.is(pids.length, 2);
+  up.child.kill("SIGKILL");
+  await waitFor("the nodes to end", () => !pids.some(isRunning));
+  t.deepEqual(await up.exited, { code: null, signal: "SIGKILL" });
+});
+
+test.serial("up: a port in use is said in one line, before anything is started", async (t) => {
+  t.timeout(90_000);
+  const port = await freeRange(2);
+  const server = createServer().listen(port + 1, "127.0.0.1");
+  t.teardown(() => server.close());
+  const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--memory"]);
+  t.deepEqual(await up.exited, { code: 2, signal: null });
+  t.deepEqual(up.lines, [
+    `concord up: port ${port + 1} is in use: stop what listens there, or choose others, such as --port=${port + 1_000} (npm start -- --port=${port + 1_000})`,
+  ]);
+});
+
+test.serial("up: all that it prints to try works when it is pasted as one block", async (t) => {
+  t.timeout(240_000);
+  const port = await freeRange(3);
+  const up = run(t, ["up", `--port=${port}`, `--data=${await temporaryFolder(t)}`, "--pingfreq=60", "--timeout=90"]);
+  await find(up, "its end", /^Ctrl-C stops all of them\.$/);
+  const from = up.lines.findIndex((line) => line.startsWith("To try in another terminal"));
+  const commands = up.lines.slice(from).filter((line) => line.startsWith("  "));
+  // The node that the block starts is ended with it.
+  const shell = spawn("sh", ["-c", [...commands, "kill $!", "wait"].join("\n")], { cwd: ROOT, env: plainEnvironment() });
+  const said: string[] = [];
+  for (const stream of [shell.stdout, shell.stderr]) keepLines(stream, said);
+  await new Promise((resolve) => shell.once("close", resolve));
+  const text = said.join("\n");
+  for (const answer of ['"copies":3', '{"value":"world"}', '{"value":"while away"}'])
+    t.true(text.includes(answer), `${answer} in:\n${text}`);
+});
+
+interface View {
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly state: string;
+    readonly hash?: string;
+    readonly letter: string;
+    readonly seen?: string;
+  }[];
+  readonly wires: Readonly<Record<string, { readonly cut: boolean }>>;
+}
+
+interface Told {
+  readonly event: string;
+  readonly data: Readonly<Record<string, any>>; // eslint-disable-line @typescript-eslint/no-explicit-any -- events of all shapes
+}
+
+/** The state after each event, as a page makes it. */
+async function follow(t: ExecutionContext, url: string) {
+  const incoming = await new Promise<IncomingMessage>(
+    (resolve, reject) => void get(`${url}/up/events`, { agent: false }, resolve).on("error", reject),
+  );
+  t.teardown(() => incoming.destroy());
+  const events: Told[] = [];
+  const page = { events, state: undefined as View | undefined };
+  const read = async (): Promise<void> => {
+    for await (const { event, data } of readEvents(incoming)) {
+      if (data === "") continue;
+      const told = JSON.parse(data) as Told["data"];
+      events.push({ event, data: told });
+      if (event === "begin") page.state = told["state"] as View;
+      const { nodes = {}, wires = {} } = (told["change"] ?? {}) as { nodes?: Record<string, object>; wires?: View["wires"] };
+      page.state = {
+        nodes: page.state!.nodes.map((node) => ({ ...node, ...nodes[node.name] })),
+        wires: { ...page.state!.wires, ...wires },
+      };
+    }
+  };
+  read().catch(() => undefined);
+  return page;
+}
+
+test.serial("up: its page stops, halts, empties and starts nodes and cuts wires, and tells what happens in order", async (t) => {
+  t.timeout(240_000);
+  const port = await freeRange(3);
+  const data = await temporaryFolder(t);
+  const up = run(t, ["up", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
+  const [, url = ""] = await find(up, "the page", /^See them in a browser: (http:\/\/localhost:\d+)$/);
+  const look = async (): Promise<View> => (await send(url, "GET", "/up")).json as View;
+  const act = async (path: string): Promise<View> => {
+    const { status, text } = await send(url, "POST", `/up/${path}`);
+    // 202: on a busy machine a start takes longer than a request may.
+    t.true(status === 200 || status === 202, `${path}: ${text}`);
+    return waitFor(`${path} is done`, async () => {
+      const view = await look();
+      return view.nodes.some(({ state }) => state === "starting" || state === "stopping") ? undefined : view;
+    });
+  };
+  const put = async (node: string, key: string, value: string) =>
+    t.is((await send(url, "PUT", `/${node}/v1/kv/${key}`, { body: value })).status, 200);
+  const hashes = ({ nodes }: View) => new Set(nodes.map(({ hash }) => hash)).size;
+  const agree = (what: string) => waitFor(what, async () => hashes(await look()) === 1, {});
+
+  const page = await follow(t, url);
+  await put("node1", "apple", "1");
+  await agree("all hold it");
+  const first = await look();
+  t.deepEqual(first.nodes.map(({ name, state, letter, seen }) => [name, state, letter, seen]), [["node1", "up", "a", "a1"], ["node2", "up", "b", "a1"], ["node3", "up", "c", "a1"]]); // prettier-ignore
+
+  await act("wires/node1-node2/cut");
+  t.true((await act("wires/node1-node3/cut")).wires["node1-node3"]!.cut);
+  await waitFor(
+    "node1 is alone",
+    () => page.events.filter(({ event, data: told }) => event === "peer-down" && told["node"] === "node1").length === 2,
+    {},
+  );
+  await put("node1", "apple", "2");
+  await put("node2", "apple", "3");
+  await waitFor("two hashes", async () => hashes(await look()) === 2, {});
+  t.true(page.events.some(({ event, data: told }) => event === "ping" && told["from"] === "node1" && told["arrives"] === false));
+  await act("wires/node1-node2/join");
+  await act("wires/node1-node3/join");
+  await agree("they hold both values");
+  t.is((await send(url, "GET", "/node3/v1/kv/apple?siblings")).status, 300);
+
+  const stopped = await act("nodes/node3/stop");
+  t.is(stopped.nodes[2]!.state, "stopped");
+  t.is((await send(url, "GET", "/node3/ping")).status, 502);
+  t.like(await send(url, "POST", "/up/nodes/node3/stop"), { status: 409, json: { error: "node3 is stopped" } });
+  // The values may have come by way of node3, and only who was up can be missed.
+  const isUp = ({ name, state }: { name: string; state: string }) => name === "node2" && state === "up";
+  await waitFor("node1 reaches node2 again", async () =>
+    ((await send(url, "GET", "/node1/v1/members")).json as { members: { name: string; state: string }[] }).members.some(isUp),
+  );
+  await act("nodes/node2/pause");
+  await waitFor("the halted one is missed", () => page.events.some(({ event, data: told }) => event === "peer-down" && String(told["why"]).startsWith("no answer within the timeout")), {}); // prettier-ignore
+  await put("node1", "pear", "4");
+  await act("nodes/node2/start");
+  await act("nodes/node3/start");
+  await agree("both have what they have missed");
+  // Killed by hand, and started in the same moment.
+  process.kill(Number(readFileSync(join(data, "node3/concord-pid"), "utf8")), "SIGKILL");
+  await act("nodes/node3/start");
+  const wiped = await act("nodes/node1/wipe");
+  t.is(wiped.nodes[0]!.state, "up");
+  await agree("the others have filled it again");
+  t.is((await send(url, "GET", "/node1/v1/kv/pear")).text, "4");
+  t.is(
+    page.events.some(({ event, data: told }) => event === "node" && told["is"] === "wiped"),
+    true,
+  );
+  await waitFor("the page has heard of all", async () => JSON.stringify((await look()).nodes) === JSON.stringify(page.state!.nodes), {});
+
+  for (const headers of [{ origin: "http://example.com" }, { host: "example.com" }] as Record<string, string>[])
+    t.is((await send(url, "POST", "/up/nodes/node1/wipe", { headers })).status, 403, JSON.stringify(headers));
+  t.is((await send(url, "GET", "/up/nodes/node1/wipe")).status, 405);
+  t.is((await send(url, "GET", "/node1")).headers.location, "node1/");
+  t.true((await send(url, "GET", "/")).text.includes(`curl -N ${url}/up/events`));
+  t.is((await send(url, "POST", "/up/nodes/node1/burn")).status, 404);
+  await act("nodes/node2/pause");
+  up.child.kill("SIGINT");
+  t.deepEqual(await up.exited, { code: 0, signal: null }, up.lines.join("\n"));
+});

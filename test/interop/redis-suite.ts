@@ -1,0 +1,157 @@
+/**
+ * Redis's own test suite, as Debian's source package has it, against a node as an external server. It is fetched into a temporary folder.
+ *
+ * Not all of it can pass: what a node does otherwise on purpose is said in lib/api/redis/README.md. Each test that does not pass has to be of one of those
+ * groups, or the section fails.
+ */
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { FETCHED, startServer, type Section } from "./section.ts";
+
+const UNITS = [
+  "unit/type/string",
+  "unit/type/incr",
+  "unit/type/hash",
+  "unit/type/set",
+  "unit/expire",
+  "unit/scan",
+  "unit/keyspace",
+] as const;
+
+const FOLDER = join(FETCHED, "redis-source");
+
+/** As the suite has it for servers of others. DEBUG and replicas of Redis are nothing that a client asks for. */
+const OPTIONS = ["--singledb", "--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:repl"];
+
+/** A unit that gets no further is ended. That of sets takes minutes on a slow machine: it puts thousands of elements in one by one. */
+const UNIT_MS_MAX = 900_000;
+
+export const section: Section = {
+  what: "Redis's own test suite",
+  debian: { tcl: ["tclsh", "/dev/null"] },
+  npm: {},
+  prepare: fetchSuite,
+  run: runSuite,
+};
+
+/** Why a test does not pass, by what it got instead. */
+const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
+  ["lists, sorted sets and streams are not kept", /ERR (?:[LR]PUSH|Z[A-Z]+|X[A-Z]+) is not answered here/],
+  ["bits and the longest common part of two texts are not kept or looked for", /ERR [SG]ETBIT is not answered here|unknown command 'LCS'/],
+  [
+    "what is inside of Redis: OBJECT, DUMP, DEBUG, CONFIG SET",
+    /unknown command '(?:OBJECT|DUMP|DEBUG)'|no such variable|ERR CONFIG SET takes/,
+  ],
+  ["fields and elements are UTF-8", /hashes and sets hold UTF-8 text here/],
+  ["GET and MGET of a set give its JSON", /MGET against non-string key/],
+  ["numbers that are added to go to 2^53 - 1", /the sum would be over 2\^53/],
+  ["a key expires within a hundred years", /PEXPIREAT with big integer works/],
+  ["the refusal says more than that of Redis", /to (?:equal or )?match .*(?:ERR|value is|wrong number)/],
+];
+
+async function runSuite(say: (line: string) => void): Promise<boolean> {
+  await passOverSettings(sourceFolder()!);
+  const failed = new Map<string, number>();
+  let [passed, all, unexplained] = [0, 0, 0];
+  for (const unit of UNITS) {
+    const results = await runUnit(unit);
+    const missed = results.filter(({ problem }) => problem !== undefined);
+    say(`  ${unit}: ${results.length - missed.length} of ${results.length} tests pass`);
+    passed += results.length - missed.length;
+    all += results.length;
+    for (const { name, problem } of missed) {
+      const why = REASONS.find(([, found]) => found.test(`${name}: ${problem}`))?.[0];
+      if (why !== undefined) failed.set(why, (failed.get(why) ?? 0) + 1);
+      else say(`  ✘ ${name}: ${problem}`);
+      if (why === undefined) unexplained++;
+    }
+    if (results.length === 0) unexplained++;
+  }
+  say(`  ${passed} of ${all} pass, ${((100 * passed) / all).toFixed(0)} %. Of the others:`);
+  for (const [why, count] of failed) say(`  ${String(count).padStart(4)}  ${why}`);
+  return unexplained === 0;
+}
+
+interface Result {
+  readonly name: string;
+  /** Undefined when it has passed. */
+  readonly problem: string | undefined;
+}
+
+function sourceFolder(): string | undefined {
+  const name = existsSync(FOLDER) ? readdirSync(FOLDER).find((one) => /^redis-\d/.test(one)) : undefined;
+  return name === undefined ? undefined : join(FOLDER, name);
+}
+
+/** By the ordinary client, with a list of sources of its own: that of the system stays as it is. */
+async function fetchSuite(): Promise<void> {
+  if (sourceFolder() !== undefined) return;
+  const lists = join(FOLDER, "lists");
+  await mkdir(join(lists, "partial"), { recursive: true });
+  const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
+  await writeFile(join(FOLDER, "sources.list"), `deb-src [signed-by=${keyring}] http://deb.debian.org/debian bookworm main\n`);
+  const options = [`Dir::Etc::sourcelist=${FOLDER}/sources.list`, "Dir::Etc::sourceparts=/dev/null", `Dir::State::lists=${lists}`];
+  const given = options.flatMap((option) => ["-o", option]);
+  run("apt-get", [...given, "update"]);
+  run("apt-get", [...given, "source", "--download-only", "redis"]);
+  const archive = readdirSync(FOLDER).find((name) => name.endsWith(".orig.tar.gz"));
+  run("tar", ["xf", archive ?? "redis.orig.tar.gz"]);
+}
+
+/**
+ * Two things that the suite does around its tests, and which say nothing of them: it clears functions, which a node does not have, and sets how Redis lays
+ * out small values in its memory.
+ */
+async function passOverSettings(folder: string): Promise<void> {
+  const [server, helper] = [join(folder, "tests/support/server.tcl"), join(folder, "tests/test_helper.tcl")];
+  await writeFile(server, readFileSync(server, "latin1").replace("    r function flush\n", ""), "latin1");
+  const layout = "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset} $args]} { return {layout 0} }\n";
+  const text = readFileSync(helper, "latin1");
+  if (!text.includes(layout))
+    await writeFile(
+      helper,
+      text.replace("proc r {args} {\n", (head) => head + layout),
+      "latin1",
+    );
+}
+
+function run(program: string, args: readonly string[]): void {
+  const { status, stderr, error } = spawnSync(program, args, { cwd: FOLDER, encoding: "utf8" });
+  if (status === 0) return;
+  throw new Error(`${program} could not fetch Debian's source package redis: ${error?.message ?? stderr.trim().split("\n").at(-1)}`);
+}
+
+/** Each unit has a node of its own. */
+async function runUnit(unit: string): Promise<Result[]> {
+  const node = await startServer({ valueBytesMax: 8 * 1024 * 1024 });
+  const external = ["--host", "127.0.0.1", "--port", String(node.port), ...OPTIONS];
+  const child = spawn("tclsh", ["tests/test_helper.tcl", ...external, "--single", unit], { cwd: sourceFolder()!, detached: true });
+  let isLate = false;
+  const timer = setTimeout(() => {
+    isLate = true;
+    process.kill(-child.pid!, "SIGKILL");
+  }, UNIT_MS_MAX);
+  let output = "";
+  for await (const some of child.stdout as AsyncIterable<Buffer>) output += some.toString("latin1");
+  clearTimeout(timer);
+  await node.stop();
+  const late = { name: `${unit}: the end of it`, problem: `it took more than ${UNIT_MS_MAX / 1_000} s` };
+  return [...resultsIn(output, unit), ...(isLate ? [late] : [])];
+}
+
+function resultsIn(output: string, unit: string): Result[] {
+  // The suite colours its lines.
+  const plain = output.replace(/\x1b\[[0-9;]*m/g, "").split("The End")[0]!;
+  const results: Result[] = [];
+  for (const block of plain.split(/^(?=\[(?:ok|err|exception|ignore|skip|ready|testing|\d+\/\d+ done)\])/m)) {
+    const found = /^\[(ok|err|exception)\]: ([^]*)$/.exec(block.trim());
+    if (found === null) continue;
+    const [, kind, text = ""] = found;
+    const [first = "", ...details] = text.split("\n");
+    if (kind === "ok") results.push({ name: `${unit}: ${first.replace(/ \(\d+ ms\)$/, "")}`, problem: undefined });
+    else results.push({ name: `${unit}: ${first.replace(/ in tests\/.*$/, "")}`, problem: details.slice(0, 2).join(" ").slice(0, 300) });
+  }
+  return results;
+}

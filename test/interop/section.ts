@@ -1,0 +1,76 @@
+/**
+ * What `npm run clients` is made of: a file for each dialect, which exports a `section`. Programs and libraries that nobody here wrote talk to real nodes.
+ */
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { mkdir, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
+import { needPackage } from "../torture/tools.ts";
+
+export interface Section {
+  readonly what: string;
+  /** Debian packages, each with a command that succeeds when it is there. */
+  readonly debian: Readonly<Record<string, readonly [program: string, ...args: string[]]>>;
+  /** Packages of npm that are not needed for anything else, with their versions: they are installed into a temporary folder. */
+  readonly npm: Readonly<Record<string, string>>;
+  /** Fetches what is no package. */
+  readonly prepare?: () => Promise<void>;
+  /** Resolves with whether all was as it should be. */
+  readonly run: (say: (line: string) => void) => Promise<boolean>;
+}
+
+/** What is fetched stays here until the system clears it away. */
+export const FETCHED = join(tmpdir(), "concord-clients");
+
+/** Throws, or rejects, when something is missing and cannot be installed. */
+export async function prepare({ debian, npm, prepare: more }: Section): Promise<void> {
+  for (const [name, [program, ...args]] of Object.entries(debian)) needPackage(name, () => spawnSync(program, args).status === 0);
+  const missing = Object.entries(npm).filter(([name]) => !existsSync(join(FETCHED, "node_modules", name)));
+  if (missing.length > 0) await installFromNpm(missing.map(([name, version]) => `${name}@${version}`));
+  await more?.();
+}
+
+async function installFromNpm(packages: readonly string[]): Promise<void> {
+  await mkdir(FETCHED, { recursive: true });
+  if (!existsSync(join(FETCHED, "package.json"))) await writeFile(join(FETCHED, "package.json"), '{ "private": true, "type": "module" }\n');
+  const { status, stderr } = spawnSync("npm", ["install", "--ignore-scripts", "--no-audit", "--no-fund", ...packages], {
+    cwd: FETCHED,
+    encoding: "utf8",
+  });
+  if (status !== 0) throw new Error(`npm could not install ${packages.join(" ")}: ${stderr.trim().split("\n").at(-1)}`);
+}
+
+/** A library that `prepare` has installed. */
+export async function load<T>(name: string): Promise<T> {
+  const require = createRequire(join(FETCHED, "package.json"));
+  return (await import(pathToFileURL(require.resolve(name)).href)) as T;
+}
+
+/** In memory, alone unless told otherwise, on a port of its own choice. */
+export function startServer(options: Partial<ServeOptions> = {}): Promise<RunningNode> {
+  return startNode({ port: 0, peers: [], log: { silent: true }, ...options });
+}
+
+export interface Check {
+  readonly name: string;
+  readonly run: () => Promise<void>;
+}
+
+/** Runs one after the other, also when some fail. */
+export async function runChecks(checks: readonly Check[], say: (line: string) => void): Promise<boolean> {
+  let isFine = true;
+  for (const { name, run } of checks) {
+    try {
+      await run();
+      say(`  ✔ ${name}`);
+    } catch (error) {
+      isFine = false;
+      say(`  ✘ ${name}: ${error instanceof Error ? error.message : String(error)}`);
+    }
+  }
+  return isFine;
+}

@@ -1,0 +1,149 @@
+/**
+ * The law of the exchange: whatever is written where, and in whatever order it is heard, a cluster and the stores beside it end up with the same values.
+ *
+ * The stores are a model of those that the topic was made for; the node is a real one, without a port.
+ */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { DEFAULT_DIGEST_KEY } from "../../../../lib/core/data/digest.ts";
+import { Policies } from "../../../../lib/core/policy/names.ts";
+import { lettersOf, readEntry, writeEntry, type OutsideVersion } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
+import { HeardVersions } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
+import { HeldValues } from "../../../../lib/net/mqtt/bridge/held-values.ts";
+import { Speaker } from "../../../../lib/net/mqtt/bridge/bridge.ts";
+import { compareClocks, joinClocks } from "../../../../lib/net/mqtt/bridge/vector-clock.ts";
+import { WaitingKeys } from "../../../../lib/net/mqtt/bridge/pending-keys.ts";
+import { holdsAsync } from "../../../support/property.ts";
+import { createNode } from "../../../../lib/server/embedded.ts";
+import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
+
+/** Delivers to each reader in the order in which it was published, each when the test says so. */
+class Topic {
+  readonly #readers: { readonly hear: (text: string) => Promise<void> | void; readonly queue: string[] }[] = [];
+
+  read(hear: (text: string) => Promise<void> | void): void {
+    this.#readers.push({ hear, queue: [] });
+  }
+
+  publish(text: string): void {
+    for (const { queue } of this.#readers) queue.push(text);
+  }
+
+  /** Returns whether there was something. `again`: the broker does not know that it has arrived. */
+  async deliver(reader: number, again = false): Promise<boolean> {
+    const { hear, queue } = this.#readers[reader % this.#readers.length]!;
+    const text = queue.shift();
+    if (text === undefined) return false;
+    if (again) queue.unshift(text);
+    await hear(text);
+    return true;
+  }
+
+  async deliverAll(): Promise<void> {
+    for (let isQuiet = false; !isQuiet;) {
+      isQuiet = true;
+      for (let reader = 0; reader < this.#readers.length; reader++) if (await this.deliver(reader)) isQuiet = false;
+    }
+  }
+}
+
+/** A store as the topic was made for: versions with vector clocks, of which those stay that no other has seen. */
+class ModelStore {
+  readonly #name: string;
+  readonly #topic: Topic;
+  readonly #versions = new Map<string, OutsideVersion[]>();
+
+  constructor(name: string, topic: Topic) {
+    this.#name = name;
+    this.#topic = topic;
+    topic.read((text) => this.#hear(text));
+  }
+
+  put(key: string, value: string): void {
+    const clock = joinClocks(this.of(key).map((version) => version.clock));
+    clock.set(this.#name, (clock.get(this.#name) ?? 0n) + 1n);
+    const version = { valueText: JSON.stringify(value), clock, writtenNs: 0n, writer: this.#name };
+    this.#versions.set(key, [version]);
+    this.#topic.publish(writeEntry({ key, versions: [version] }));
+  }
+
+  of(key: string): readonly OutsideVersion[] {
+    return this.#versions.get(key) ?? [];
+  }
+
+  #hear(text: string): void {
+    const read = readEntry(text, 0n);
+    assert.ok(read.ok);
+    for (const version of read.entry.versions) {
+      const held = this.of(read.entry.key);
+      const orders = held.map(({ clock }) => compareClocks(clock, version.clock));
+      if (orders.some((order) => order === "same" || order === "after")) continue;
+      this.#versions.set(read.entry.key, [...held.filter((_, i) => orders[i] === "concurrent"), version]);
+    }
+  }
+}
+
+/** `aheadMs`: how far the clock of the node that speaks is ahead of that of the node that writes. */
+async function createWorld(aheadMs: number) {
+  const topic = new Topic();
+  const storage = createMemoryStorage();
+  const node = await createNode({ storage, log: { silent: true }, createTicker: () => ({ stop: () => undefined }) });
+  await node.ready;
+  const nowMs = (): number => Date.now() + aheadMs;
+  const speaker = new Speaker({
+    ...{ kv: node.kv, heard: new HeardVersions([], () => undefined), waiting: new WaitingKeys(undefined, 0), nowMs },
+    held: new HeldValues({ storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
+    ...{ isSpeaker: () => true, canPublish: () => true, onRefused: (problem) => assert.fail(problem) },
+    publish: async (text) => topic.publish(text),
+  });
+  topic.read((text) => speaker.take(Buffer.from(text)));
+  const stores = ["n1", "n2"].map((name) => new ModelStore(name, topic));
+  const settle = async (): Promise<void> => {
+    do {
+      await new Promise((resolve) => setImmediate(resolve));
+      speaker.tick();
+      await topic.deliverAll();
+    } while (speaker.isBusy);
+    for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
+    await topic.deliverAll();
+  };
+  const close = async (): Promise<void> => (speaker.close(), node.stop());
+  return { topic, node, stores, settle, close };
+}
+
+const KEYS = ["a", "b"] as const;
+
+const anyStep = fc.record({
+  what: fc.constantFrom("put here", "put here", "delete here", "put there", "put there", "deliver", "deliver", "deliver", "deliver again"),
+  key: fc.constantFrom(...KEYS),
+  who: fc.nat(2),
+});
+
+test("a cluster and other stores end up with the same values", async (t) => {
+  const law = fc.asyncProperty(fc.array(anyStep, { maxLength: 25 }), fc.constantFrom(0, 5_000, -5_000), async (steps, aheadMs) => {
+    const { topic, node, stores, settle, close } = await createWorld(aheadMs);
+    try {
+      let count = 0;
+      for (const { what, key, who } of steps) {
+        const value = `v${++count}`;
+        if (what === "put here") await node.kv.write([{ key, value: Buffer.from(JSON.stringify(value)) }]);
+        else if (what === "delete here") await node.kv.write([{ key, value: undefined }]);
+        else if (what === "put there") stores[who % stores.length]!.put(key, value);
+        else await topic.deliver(who, what === "deliver again");
+      }
+      await settle();
+      for (const key of KEYS) {
+        const here = node.kv.siblings(key).map(({ value }) => JSON.parse(Buffer.from(value).toString()) as string);
+        for (const store of stores) {
+          const there = store.of(key).map(({ valueText }) => lettersOf(valueText));
+          // An empty text stands for a deletion.
+          assert.deepEqual(there.filter((text) => text !== "").sort(), here.sort(), `the values of ${key}`);
+        }
+      }
+    } finally {
+      await close();
+    }
+  });
+  await holdsAsync(t, law, { numRuns: 150 });
+});

@@ -1,0 +1,167 @@
+/** A broker of aedes that can be away for a while, nodes in this process that know nothing but it, and a store of another kind beside them. */
+import { readFileSync } from "node:fs";
+import { createServer, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer } from "node:tls";
+import { Aedes } from "aedes";
+import { connectAsync } from "mqtt";
+import type { TlsPaths } from "../../../lib/net/auth/tls-files.ts";
+import type { Log } from "../../../lib/core/ports.ts";
+import { startNode, type RunningNode, type ServeOptions } from "../../../lib/server/serve.ts";
+import { freePorts, temporaryFolder, waitFor, type Teardown } from "../../e2e/support.ts";
+
+export interface TestBroker {
+  readonly url: string;
+  stop(): Promise<void>;
+  /** At the same port. */
+  start(): Promise<void>;
+}
+
+export interface BrokerOptions {
+  readonly password?: string;
+  /** It closes the connection over a message that is larger. */
+  readonly bytesMax?: number;
+  /** Then it speaks only TLS. */
+  readonly tls?: TlsPaths;
+}
+
+export async function openBroker(t: Teardown, { password, bytesMax = Infinity, tls }: BrokerOptions = {}): Promise<TestBroker> {
+  const [port] = (await freePorts(1)) as [number];
+  let broker: Aedes | undefined;
+  let server: Server | undefined;
+  const sockets = new Set<Socket>();
+  const test: TestBroker = {
+    url: `${tls === undefined ? "mqtt" : "mqtts"}://127.0.0.1:${port}`,
+    async start() {
+      const started = await Aedes.createBroker({
+        authenticate: (_client, _name, given, done) =>
+          done(null, password === undefined || Buffer.from(given ?? "").toString() === password),
+        authorizePublish(client, { payload }, done) {
+          if (payload.length > bytesMax) client?.close();
+          else done();
+        },
+      });
+      broker = started;
+      const take = (socket: Socket): void => {
+        sockets.add(socket);
+        socket.once("close", () => sockets.delete(socket));
+        started.handle(socket);
+      };
+      server = tls === undefined ? createServer(take) : createTlsServer({ cert: readFileSync(tls.cert), key: readFileSync(tls.key) }, take);
+      await new Promise<void>((resolve) => server!.listen(port, "127.0.0.1", resolve));
+    },
+    async stop() {
+      const [stopped, listening] = [broker, server];
+      [broker, server] = [undefined, undefined];
+      if (stopped === undefined || listening === undefined) return;
+      const closed = new Promise((resolve) => listening.close(resolve));
+      for (const socket of sockets) socket.destroy();
+      await new Promise<void>((resolve) => stopped.close(resolve));
+      await closed;
+    },
+  };
+  await test.start();
+  t.teardown(() => test.stop());
+  return test;
+}
+
+export interface LoggedNode extends RunningNode {
+  readonly lines: readonly string[];
+  value(key: string): unknown;
+}
+
+let nodes = 0;
+
+/** A node that shares nothing with others but the broker. In memory, unless it has a folder. */
+export async function startAt(t: Teardown, mqtt: string, options: Partial<ServeOptions> = {}): Promise<LoggedNode> {
+  const lines: string[] = [];
+  const log: Log = { write: (level, text) => void (level !== "debug" && lines.push(text)) };
+  const name = `node${++nodes}`;
+  const node = await startNode({ port: 0, peers: [], mqtt, name, log, pingEveryMs: 1_000, timeoutMs: 15_000, ...options });
+  t.teardown(() => node.stop());
+  await node.ready;
+  return Object.assign(node, {
+    lines,
+    value(key: string): unknown {
+      const found = node.kv.get(key);
+      return found === undefined ? undefined : JSON.parse(Buffer.from(found.value).toString());
+    },
+  });
+}
+
+export function put(node: RunningNode, key: string, value: unknown): Promise<unknown> {
+  return node.kv.write([{ key, value: Buffer.from(JSON.stringify(value)) }]);
+}
+
+export function remove(node: RunningNode, key: string): Promise<unknown> {
+  return node.kv.write([{ key, value: undefined }]);
+}
+
+/** Resolves when all hold this, and nothing else. */
+export async function allHold(of: readonly LoggedNode[], wanted: Readonly<Record<string, unknown>>): Promise<void> {
+  const keys = Object.keys(wanted);
+  const holds = (node: LoggedNode): boolean => {
+    const { hash, keys: count } = node.kv.status();
+    return (
+      count === keys.length &&
+      hash === of[0]!.kv.status().hash &&
+      keys.every((key) => JSON.stringify(node.value(key)) === JSON.stringify(wanted[key]))
+    );
+  };
+  try {
+    await waitFor("all to hold the same", () => of.every(holds));
+  } catch (error) {
+    const held = of.map((node) => [`${node.name}: ${JSON.stringify(node.kv.status())}`, ...node.lines].join("\n"));
+    throw new Error([String(error), ...held].join("\n\n"), { cause: error });
+  }
+}
+
+/** A store of another kind at `kvstore/replication`: what it hears, and what it says. */
+export interface Stranger {
+  readonly heard: { readonly Key: string; readonly Versions: readonly Record<string, unknown>[] }[];
+  say(message: unknown): Promise<void>;
+  /** Resolves with the last message about a key, when its value is this one. */
+  hears(key: string, value: string): Promise<Record<string, unknown>>;
+}
+
+export async function stranger(t: Teardown, url: string): Promise<Stranger> {
+  const client = await connectAsync(url, { reconnectPeriod: 200 });
+  t.teardown(() => client.endAsync(true));
+  const heard: Stranger["heard"] = [];
+  client.on("message", (_topic, payload) => {
+    const text = payload.toString();
+    if (text.startsWith('{"Key":"')) heard.push(JSON.parse(text) as Stranger["heard"][number]);
+  });
+  await client.subscribeAsync("kvstore/replication", { qos: 1 });
+  return {
+    heard,
+    async say(message) {
+      await client.publishAsync("kvstore/replication", typeof message === "string" ? message : JSON.stringify(message), { qos: 1 });
+    },
+    hears: (key, value) =>
+      waitFor(`${key}=${value} to be published`, () => {
+        const version = heard.findLast(({ Key }) => Key === key)?.Versions[0];
+        return version?.["value"] === value ? version : undefined;
+      }),
+  };
+}
+
+export interface Said {
+  readonly value: string;
+  readonly clock: Readonly<Record<string, number | string>>;
+  readonly at?: number;
+}
+
+/** A message as a store in Go writes it. */
+export function entry(key: string, ...versions: readonly Said[]): unknown {
+  return {
+    Key: key,
+    Versions: versions.map(({ value, clock, at = Date.now() }) => ({
+      value,
+      vector_clock: { entries: Object.entries(clock).map(([node_id, counter]) => ({ node_id, counter })) },
+      timestamp: at * 1_000_000,
+      writer_node_id: Object.keys(clock)[0],
+    })),
+  };
+}
+
+export { temporaryFolder, waitFor };

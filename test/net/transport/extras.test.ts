@@ -1,0 +1,73 @@
+/** Extras (lib/core/wire/extras.ts) reach the nodes that read them, and a released node is never sent any. */
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import test, { type ExecutionContext } from "ava";
+import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
+import { EXTRAS_VERSION, type Message, type Ping } from "../../../lib/core/wire/message.ts";
+import { createHttpTransport } from "../../../lib/net/transport/http.ts";
+
+const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
+const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
+const pong: Ping = { ...ping, kind: "pong" };
+const extras = { id: "abcdefgh" };
+
+/** A peer that is of the released version or of this one, as `isReleased` says at the moment. */
+async function startPeer(t: ExecutionContext) {
+  const peer = { isReleased: true, heard: [] as Buffer[], asked: [] as (string | undefined)[], url: "" };
+  const server = createServer((incoming, outgoing) => {
+    const chunks: Buffer[] = [];
+    incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+    incoming.on("end", () => {
+      const frame = Buffer.concat(chunks);
+      peer.heard.push(frame);
+      peer.asked.push(incoming.headers["concord-extras"] as string | undefined);
+      if (!peer.isReleased) return outgoing.end(encodeFrame({ ...pong, extras }));
+      if (frame[1] === EXTRAS_VERSION) return outgoing.writeHead(400).end('{"error":"protocol version 3; this node speaks 2"}');
+      outgoing.end(encodeFrame(pong));
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.teardown(() => server.close());
+  t.teardown(() => server.closeAllConnections());
+  peer.url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  return peer;
+}
+
+function read(frame: Buffer | undefined): Message {
+  const decoded = decodeFrame(frame!);
+  if (!decoded.ok) throw new Error(decoded.problem);
+  return decoded.message;
+}
+
+test("a peer is sent extras once it has answered with some, and no longer when an older version runs there", async (t) => {
+  const peer = await startPeer(t);
+  const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs: 5_000 });
+  t.teardown(() => transport.close());
+  let hear: (heard: Message | string) => void = () => undefined;
+  transport.attach({
+    receive: (_from, message) => hear(message),
+    unreachable: (_to, why) => hear(why),
+    speakBase: () => hear("base"),
+  });
+  const ask = () => {
+    const answered = new Promise<Message | string>((resolve) => (hear = resolve));
+    transport.send(peer.url, { ...ping, extras });
+    return answered;
+  };
+
+  t.deepEqual(await ask(), pong);
+  t.deepEqual(await ask(), pong);
+  t.deepEqual(peer.heard, [encodeFrame(ping), encodeFrame(ping)], "a released node reads what it always did");
+  t.deepEqual(peer.asked, ["1", "1"]);
+
+  peer.isReleased = false;
+  t.deepEqual(await ask(), { ...pong, extras });
+  t.deepEqual(read(peer.heard.at(-1)), ping, "it has not shown yet that it reads them");
+  t.deepEqual(await ask(), { ...pong, extras });
+  t.deepEqual(read(peer.heard.at(-1)), { ...ping, extras });
+  t.is(peer.asked.at(-1), undefined, "who asks with extras need not say that it reads them");
+
+  peer.isReleased = true;
+  t.deepEqual(await ask(), pong, "refused once, it is asked again without");
+  t.deepEqual(peer.heard.at(-1), encodeFrame(ping));
+});

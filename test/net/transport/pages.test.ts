@@ -1,0 +1,245 @@
+/**
+ * Answers of several pages over real sockets: what comes along is handed over page by page, and whatever goes wrong with the rest, the next
+ * page is asked for in a request of its own.
+ */
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import test, { type ExecutionContext } from "ava";
+import { pagesOf } from "../../../lib/api/http/peer/pages.ts";
+import { Context } from "../../../lib/core/data/context.ts";
+import { encodeFrame, finished, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
+import type { Message, RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
+import { framePartSteps, PAGES_FOLLOW, pagePartSteps, mayGoOn } from "../../../lib/core/wire/pages.ts";
+import type { Store } from "../../../lib/core/store/store.ts";
+import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
+import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
+import { START_MS } from "../../support/chance.ts";
+import { pause } from "../../support/nodes.ts";
+import { json, openTestStore } from "../../support/stores.ts";
+import { read } from "../../support/world.ts";
+
+const KEYS = 40;
+
+interface Bench {
+  readonly store: Store;
+  readonly transport: HttpTransport;
+  readonly url: string;
+  /** Sends a request and gives the answer to it, or why there is none. */
+  readonly ask: (seen: Context, goesOn: boolean) => Promise<RepairAnswer | string>;
+  /** Requests that came, and connections that were opened. */
+  readonly counts: { requests: number; connections: number };
+}
+
+type Respond = (outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, incoming: IncomingMessage) => void;
+
+/** A peer that holds some keys and answers with pages of four. `respond`: how it sends them. */
+async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_000): Promise<Bench> {
+  const { store } = await openTestStore("b");
+  for (let n = 0; n < KEYS; n++) store.put(`k${n}`, json(`${n}`), START_MS);
+  const counts = { requests: 0, connections: 0 };
+  const server = createServer((incoming, outgoing) => {
+    counts.requests++;
+    const chunks: Buffer[] = [];
+    incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
+    incoming.on("end", () => {
+      const request = read<RepairRequest>(Buffer.concat(chunks));
+      respond(outgoing, request, answerRequest(store, request), incoming);
+    });
+  });
+  server.on("connection", () => void counts.connections++);
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  t.teardown(() => server.close());
+  t.teardown(() => server.closeAllConnections());
+  const url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
+  t.teardown(() => transport.close());
+  const heard: (RepairAnswer | string)[] = [];
+  transport.attach({
+    receive: (_from, message: Message) => void heard.push(message as RepairAnswer),
+    unreachable: (_to, why) => void heard.push(why),
+    speakBase: () => void heard.push("base"),
+  });
+  let exchange = 0;
+  const ask = async (seen: Context, goesOn: boolean): Promise<RepairAnswer | string> => {
+    const before = heard.length;
+    const goesOnFrom = goesOn ? exchange : undefined;
+    transport.send(url, {
+      kind: "repair-request",
+      exchange: ++exchange,
+      seen: seen.clone(),
+      bytesMax: 200,
+      count: 0,
+      cells: 0,
+      goesOnFrom,
+    });
+    for (let i = 0; i < 500 && heard.length === before; i++) await pause(10);
+    return heard[before] ?? "nothing was said in five seconds";
+  };
+  return { store, transport, url, ask, counts };
+}
+
+/** As a node does it. */
+function inPages(outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, store: Store): void {
+  if (!mayGoOn(request, first)) return void outgoing.end(encodeFrame(first));
+  outgoing.writeHead(200, PAGES_FOLLOW);
+  const pages = pagesOf(
+    request,
+    first,
+    (next) => Promise.resolve(answerRequest(store, next)),
+    () => undefined,
+  );
+  void (async () => {
+    for await (const part of pages as unknown as AsyncIterable<Uint8Array>) outgoing.write(part);
+    outgoing.end();
+  })();
+}
+
+/** Asks until the last page has come. Gives the entries and what each page was a part of. */
+async function pullAll(
+  { ask }: Bench,
+  seen = new Context(),
+): Promise<{ keys: string[]; parts: (string | undefined)[]; last: RepairAnswer }> {
+  const keys: string[] = [];
+  const parts: (string | undefined)[] = [];
+  for (let goesOn = false; ; goesOn = true) {
+    const answer = await ask(seen, goesOn);
+    if (typeof answer === "string") throw new Error(answer);
+    keys.push(...answer.entries.map(({ key }) => key));
+    parts.push(answer.part?.is);
+    if (!answer.more) return { keys, parts, last: answer };
+    seen.join(answer.covered);
+  }
+}
+
+const ALL = Array.from({ length: KEYS }, (_, n) => `k${n}`);
+
+test("one request brings every page, and the connection serves the next one", async (t) => {
+  const wishes: (string | undefined)[] = [];
+  const bench: Bench = await createBench(t, (outgoing, request, first, { headers }) => {
+    wishes.push(headers.prefer as string | undefined);
+    inPages(outgoing, request, first, bench.store);
+  });
+  const { keys, parts } = await pullAll(bench);
+  t.deepEqual(keys, ALL);
+  t.deepEqual([parts[0], new Set(parts.slice(1, -1)), parts.at(-1)], ["first", new Set(["page"]), "last"]);
+  t.is(bench.counts.requests, 1);
+  await pause(50);
+  t.deepEqual((await pullAll(bench)).keys, ALL);
+  t.deepEqual(bench.counts, { requests: 2, connections: 1 });
+  t.deepEqual(wishes, ["pages", "pages"]);
+});
+
+test("a peer that knows nothing of this is asked for each page", async (t) => {
+  const bench = await createBench(t, (outgoing, _request, first) => outgoing.end(encodeFrame(first)));
+  const { keys, parts } = await pullAll(bench);
+  t.deepEqual(keys, ALL);
+  t.deepEqual(new Set(parts), new Set([undefined]));
+  t.is(bench.counts.requests, parts.length);
+});
+
+test("the connection breaks in the middle of a page: the next is asked for, and nothing comes twice", async (t) => {
+  const bench: Bench = await createBench(t, (outgoing, request, first) => {
+    if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
+    outgoing.writeHead(200, PAGES_FOLLOW);
+    outgoing.write(finished(framePartSteps(first)));
+    const next = answerRequest(bench.store, { ...request, seen: first.covered });
+    outgoing.write(finished(pagePartSteps(next.entries)).subarray(0, 50), () => setTimeout(() => outgoing.destroy(), 20));
+  });
+  t.deepEqual((await pullAll(bench)).keys, ALL);
+  t.is(bench.counts.requests, 2);
+});
+
+test("a part that is damaged, too long, or no answer is not taken: the next page is asked for", async (t) => {
+  const flipped = finished(pagePartSteps([{ key: "no", record: Buffer.from("x"), gone: [] }]));
+  flipped[6]! ^= 1;
+  const long = Buffer.alloc(100);
+  long.writeUInt32LE(2 * (FRAME_BYTES_MAX + 1) + 1);
+  const ack = finished(framePartSteps({ kind: "push-ack", exchange: 1, accepted: true }));
+  for (const bad of [flipped, long, ack, Buffer.alloc(100)]) {
+    const bench: Bench = await createBench(t, (outgoing, request, first) => {
+      if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
+      outgoing.writeHead(200, PAGES_FOLLOW);
+      outgoing.write(finished(framePartSteps(first)));
+      outgoing.write(bad);
+    });
+    t.deepEqual((await pullAll(bench)).keys, ALL);
+    t.is(bench.counts.requests, 2);
+  }
+});
+
+test("a first part that cannot be read is an answer that cannot be read", async (t) => {
+  const bench = await createBench(t, (outgoing) => outgoing.writeHead(200, PAGES_FOLLOW).end("what is this?"));
+  t.is(await bench.ask(new Context(), false), "its answer cannot be read");
+});
+
+test("whoever asks anew is answered anew, and what was on its way is let go", async (t) => {
+  let closed = 0;
+  const bench: Bench = await createBench(t, (outgoing, request, first) => {
+    outgoing.on("close", () => void closed++);
+    outgoing.writeHead(200, PAGES_FOLLOW);
+    outgoing.write(finished(framePartSteps(first)));
+    t.true(request.seen.isEmpty);
+  });
+  for (let i = 1; i <= 3; i++) {
+    const answer = await bench.ask(new Context(), false);
+    t.is(typeof answer === "string" ? answer : answer.entries[0]?.key, "k0");
+    for (let tries = 0; tries < 200 && closed < i - 1; tries++) await pause(10);
+    t.deepEqual([bench.counts.requests, closed], [i, i - 1]);
+  }
+});
+
+test("pages that nobody asks for, and pages that do not come, are given up", async (t) => {
+  let closed = 0;
+  const bench: Bench = await createBench(
+    t,
+    (outgoing, request, first) => {
+      if (bench.counts.requests === 3) return inPages(outgoing, request, first, bench.store);
+      outgoing.on("close", () => void closed++);
+      outgoing.writeHead(200, PAGES_FOLLOW);
+      outgoing.write(finished(framePartSteps(first)));
+    },
+    200,
+  );
+  await bench.ask(new Context(), false);
+  for (let tries = 0; tries < 300 && closed < 1; tries++) await pause(10);
+  t.is(closed, 1, "nobody asked on");
+  const first = await bench.ask(new Context(), false);
+  t.not(typeof first, "string");
+  const second = await bench.ask((first as RepairAnswer).covered, true);
+  t.deepEqual([bench.counts.requests, closed], [3, 2], "it waited, and then asked");
+  t.is((second as RepairAnswer).part?.is, "first");
+});
+
+test("a first page that is slow says nothing against the peer: whoever waited for it asks for less, and has that", async (t) => {
+  const bench: Bench = await createBench(t, (outgoing, request, first) => {
+    if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
+    outgoing.writeHead(200, PAGES_FOLLOW).flushHeaders();
+  });
+  const slow = bench.ask(new Context(), false);
+  for (let tries = 0; tries < 200 && bench.counts.requests < 1; tries++) await pause(10);
+  await pause(100);
+  const answers = await Promise.all([slow, bench.ask(new Context(), false)]);
+  for (const answer of answers) t.is(typeof answer === "string" ? answer : answer.exchange, 2);
+});
+
+test("pages of an answer that came too late are not taken for those of the one that was gone on from", async (t) => {
+  let late: (() => void) | undefined;
+  const bench: Bench = await createBench(t, (outgoing, request, first) => {
+    const respond = () => inPages(outgoing, request, first, bench.store);
+    if (bench.counts.requests === 1) late = respond;
+    else respond();
+  });
+  const first = bench.ask(new Context(), false);
+  for (let tries = 0; tries < 200 && late === undefined; tries++) await pause(10);
+  const second = await bench.ask(new Context(), false);
+  await first;
+  late?.();
+  await pause(100);
+  const third = (await bench.ask((second as RepairAnswer).covered, true)) as RepairAnswer;
+  t.deepEqual([bench.counts.requests, third.part?.is], [3, "first"]);
+});
+
+test("an error is read to its end, whatever its headers say", async (t) => {
+  const bench = await createBench(t, (outgoing) => outgoing.writeHead(500, PAGES_FOLLOW).end('{"error":"no"}'));
+  t.is(await bench.ask(new Context(), false), "it answered 500: no");
+});

@@ -1,0 +1,149 @@
+/** The backups that a node makes by itself, and when it makes its data file smaller: by a clock that the test sets. */
+import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import type { Now } from "../../lib/core/ports.ts";
+import { ConcordError } from "../../lib/core/errors.ts";
+import { backupNames, createBackups } from "../../lib/server/maintenance/backups.ts";
+import { createCompactions } from "../../lib/server/maintenance/compactions.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { withCopies } from "../../lib/storage/backup/online-copy.ts";
+
+const HOUR_MS = 3_600_000;
+const MIB = 2 ** 20;
+
+async function makeFolder(t: ExecutionContext): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), "concord-backups-"));
+  t.teardown(() => rm(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+/** A clock that begins at midnight, and a log. */
+function world() {
+  const startMs = Date.UTC(2026, 0, 2);
+  const now = { wallMs: startMs, monotonicMs: 5 };
+  const lines: string[] = [];
+  return {
+    lines,
+    pass: (ms: number): void => void ((now.wallMs += ms), (now.monotonicMs += ms)),
+    common: {
+      clock: { now: (): Now => ({ ...now }) },
+      log: { write: (_: string, line: string) => void lines.push(line) },
+      stopping: new AbortController().signal,
+    },
+  };
+}
+
+async function until(isSo: () => boolean): Promise<void> {
+  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 5));
+}
+
+test("a node makes a backup when one is due, also after a restart, and keeps the newest", async (t) => {
+  const folder = join(await makeFolder(t), "backups");
+  const { common, lines, pass } = world();
+  const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n:1", heal: async () => undefined };
+  const start = () => createBackups({ ...options, plan: { folder, everyMs: 24 * HOUR_MS, keep: 2 } });
+  let backups = start();
+  const tick = async (): Promise<string[]> => {
+    // The first look after a start only finds out when the next is due.
+    for (let i = 0; i < 2; i++) {
+      backups.onTick();
+      await until(() => backups.view()?.running === false);
+    }
+    return readdir(folder).catch(() => []);
+  };
+  t.deepEqual(await tick(), ["n-1-2026-01-02T00-00-00Z.backup"]);
+  t.like(backups.view(), { folder, keep: 2, last: { atMs: Date.UTC(2026, 0, 2) } });
+  pass(23 * HOUR_MS);
+  t.is((await tick()).length, 1);
+  backups = start();
+  t.is((await tick()).length, 1);
+  pass(HOUR_MS);
+  await writeFile(join(folder, "mine.txt"), "");
+  // Of a node that was killed. In a container all have the same number.
+  await writeFile(join(folder, `.n-1-2026-01-02T12-00-00Z.backup.unfinished-${process.pid}`), "");
+  t.deepEqual((await tick()).length, 3);
+  pass(24 * HOUR_MS);
+  t.deepEqual(await tick(), ["mine.txt", "n-1-2026-01-03T00-00-00Z.backup", "n-1-2026-01-04T00-00-00Z.backup"]);
+  t.deepEqual(lines, []);
+});
+
+test("a backup that fails is told of, deletes no older one, and is tried again", async (t) => {
+  const home = await makeFolder(t);
+  const folder = join(home, "backups");
+  const { common, lines, pass } = world();
+  const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };
+  await writeFile(folder, "");
+  const backups = createBackups({ ...options, plan: { folder, everyMs: HOUR_MS, keep: 1 } });
+  const tick = async (): Promise<void> => {
+    backups.onTick();
+    await until(() => backups.view()?.running === false);
+  };
+  await tick();
+  await tick();
+  t.regex(backups.view()?.failed?.why ?? "", /backups.* cannot be written/);
+  t.regex(lines.join(), /^no backup was made: \S+backups\S* cannot be written: /);
+  await rm(folder);
+  await tick();
+  t.truthy(backups.view()?.failed);
+  pass(10 * 60_000);
+  await tick();
+  t.is(backups.view()?.failed, undefined);
+  t.is((await readdir(folder)).length, 1);
+});
+
+test("the names of backups say whose they are and from when", (t) => {
+  const names = backupNames("node1");
+  const ms = Date.UTC(2026, 11, 22, 3, 4, 5);
+  t.is(names.nameAt(ms + 999), "node1-2026-12-22T03-04-05Z.backup");
+  t.is(names.timeOf(names.nameAt(ms)), ms);
+  for (const other of [
+    "node10-2026-12-22T03-04-05Z.backup",
+    "node1-2026-12-22T03-04-05Z.backup.gz",
+    "node1-2026-13-22T03-04-05Z.backup",
+    "node1-.backup",
+  ])
+    t.is(names.timeOf(other), undefined, other);
+  t.is(backupNames("node1-2026").timeOf(names.nameAt(ms)), undefined);
+});
+
+test("a large file that is mostly empty is compacted by itself, and one that cannot be is left alone for a while", async (t) => {
+  const { common, lines, pass } = world();
+  let [bytes, freeBytes, failure]: [number, number, Error | undefined] = [63 * MIB, 60 * MIB, undefined];
+  const calls: string[] = [];
+  const disk = {
+    usage: () => ({ bytes, freeBytes }),
+    async compact() {
+      calls.push("compact");
+      if (failure !== undefined) throw failure;
+      const bytesBefore = bytes;
+      [bytes, freeBytes] = [bytes - freeBytes, 0];
+      return { bytesBefore, bytesAfter: bytes };
+    },
+  };
+  const compactions = createCompactions({ ...common, disk, scrub: () => void calls.push("scrub") });
+  const tick = async (ms: number): Promise<string[]> => {
+    pass(ms);
+    compactions.onTick();
+    await until(() => compactions.view()?.running === undefined);
+    return calls.splice(0);
+  };
+  t.deepEqual(await tick(HOUR_MS), [], "it is small");
+  bytes = 100 * MIB;
+  failure = new ConcordError("damaged", "a record is damaged");
+  t.deepEqual(await tick(HOUR_MS), ["compact", "scrub"]);
+  t.like(compactions.view(), { last: { number: 1, why: "a record is damaged" } });
+  failure = undefined;
+  t.deepEqual(await tick(HOUR_MS / 2), []);
+  t.deepEqual(await tick(HOUR_MS), ["compact"]);
+  t.like(compactions.view(), { fileBytes: 40 * MIB, emptyBytes: 0, last: { number: 2, bytesBefore: 100 * MIB, bytesAfter: 40 * MIB } });
+  freeBytes = 20 * MIB;
+  bytes = 90 * MIB;
+  t.deepEqual(await tick(HOUR_MS), [], "most of it is in use");
+  t.deepEqual(lines, [
+    "its data file was not compacted: a record is damaged",
+    "its data file was compacted: 100.0 MiB before, 40.0 MiB now",
+  ]);
+  t.throws(() => createCompactions({ ...common, disk: undefined, scrub: () => undefined }).begin(), { message: /in memory/ });
+});

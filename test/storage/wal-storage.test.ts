@@ -1,0 +1,431 @@
+/**
+ * The journal before a storage, in memory: the contract, and crashes at every moment.
+ *
+ * A crash leaves of a write to the journal any of its sectors, and of a batch that the tree was given all or nothing. What is there at the next opening
+ * is what was acknowledged, and of what was not at most a beginning, batch by batch: never a part of a batch, never a later one without an
+ * earlier one.
+ */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { indexAt } from "../../lib/core/data/layout.ts";
+import { ConcordError } from "../../lib/core/errors.ts";
+import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import { RowPack } from "../../lib/core/rows/row-pack.ts";
+import { Prng } from "../../lib/sim/prng.ts";
+import { JournalHalf, type JournalLimits } from "../../lib/storage/wal/wal-segment.ts";
+import { openJournaled, type JournalMedium } from "../../lib/storage/wal/wal-storage.ts";
+import { Memtable } from "../../lib/storage/wal/memtable.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { QuickDisk } from "../../lib/storage/wal/quick-disk.ts";
+import { RecentValues } from "../../lib/storage/lmdb/value-cache.ts";
+import { fill } from "../contract/full-disk.ts";
+import { bytes, put, rowsOf, type Row } from "../contract/storage-engine.ts";
+import { testStorage } from "../contract/storage.ts";
+import { holds, holdsAsync } from "../support/property.ts";
+
+/** So small that every run turns to the other half many times. */
+const LIMITS: JournalLimits = { recordBytesMax: 6_000, halfBytes: 16_384, rowsMax: 12 };
+/** The same with halves that grow. */
+const BURSTS: JournalLimits = {
+  ...LIMITS,
+  rowsMax: 24,
+  burst: { withinMs: Infinity, forMs: 1e9, stretchesMax: 3, memoryBytesMax: 40_000 },
+};
+const SECTOR_BYTES = 512;
+const ALL = ["", "\xff\xff\xff\xff\xff"] as const;
+
+/** What outlives a crash. */
+class Ground {
+  readonly tree = createMemoryStorage();
+  journal: Buffer | undefined;
+  /** Of the journal, before it was cut back. */
+  longest = 0;
+  /** How likely the journal may grow when it asks. */
+  lengthens = 1;
+  /** Steps that reach the disk before the one in whose middle this life ends. */
+  stepsLeft = Infinity;
+  /** Called when it ends. */
+  onCrash = (): void => undefined;
+  /** The salt too. */
+  #life = 0;
+  readonly #prng: Prng;
+
+  constructor(seed: number) {
+    this.#prng = new Prng(`crash ${seed}`);
+  }
+
+  /** Ends the life before, wherever it is. */
+  open(limits: JournalLimits = LIMITS): Promise<Storage> {
+    this.#life += 1;
+    return openJournaled({
+      below: this.#below(this.#life),
+      medium: this.#medium(this.#life),
+      salt: [this.#life, 1],
+      damaged: (detail) => new ConcordError("damaged", `the journal ${detail}`),
+      failed: (cause) => (cause instanceof ConcordError ? cause : new ConcordError("storage-failed", String(cause))),
+      limits,
+      hasRoom: () => this.#prng.chance(0.5),
+      partRows: 3,
+      rangeRows: 5,
+    });
+  }
+
+  /** Whether the step is carried out as a whole. One of a life that is over is not carried out at all, and has no end. */
+  async #isWhole(life: number): Promise<boolean> {
+    if (life !== this.#life) await NEVER;
+    if (this.stepsLeft-- > 0) return true;
+    this.#life += 1;
+    setImmediate(() => this.onCrash());
+    return false;
+  }
+
+  #below(life: number): Storage {
+    const { tree } = this;
+    return {
+      get: (key) => tree.get(key),
+      range: (from, to, limit) => tree.range(from, to, limit),
+      rangeBack: (from, to, limit) => tree.rangeBack!(from, to, limit),
+      write: async (batch) => {
+        // The tree takes longer than the journal.
+        for (let turn = this.#prng.below(6); turn > 0; turn--) await new Promise(setImmediate);
+        const isWhole = await this.#isWhole(life);
+        if (isWhole || this.#prng.chance(0.5)) await tree.write(batch);
+        if (!isWhole) await NEVER;
+      },
+      close: async () => undefined,
+    };
+  }
+
+  #medium(life: number): JournalMedium {
+    return {
+      read: async () => this.journal && Buffer.from(this.journal),
+      open: async () => void (this.journal ??= Buffer.alloc(0)),
+      write: async (record, at) => {
+        const isWhole = await this.#isWhole(life);
+        const before = this.journal ?? Buffer.alloc(0);
+        const after = Buffer.alloc(Math.max(before.length, at + record.length));
+        before.copy(after);
+        for (let from = 0; from < record.length; from += SECTOR_BYTES)
+          if (isWhole || this.#prng.chance(0.7)) record.copy(after, at + from, from, Math.min(from + SECTOR_BYTES, record.length));
+        this.journal = after;
+        await (isWhole ? new Promise(setImmediate) : NEVER);
+      },
+      lengthen: async () => this.#prng.chance(this.lengthens),
+      shorten: async () => {
+        if (life !== this.#life) await NEVER;
+        this.longest = Math.max(this.longest, this.journal!.length);
+        this.journal = this.journal!.subarray(0, 2 * LIMITS.halfBytes);
+      },
+      close: async () => undefined,
+    };
+  }
+}
+
+const NEVER = new Promise<never>(() => undefined);
+
+testStorage({
+  name: "journaled",
+  modelRuns: 200,
+
+  async open() {
+    const ground = new Ground(1);
+    let storage = await ground.open();
+    const reopen = async (): Promise<Storage> => {
+      await storage.close();
+      return (storage = await ground.open());
+    };
+    return {
+      storage,
+      reopen,
+      async tamper(key, change) {
+        await storage.close();
+        const { records } = ground.tree;
+        records.set(key, change(Buffer.from(records.get(key) ?? "", "latin1")).toString("latin1"));
+        return reopen();
+      },
+    };
+  },
+
+  async fillDisk() {
+    const storage = await openJournaled({
+      below: createMemoryStorage({ bytesMax: 4_000_000 }),
+      medium: { read: async () => undefined, open: async () => undefined, write: async () => undefined, close: async () => undefined },
+      salt: [1, 1],
+      damaged: (detail) => new ConcordError("damaged", detail),
+      failed: (cause) => cause as ConcordError,
+    });
+    return { report: await fill(storage), code: "disk-full" };
+  },
+});
+
+test("what is kept of the tree is what the tree holds, or nothing", (t) => {
+  const key = fc.constantFrom("a", "b", "c", "d", "e", "f");
+  const value = fc.option(fc.uint8Array({ maxLength: 90 }), { nil: undefined });
+  const step = fc.tuple(fc.constantFrom("read", "change", "packed", "forget"), key, value);
+  holds(
+    t,
+    fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
+      const recent = new RecentValues(300);
+      const tree = new Map<string, Uint8Array>();
+      for (const [what, at, next] of steps) {
+        if (what === "change" || what === "packed") {
+          if (next === undefined) tree.delete(at);
+          else tree.set(at, next);
+          const batch = [{ key: at, value: next }];
+          recent.change(what === "change" ? batch : RowPack.of(batch));
+        } else if (what === "forget") recent.forget(at);
+        const kept = recent.get(at);
+        if (kept === undefined) recent.keep(at, tree.get(at));
+        else assert.deepEqual(kept === null ? undefined : new Uint8Array(kept), tree.get(at));
+        assert.notEqual(recent.get(at), undefined);
+      }
+    }),
+  );
+});
+
+test("the main thread waits for a quick disk, leaves a slow one to another thread, and tries again ever more seldom", (t) => {
+  const disk = new QuickDisk();
+  /** Writes until this thread waited again, which took so long. */
+  const next = (ms: number): number => {
+    let others = 0;
+    while (!disk.isNextHere()) others++;
+    disk.waited(ms);
+    return others;
+  };
+  for (let i = 0; i < 200; i++) t.is(next(0.1), 0);
+  t.is(next(8), 0);
+  t.is(next(0.1), 0, "one slow write is no reason while the others are quick");
+  t.is(next(20), 0);
+  const pauses = Array.from({ length: 8 }, () => next(20));
+  t.true(pauses[0]! > 0);
+  t.deepEqual(
+    pauses,
+    pauses.toSorted((a, b) => a - b),
+    "the pauses grow",
+  );
+  t.is(next(0.1), pauses.at(-1)!, "up to a limit, so that a disk that has become quick is noticed");
+  for (let i = 0; i < 200; i++) t.is(next(0.1), 0);
+  next(20);
+  t.is(next(0.1), pauses[0]!, "a slow one after many quick ones is the first again");
+  const slow = new QuickDisk();
+  let waits = 0;
+  for (let i = 0; i < 1_000; i++) {
+    if (!slow.isNextHere()) continue;
+    slow.waited(4);
+    waits++;
+  }
+  t.true(waits < 100, "each of them is bearable, and all of them are not");
+});
+
+/** What a life writes: batches by their sizes, and how many are handed over together. */
+const burst = fc.array(
+  fc.array(fc.oneof({ weight: 9, arbitrary: fc.nat(300) }, { weight: 1, arbitrary: fc.nat(9_000) }), { maxLength: 6 }),
+  {
+    minLength: 1,
+    maxLength: 4,
+  },
+);
+const life = fc.record({ crashAt: fc.integer({ min: 0, max: 40 }), bursts: fc.array(burst, { maxLength: 30 }) });
+
+test("after any crash there is what was acknowledged, and of the rest a beginning", async (t) => {
+  let longest = 0;
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.array(life, { minLength: 1, maxLength: 6 }), fc.nat(), async (lives, seed) => {
+      const limits = seed % 2 === 0 ? LIMITS : BURSTS;
+      const ground = new Ground(seed);
+      ground.lengthens = 0.8;
+      const keys = new Prng(`keys ${seed}`);
+      let number = 0;
+      let present: Row[] = [];
+      for (const { crashAt, bursts } of lives) {
+        const crashed = new Promise<undefined>((resolve) => (ground.onCrash = () => resolve(undefined)));
+        ground.stepsLeft = crashAt;
+        const storage = await Promise.race([ground.open(limits), crashed]);
+        /** The rows after each batch of this life. */
+        const states = [present];
+        let acknowledged = 0;
+        for (const sizes of storage === undefined ? [] : bursts) {
+          const writes = sizes.map((rows) => {
+            const batch = rows.map((size): StorageChange => {
+              const key = keys.chance(0.6) ? `k${keys.below(20)}` : indexAt("aaaaaaaa", 10 + keys.below(12));
+              return keys.chance(0.2) ? { key, value: undefined } : put(key, `${++number} `.padEnd(size, "v"));
+            });
+            states.push(applied(states.at(-1)!, batch));
+            return storage!.write(batch).then(() => acknowledged++);
+          });
+          const seen = stateOf(storage!, states, acknowledged);
+          assert.notEqual(seen, undefined, "reads show whole batches, in their order");
+          if ((await Promise.race([Promise.all(writes), crashed])) === undefined) break;
+        }
+        ground.stepsLeft = Infinity;
+        const after = await ground.open();
+        const kept = stateOf(after, states, acknowledged);
+        assert.notEqual(kept, undefined, `${acknowledged} of ${states.length - 1} batches were acknowledged; there is ${brief(after)}`);
+        present = states[kept!]!;
+      }
+      longest = Math.max(longest, ground.longest);
+    }),
+    { numRuns: 400 },
+  );
+  t.true(longest > 2 * LIMITS.halfBytes && longest <= 6 * LIMITS.halfBytes, `the journal took ${longest} bytes`);
+});
+
+function applied(rows: readonly Row[], batch: readonly StorageChange[]): Row[] {
+  const map = new Map(rows);
+  for (const { key, value } of batch) {
+    if (value === undefined) map.delete(key);
+    else map.set(key, Buffer.from(value).toString("latin1"));
+  }
+  return [...map].sort(([a], [b]) => (a < b ? -1 : 1));
+}
+
+/** After how many batches the rows are these: the acknowledged ones at least. */
+function stateOf(storage: Storage, states: readonly (readonly Row[])[], acknowledged: number): number | undefined {
+  const rows = JSON.stringify(rowsOf(storage, ...ALL));
+  const found = states.findIndex((state, index) => index >= acknowledged && JSON.stringify(state) === rows);
+  return found < 0 ? undefined : found;
+}
+
+const brief = (storage: Storage): string => rowsOf(storage, ...ALL).map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`).join(" "); // prettier-ignore
+
+test("a record that is missing among others is damage; the last may have been cut short", async (t) => {
+  const ground = new Ground(1);
+  const limits = { ...LIMITS, rowsMax: 1_000 };
+  const storage = await ground.open(limits);
+  for (let i = 1; i <= 3; i++) await storage.write([put("k", String(i))]);
+  const { journal } = ground;
+  const without = (record: number): Buffer => {
+    const copy = Buffer.from(journal!);
+    copy[(record - 1) * 4_096 + 30]! ^= 1;
+    return copy;
+  };
+  ground.journal = without(2);
+  await t.throwsAsync(ground.open(), { code: "damaged", message: "the journal lacks record 2 and has record 3" });
+  ground.journal = undefined;
+  await t.throwsAsync(ground.open(), { code: "damaged", message: "the journal is missing" });
+  ground.journal = without(3);
+  t.deepEqual(rowsOf(await ground.open(), ...ALL), [["k", "2"]]);
+});
+
+test("whatever happens to the journal's bytes: a beginning of what was written, or refused", async (t) => {
+  const damage = fc.record({ at: fc.nat(), bytes: fc.uint8Array({ minLength: 1, maxLength: 600 }) });
+  let [refused, shorter] = [0, 0];
+  await holdsAsync(
+    t,
+    fc.asyncProperty(
+      fc.array(fc.nat(3_000), { minLength: 1, maxLength: 8 }),
+      fc.array(damage, { minLength: 1, maxLength: 3 }),
+      async (sizes, damages) => {
+        const ground = new Ground(1);
+        const storage = await ground.open({ ...LIMITS, halfBytes: 131_072, rowsMax: 1_000 });
+        const states: Row[][] = [[]];
+        for (const [i, size] of sizes.entries()) {
+          const batch = [put(`k${i % 3}`, `${i}`.padEnd(size)), put("last", String(i))];
+          await storage.write(batch);
+          states.push(applied(states.at(-1)!, batch));
+        }
+        const journal = ground.journal!;
+        for (const { at, bytes: others } of damages)
+          journal.set(others.slice(0, journal.length - (at % journal.length)), at % journal.length);
+        try {
+          const kept = stateOf(await ground.open(), states, 0);
+          assert.notEqual(kept, undefined);
+          if (kept! < sizes.length) shorter++;
+        } catch (error) {
+          assert.equal((error as ConcordError).code, "damaged");
+          refused++;
+        }
+      },
+    ),
+    { numRuns: 300 },
+  );
+  t.true(refused > 0 && shorter > 0, `${refused} refused, ${shorter} shorter`);
+});
+
+test("one damaged mark is enough to go on, two are not", async (t) => {
+  const [first = "", second = ""] = ["\xffjournal 1", "\xffjournal 2"];
+  const flip = (ground: Ground, key: string): void => {
+    const record = bytes(ground.tree.records.get(key)!);
+    record[6]! ^= 1;
+    ground.tree.records.set(key, record.toString("latin1"));
+  };
+  for (const key of [first, second]) {
+    const ground = new Ground(1);
+    await (await ground.open()).write([put("k", "1")]);
+    flip(ground, key);
+    t.deepEqual(rowsOf(await ground.open(), ...ALL), [["k", "1"]]);
+  }
+  const ground = new Ground(1);
+  await (await ground.open()).write([put("k", "1")]);
+  flip(ground, first);
+  flip(ground, second);
+  await t.throwsAsync(ground.open(), { code: "damaged", message: /cannot be read/ });
+});
+
+const manyRows = (count: number): StorageChange[] => Array.from({ length: count }, (_, i) => put(`k${i}`, "v"));
+
+test("a half grows when it has filled quickly with many rows of which few are removals", (t) => {
+  const mayGrow = (rows: readonly StorageChange[], afterMs: number): boolean => {
+    const [half, table] = [new JournalHalf({ ...BURSTS, burst: { ...BURSTS.burst!, withinMs: 100 } }), new Memtable()];
+    half.place(100, 1_000);
+    half.place(100, 1_050);
+    table.apply(RowPack.of(rows));
+    return half.mayBecomeBurst(table, 1_000 + afterMs);
+  };
+  const removals = manyRows(8).map(({ key }) => ({ key, value: undefined }));
+  t.deepEqual(
+    [mayGrow(manyRows(8), 100), mayGrow(manyRows(8), 101), mayGrow(manyRows(7), 100), mayGrow(removals, 100)],
+    [true, false, false, false],
+  );
+});
+
+test("a burst that ends by itself: the tree is given its rows when its time is over, and a large batch has not waited for that", async (t) => {
+  const ground = new Ground(1);
+  const storage = await ground.open({ ...BURSTS, burst: { ...BURSTS.burst!, forMs: 1 } });
+  await storage.write(manyRows(30));
+  while (ground.tree.get("k9") === undefined) await new Promise(setImmediate);
+  await storage.close();
+  const lasting = await ground.open(BURSTS);
+  await lasting.write([...manyRows(30), put("small", "v")]);
+  await lasting.write([put("large", "v".repeat(2 * LIMITS.recordBytesMax))]);
+  t.deepEqual(rowsOf(ground.tree, "l", "t"), []);
+  t.is((await ground.open()).get("large")?.length, 2 * LIMITS.recordBytesMax);
+});
+
+test("a large batch goes straight to the tree if its keys are in order, and to the journal if they are not", async (t) => {
+  for (const step of [1, 7]) {
+    const ground = new Ground(1);
+    const storage = await ground.open({ ...LIMITS, rowsMax: 1_000 });
+    await storage.write(RowPack.of(Array.from({ length: 16 }, (_, i) => put(`e${10 + ((step * i) % 16)}`, "v".repeat(500)))));
+    t.is(rowsOf(ground.tree, "e", "f").length, step === 1 ? 16 : 0);
+    t.is(rowsOf(await ground.open(), "e", "f").length, 16);
+  }
+});
+
+test("closing hands everything to the tree", async (t) => {
+  const ground = new Ground(1);
+  const storage = await ground.open();
+  await storage.write([put("a", "1"), put("b", "2")]);
+  t.is(ground.tree.get("a"), undefined);
+  await storage.close();
+  t.deepEqual(rowsOf(ground.tree, "a", "c"), [
+    ["a", "1"],
+    ["b", "2"],
+  ]);
+});
+
+test("a tree that was put back from a copy takes no records of a later opening", async (t) => {
+  const ground = new Ground(1);
+  const first = await ground.open();
+  await first.write([put("a", "1")]);
+  await first.close();
+  const copy = ground.tree.range("", "\xff\xff", 100).rows;
+  const second = await ground.open();
+  await second.write([put("a", "2"), put("b", "2")]);
+  const restored = new Ground(2);
+  await restored.tree.write(copy);
+  restored.journal = ground.journal;
+  t.deepEqual(rowsOf(await restored.open(), ...ALL), [["a", "1"]]);
+});
