@@ -94,7 +94,7 @@ export const SET_COMMANDS: readonly Command[] = [
   changing("set", "SPOP", "key [count]", [1, 2], "Removes some elements and gives them", (elements, [count]) => {
     const picked = pick(elements, count);
     for (const one of picked) elements.delete(one);
-    return count === undefined ? (picked[0] ?? null) : picked;
+    return count === undefined ? (picked[0] ?? null) : new Set(picked);
   }),
   reading("set", "SRANDMEMBER", "key [count]", [1, 2], "Gives some elements", (elements, [count]) => {
     const picked = pick(elements, count);

@@ -52,6 +52,14 @@ export const NO_KEYS = [0, 0, 0] as const;
 export const ONE_KEY = [1, 1, 1] as const;
 export const ALL_KEYS = [1, -1, 1] as const;
 
+/** The keys among a command's arguments. */
+export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name" | "keys">, given: readonly Buffer[]): readonly Buffer[] {
+  // A script is followed by the number of its keys.
+  if (name.startsWith("EVAL")) return given.slice(2, 2 + Math.max(0, Number(String(given[1])) || 0));
+  if (first === 0) return [];
+  return given.slice(first - 1, last < 0 ? given.length : last).filter((_, i) => i % step === 0);
+}
+
 export function syntaxError(problem: string): Refused {
   return new Refused(`ERR syntax error: ${problem}`);
 }

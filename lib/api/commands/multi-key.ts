@@ -21,7 +21,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
       const replaces = words.at(-1) === "REPLACE";
       const rest = (replaces ? words.slice(0, -1) : words).join(" ");
       if (rest !== "" && rest !== "DB 0") throw syntaxError("COPY takes DB 0 and REPLACE");
-      return runTogether(store, (draft) => copy(draft, source!, destination!, replaces));
+      return runTogether(store, (draft) => copy(draft, source!, destination!, replaces), [source!, destination!]);
     },
   },
   {
@@ -32,10 +32,14 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Writes what a key holds to another one, and deletes it",
     run: (store, [key, other]) =>
-      runTogether(store, async (draft) => {
-        await rename(draft, key!, other!, true);
-        return OK;
-      }),
+      runTogether(
+        store,
+        async (draft) => {
+          await rename(draft, key!, other!, true);
+          return OK;
+        },
+        [key!, other!],
+      ),
   },
   {
     name: "RENAMENX",
@@ -44,7 +48,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: TWO_KEYS,
     about: "The same, if this node holds nothing under the new name",
-    run: (store, [key, other]) => runTogether(store, (draft) => rename(draft, key!, other!, false)),
+    run: (store, [key, other]) => runTogether(store, (draft) => rename(draft, key!, other!, false), [key!, other!]),
   },
   {
     name: "SMOVE",
@@ -54,12 +58,16 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Takes an element out of a set and puts it into another one",
     run: (store, [source, destination, element]) =>
-      runTogether(store, async (draft) => {
-        await runOn(draft, "SCARD", destination!);
-        if ((await runOn(draft, "SREM", source!, element!)) === 0) return 0;
-        await runOn(draft, "SADD", destination!, element!);
-        return 1;
-      }),
+      runTogether(
+        store,
+        async (draft) => {
+          await runOn(draft, "SCARD", destination!);
+          if ((await runOn(draft, "SREM", source!, element!)) === 0) return 0;
+          await runOn(draft, "SADD", destination!, element!);
+          return 1;
+        },
+        [source!, destination!],
+      ),
   },
   storing("SUNIONSTORE", "SUNION"),
   storing("SINTERSTORE", "SINTER"),
@@ -75,12 +83,16 @@ function storing(name: string, from: string): Command {
     keys: ALL_KEYS,
     about: `Writes what ${from} gives to a key, and counts it`,
     run: (store, [destination, ...keys]) =>
-      runTogether(store, async (draft) => {
-        const elements = [...((await runOn(draft, from, ...keys)) as ReadonlySet<string>)];
-        await draft.values.kv.write([{ key: keyOf(destination!), value: undefined }]);
-        if (elements.length > 0) await runOn(draft, "SADD", destination!, ...elements.map((one) => Buffer.from(one)));
-        return elements.length;
-      }),
+      runTogether(
+        store,
+        async (draft) => {
+          const elements = [...((await runOn(draft, from, ...keys)) as ReadonlySet<string>)];
+          await draft.values.kv.write([{ key: keyOf(destination!), value: undefined }]);
+          if (elements.length > 0) await runOn(draft, "SADD", destination!, ...elements.map((one) => Buffer.from(one)));
+          return elements.length;
+        },
+        [destination!, ...keys],
+      ),
   };
 }
 

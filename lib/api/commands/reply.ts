@@ -41,6 +41,9 @@ export class Several {
   }
 }
 
+/** The reply of an aborted EXEC. RESP2 distinguishes it from a missing string. */
+export const NULL_ARRAY = new Status("null array");
+
 export const OK = new Status("OK");
 
 /** Thrown or answered. The first word tells programs what kind it is, the rest tells people what to do. */
@@ -100,6 +103,7 @@ function write(reply: Reply, protocol: Protocol): void {
   if (reply instanceof Uint8Array) return writeBytes(reply);
   if (reply === OK) return writeOk();
   if (reply === null) return writeLine(protocol === 3 ? "_" : "$-1");
+  if (reply === NULL_ARRAY) return writeLine(protocol === 3 ? "_" : "*-1");
   if (typeof reply === "number") return writeLine(`:${reply}`);
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
   if (reply instanceof Status) return writeLine(`+${reply.text}`);

@@ -49,7 +49,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "write",
     keys: ONE_KEY,
     about: "Writes a value if this node holds none",
-    run: async ({ values }, [key, value]) => Number(await wasWritten(values.kv, { ...values.stringAt(key!, value!), condition: ABSENT })),
+    run: async ({ values }, [key, value]) => Number(await wasWritten(values.kv, [{ ...values.stringAt(key!, value!), condition: ABSENT }])),
   },
   {
     name: "GETSET",
@@ -110,7 +110,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Writes several values if this node holds none of the keys",
     async run({ values }, given) {
       const operations = pairsOf(given).map(([key, value]) => ({ ...values.stringAt(key, value), condition: ABSENT }));
-      return Number(await wasWritten(values.kv, ...operations));
+      return Number(await wasWritten(values.kv, operations));
     },
   },
   {
@@ -224,7 +224,7 @@ async function setAsAsked({ values, changes, nowMs }: Store, given: readonly Buf
   const [key, value] = given as readonly [Buffer, Buffer];
   const { ttlMs, condition, givesOld, keepsTime } = setOptions(given, nowMs());
   const write = timed(values.stringAt(key, value), ttlMs);
-  if (!givesOld && !keepsTime) return (await wasWritten(values.kv, { ...write, key: keyOf(key), condition })) ? OK : null;
+  if (!givesOld && !keepsTime) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
   return changes.change(key, (held) => {
     const isMet = condition === undefined || (condition === PRESENT) === (held !== undefined);
     const reply = givesOld ? read(held) : isMet ? OK : null;

@@ -23,6 +23,8 @@ export interface Values {
   on(kv: Kv): Values;
   /** Undefined when the key is not there, or holds a hash or a set without anything in it. */
   get(key: Buffer): KvValue | undefined;
+  /** The same for a value that was already read. */
+  unlessEmpty(key: string, value: KvValue | undefined): KvValue | undefined;
   kindOf(key: string, value: KvValue): Kind;
   policyOf(key: string): PolicyName;
   /** What is to be written for a string. */
@@ -43,6 +45,11 @@ export function createValues(kv: Kv, policies: Policies): Values {
     return policy === "union" && value[0] === OPEN_ARRAY ? "set" : "string";
   };
 
+  const unlessEmpty = (key: string, value: KvValue | undefined): KvValue | undefined => {
+    const isEmpty = value !== undefined && value.value.length === 2 && value.contentType === "" && kindOf(key, value) !== "string";
+    return isEmpty ? undefined : value;
+  };
+
   const stringFor = (key: string, bytes: Buffer): StringWrite => {
     if (isWholeNumber(bytes)) return { key, value: bytes, contentType: "", validated: true };
     if (!isUtf8(bytes)) return { key, value: bytes, contentType: BYTES };
@@ -59,11 +66,10 @@ export function createValues(kv: Kv, policies: Policies): Values {
     on: (other) => createValues(other, policies),
     policyOf,
     kindOf,
+    unlessEmpty,
     get(given) {
       const key = keyOf(given);
-      const value = kv.get(key);
-      const isEmpty = value !== undefined && value.value.length === 2 && value.contentType === "" && kindOf(key, value) !== "string";
-      return isEmpty ? undefined : value;
+      return unlessEmpty(key, kv.get(key));
     },
   };
 }

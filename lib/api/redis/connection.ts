@@ -364,7 +364,7 @@ export class Connection implements Session, Listener {
       const session = name === "PING" || name === "ECHO" ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
         checkCount(session, given);
-        return this.#answer(this.transaction.queue({ run: (_, kept) => session.run(this, kept) }, given));
+        return this.#answer(this.transaction.queue({ ...session, run: (_, kept) => session.run(this, kept) }, given));
       }
       if (command === undefined)
         throw new Refused(SESSION_TABLE.has(name) ? `ERR ${name} cannot be a part of a transaction` : whyUnknown(name));

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { Kv, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
+import { commit } from "../../../lib/api/commands/transactions/changes.ts";
 import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
 import { createClock } from "../../support/chance.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
@@ -16,7 +17,7 @@ const anyOperation: fc.Arbitrary<KvOperation> = fc
     key: fc.constantFrom("a", "b"),
     what: fc.oneof(
       fc.record({ value: fc.constantFrom("1", "7").map(bytes), ttlMs }),
-      fc.record({ value: fc.constant(bytes("text")), contentType: fc.constant("text/plain"), ttlMs }),
+      fc.record({ value: fc.constantFrom("text", '{"a": 1}', "{abc}").map(bytes), contentType: fc.constant("text/plain"), ttlMs }),
       fc.record({ value: fc.constantFrom('{"a":1}', '{"b":2}').map(bytes), parts: fc.constant("fields" as const), ttlMs }),
       fc.record({
         value: fc.constantFrom('{"a":1}', '{"a":1,"b":2.5}').map(bytes),
@@ -48,7 +49,7 @@ function summary(value: KvValue | undefined): unknown {
   if (shown === undefined) return undefined;
   const text = Buffer.from(shown).toString();
   // The order of properties means nothing.
-  const content = text.startsWith("{") ? new Map(Object.entries(JSON.parse(text) as object).sort()) : text;
+  const content = contentType === "" && text.startsWith("{") ? new Map(Object.entries(JSON.parse(text) as object).sort()) : text;
   return [contentType, content, expiresInMs, new Map([...(partsExpireAtMs ?? [])].sort())];
 }
 
@@ -76,8 +77,7 @@ test("a draft shows, and comes to, what the same operations come to one by one",
       const draft = createDraft(other, () => clock.now().wallMs);
       assert.deepEqual(await carryOut(draft.kv, operations), await carryOut(one, operations));
       assert.deepEqual(shownBy(draft.kv), shownBy(one));
-      const batch = draft.operations();
-      if (batch.length > 0) await other.write(batch);
+      assert.ok(await commit(other, { reads: draft.reads(), writes: draft.writes() }));
       assert.deepEqual(shownBy(other), shownBy(one));
     }),
     { numRuns: 300 },

@@ -1,69 +1,94 @@
 /**
- * Commands that read a key and write what comes of it: nothing comes between the two on this node.
+ * Optimistic concurrency control for commands that read and then write.
  *
- * The write demands that the key still holds what was read, which the node judges in the step that carries it out. When it does not, the command begins
- * anew. Changes of one key take turns, so that they seldom meet each other; who they do meet is HTTP, plain writes, and other nodes.
+ * An attempt reads durable state and proposes operations. They are committed on condition that every key it read is unchanged. The node checks that in the
+ * step that applies them, so the check covers every writer: other commands, HTTP, gRPC and peers. After a conflict the attempt is repeated.
  */
 import type { Condition } from "../../../core/data/condition.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
 import { keyOf, type Values } from "../values.ts";
 import { Refused, type Reply } from "../reply.ts";
+import { KeyQueue } from "./key-queue.ts";
 
-/** What is to be written instead, if anything, and what the client is told then. */
+/** What a single-key command writes, if anything, and its reply. */
 export interface Next {
   readonly write?: Omit<KvOperation, "key" | "condition"> | undefined;
   readonly reply: Reply;
 }
 
-export interface Changes {
-  /** `next` may be asked several times. */
-  change(key: Buffer, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply>;
+export interface Attempt<T> {
+  /** What each key held when it was read; undefined for an absent key. Includes every written key. */
+  readonly reads: ReadonlyMap<string, KvValue | undefined>;
+  /** At most one for each key. */
+  readonly writes: readonly KvOperation[];
+  readonly result: T;
 }
 
-/** A plain write that is on its way to the disk is met again until it is there. */
-const PAUSE_MS = 1;
-const TRIES = 2_000;
+export interface Changes {
+  /** Read-modify-write of one key. `next` may be called several times. */
+  change(key: Buffer, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply>;
+  /** Repeats `attempt` until it commits, queued behind other users of `keys`. If it rejects, nothing is written and it is not repeated. */
+  transact<T>(keys: readonly string[], attempt: () => Promise<Attempt<T>>): Promise<T>;
+}
+
+const ATTEMPTS_MAX = 2_000;
 
 export function createChanges(values: Values): Changes {
   const { kv } = values;
-  const last = new Map<string, Promise<unknown>>();
+  const queue = new KeyQueue();
 
-  const carryOut = async (given: Buffer, key: string, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply> => {
-    for (let left = TRIES; left > 0; left--) {
-      const { write, reply } = next(values.get(given), key);
-      if (write === undefined) return reply;
-      // Also what counts as nothing here, such as an empty set.
-      if (await wasWritten(kv, { ...write, key, condition: stillHolds(kv.get(key)) })) return reply;
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  async function transact<T>(declared: readonly string[], attempt: () => Promise<Attempt<T>>): Promise<T> {
+    const keys = new Set(declared);
+    for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
+      const committed = await queue.run([...keys], async () => {
+        const proposal = await attempt();
+        if (await commit(kv, proposal)) return proposal;
+        for (const key of proposal.reads.keys()) keys.add(key);
+        return undefined;
+      });
+      if (committed !== undefined) return committed.result;
     }
-    throw new Refused("BUSY others write to the key all the time; try again");
-  };
+    throw new Refused("BUSY other clients keep changing these keys; try again");
+  }
 
   return {
+    transact,
     change(given, next) {
       const key = keyOf(given);
-      const before = last.get(key);
-      const work = before === undefined ? carryOut(given, key, next) : before.then(() => carryOut(given, key, next));
-      const ended = work.then(ignore, ignore).then(() => {
-        if (last.get(key) === ended) last.delete(key);
+      return transact([key], async () => {
+        const stored = kv.get(key);
+        const { write, reply } = next(values.unlessEmpty(key, stored), key);
+        // A single read is consistent by itself.
+        if (write === undefined) return { reads: new Map(), writes: [], result: reply };
+        return { reads: new Map([[key, stored]]), writes: [{ ...write, key }], result: reply };
       });
-      last.set(key, ended);
-      return work;
     },
   };
 }
 
-function ignore(): void {
-  // The command's own connection hears of it.
+/** Returns false, and writes nothing, if a key has changed since it was read. */
+export async function commit(kv: Kv, { reads, writes }: Omit<Attempt<unknown>, "result">): Promise<boolean> {
+  // A read-only attempt takes effect now, on durable state, and need not wait for the disk.
+  if (writes.length === 0) return [...reads].every(([key, read]) => kv.get(key)?.tag === read?.tag);
+  const written = new Map(writes.map((operation) => [operation.key, operation]));
+  return wasWritten(
+    kv,
+    [...reads].map(([key, read]) => ({ ...(written.get(key) ?? noChange(key)), condition: stillHolds(read) })),
+  );
 }
 
-function stillHolds(held: KvValue | undefined): Condition {
-  return held === undefined ? { kind: "absent" } : { kind: "matching", tags: [held.tag] };
+/** Only carries a condition: a delete removes the values that its author has seen, and this one has seen none. */
+function noChange(key: string): KvOperation {
+  return { key, value: undefined, beside: true };
 }
 
-/** False when the operation's condition was not met. */
-export async function wasWritten(kv: Kv, ...operations: KvOperation[]): Promise<boolean> {
+function stillHolds(read: KvValue | undefined): Condition {
+  return read === undefined ? { kind: "absent" } : { kind: "matching", tags: [read.tag] };
+}
+
+/** False when a condition was not met. */
+export async function wasWritten(kv: Kv, operations: readonly KvOperation[]): Promise<boolean> {
   try {
     await kv.write(operations);
     return true;

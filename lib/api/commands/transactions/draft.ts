@@ -1,6 +1,6 @@
 /**
- * A Kv in which commands may write before anything is written: what they read is what the node holds and they themselves have changed. In the end all of
- * it is one batch, with the demand that the node still holds what was read.
+ * The private workspace of a transaction: a Kv that buffers writes and records reads. Commands see the node's durable state plus their own changes.
+ * Each key is read from the node once, so reads are repeatable.
  */
 import type { Condition } from "../../../core/data/condition.ts";
 import { ConcordError } from "../../../core/errors.ts";
@@ -21,19 +21,33 @@ interface Drafted {
 
 export interface Draft {
   readonly kv: Kv;
-  /** One for each key that was changed. */
-  operations(): KvOperation[];
+  /** What the node held of each key that was read or written. */
+  reads(): Map<string, KvValue | undefined>;
+  /** One operation for each key that was changed. */
+  writes(): KvOperation[];
 }
+
+/** Bounds on the memory that one transaction can hold. */
+const KEYS_MAX = 100_000;
+const BYTES_MAX = 128 * 1024 * 1024;
 
 /** `nowMs`: by the time that all nodes share. */
 export function createDraft(real: Kv, nowMs: () => number): Draft {
   const keys = new Map<string, Drafted>();
   let changes = 0;
+  let bytes = 0;
+
+  const grow = (by: number): void => {
+    if (bytes + by > BYTES_MAX) throw new ConcordError("too-large", `a transaction holds ${BYTES_MAX} bytes of values at most`);
+    bytes += by;
+  };
 
   const at = (key: string): Drafted => {
     let drafted = keys.get(key);
     if (drafted === undefined) {
+      if (keys.size >= KEYS_MAX) throw new ConcordError("too-large", `a transaction uses ${KEYS_MAX} keys at most`);
       const base = real.get(key);
+      grow(base?.value.length ?? 0);
       keys.set(key, (drafted = { base, now: base, operation: undefined }));
     }
     return drafted;
@@ -44,8 +58,11 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
     const drafted = at(given.key);
     const { now } = drafted;
     const isChange = given.touch === true || (given.value === undefined && !isCount(given));
-    if (isChange && now === undefined) return false;
-    drafted.now = valueAfter(now, given, `draft ${++changes}`, nowMs());
+    // A delete with `beside` has seen no value, and so removes none.
+    if (isChange && (now === undefined || given.beside === true)) return false;
+    const after = valueAfter(now, given, `draft ${++changes}`, nowMs());
+    grow((after?.value.length ?? 0) - (now === drafted.base ? 0 : (now?.value.length ?? 0)));
+    drafted.now = after;
     drafted.operation = joined(drafted, given, nowMs());
     return true;
   };
@@ -59,14 +76,15 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
   };
 
   return {
-    kv: { ...real, get: (key) => at(key).now, write },
-    operations: () =>
-      [...keys.values()].flatMap(({ base, operation }) => {
-        if (operation === undefined) return [];
-        const condition: Condition = base === undefined ? { kind: "absent" } : { kind: "matching", tags: [base.tag] };
-        return [{ ...operation, condition }];
-      }),
+    kv: { ...real, get: (key) => at(key).now, write, list: refuseRange, count: refuseRange },
+    reads: () => new Map([...keys].map(([key, { base }]) => [key, base])),
+    writes: () => [...keys.values()].flatMap(({ operation }) => operation ?? []),
   };
+}
+
+/** The commit validates keys, so it would miss a key that has appeared in a range. */
+function refuseRange(): never {
+  throw new ConcordError("invalid", "a transaction cannot read a range of keys");
 }
 
 function valueAfter(now: KvValue | undefined, given: KvOperation, tag: string, nowMs: number): KvValue | undefined {
@@ -83,11 +101,15 @@ function valueAfter(now: KvValue | undefined, given: KvOperation, tag: string, n
 }
 
 /** A field keeps its time while it keeps its value, and when something is added to it. */
-function expiriesAfter(now: KvValue | undefined, { value, partTtlsMs, increments }: KvOperation, nowMs: number): Map<string, number> {
+function expiriesAfter(now: KvValue | undefined, given: KvOperation, nowMs: number): Map<string, number> {
+  const { value, contentType = "", partTtlsMs, increments } = given;
   const expiries = new Map(now?.partsExpireAtMs);
-  const [before, after] = [now, { value }].map((one) => (one?.value === undefined ? undefined : membersOf(textOf(one.value))));
-  if (expiries.size > 0 && increments === undefined)
+  if (expiries.size > 0 && increments === undefined) {
+    const before = membersOf(textOf(now!.value));
+    // Only JSON has fields. Other text may merely look like an object.
+    const after = value === undefined || contentType !== "" ? undefined : membersOf(textOf(value));
     for (const name of expiries.keys()) if (before?.get(name) !== after?.get(name)) expiries.delete(name);
+  }
   for (const [name, ms] of partTtlsMs ?? []) {
     if (ms === undefined) expiries.delete(name);
     else expiries.set(name, nowMs + ms);
@@ -108,9 +130,8 @@ function countedUp(now: KvValue | undefined, by: number | string): string {
 }
 
 function fieldsAfter(now: KvValue | undefined, increments: Increments): string {
-  const fields = now === undefined ? new Map<string, string>() : membersOf(textOf(now.value));
-  if (fields === undefined || (now !== undefined && now.contentType !== ""))
-    throw new ConcordError("invalid", "the key holds something else than an object");
+  const fields = now === undefined ? new Map<string, string>() : now.contentType === "" ? membersOf(textOf(now.value)) : undefined;
+  if (fields === undefined) throw new ConcordError("invalid", "the key holds something else than an object");
   for (const [name, by] of increments) {
     const held = decimalOf(lettersOf(fields.get(name) ?? "0"));
     if (held === undefined) throw new ConcordError("invalid", `the property ${name} is no number`);

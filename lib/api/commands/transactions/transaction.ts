@@ -1,17 +1,16 @@
 /**
- * MULTI and EXEC: commands that are carried out together or not at all, and between which nothing else comes, on the node that is asked. Other nodes
- * may show a part of it for a moment.
- *
- * They become one batch (together.ts).
+ * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction on this node (atomic.ts); other nodes may briefly
+ * show a part of it.
  */
-import type { Command, Store } from "../command.ts";
-import { OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
+import { keysOf, type Command, type Store } from "../command.ts";
+import { NULL_ARRAY, OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
 import { runTogether } from "./atomic.ts";
 import { keyOf } from "../values.ts";
 
 interface Queued {
   readonly command: Pick<Command, "run">;
   readonly given: readonly Buffer[];
+  readonly keys: readonly Buffer[];
 }
 
 const QUEUED = new Status("QUEUED");
@@ -40,10 +39,11 @@ export class Transaction {
     return OK;
   }
 
-  queue(command: Pick<Command, "run">, given: readonly Buffer[]): Reply {
+  queue(command: Pick<Command, "name" | "keys" | "run">, given: readonly Buffer[]): Reply {
     if (this.#queue!.length >= QUEUED_MAX) throw new Refused(`ERR a transaction has ${QUEUED_MAX} commands at most`);
     // The packets that they came in would be kept with them.
-    this.#queue!.push({ command, given: given.map((one) => Buffer.from(one)) });
+    const copies = given.map((one) => Buffer.from(one));
+    this.#queue!.push({ command, given: copies, keys: keysOf(command, copies) });
     return QUEUED;
   }
 
@@ -77,11 +77,11 @@ export class Transaction {
     const [isBroken, watched] = [this.#isBroken, [...this.#watched]];
     this.#end();
     if (isBroken) throw new Refused("EXECABORT Transaction discarded because of previous errors.");
-    return runTogether(this.#store, async (store) => {
-      // Also when it is run anew.
-      if (watched.some(([key, tag]) => this.#tagOf(key) !== tag)) return null;
-      return runAll(queue, store);
-    });
+    const keys = [...watched.map(([key]) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
+    // Watched keys are read through the draft, so that the commit validates them too.
+    const body = async (draft: Store): Promise<Reply> =>
+      watched.some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag) ? NULL_ARRAY : runAll(queue, draft);
+    return runTogether(this.#store, body, keys);
   }
 
   #tagOf(key: string): string | undefined {
