@@ -2,7 +2,6 @@
  * What a command answers, and its bytes in both versions of the protocol: RESP2, which every client speaks, and RESP3, which a client asks for with
  * HELLO 3 and which has forms of its own for nothing, for maps and for sets.
  */
-import { Memory } from "../../core/data/byte-views.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 
 /** Letters without a length, such as OK. */
@@ -82,20 +81,15 @@ export function refusedBy(error: unknown): Refused | undefined {
 }
 
 /** One for all connections. What large answers make it grow to is given back. */
-const kept = new Memory(Buffer.allocUnsafeSlow(512 * 1024));
-let scratch = kept.bytes;
+const kept = Buffer.allocUnsafeSlow(512 * 1024);
+let scratch = kept;
 let at = 0;
 
 export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Buffer {
-  return Buffer.from(encodeForNow(replies, protocol));
-}
-
-/** The same in memory that the next call writes over. */
-export function encodeForNow(replies: readonly Reply[], protocol: Protocol): Buffer {
   at = 0;
   for (const reply of replies) write(reply, protocol);
-  const bytes = scratch === kept.bytes ? kept.view(0, at) : scratch.subarray(0, at);
-  scratch = kept.bytes;
+  const bytes = Buffer.from(scratch.subarray(0, at));
+  scratch = kept;
   return bytes;
 }
 

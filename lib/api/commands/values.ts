@@ -29,8 +29,6 @@ export interface Values {
   policyOf(key: string): PolicyName;
   /** What is to be written for a string. */
   stringAt(key: Buffer, bytes: Buffer): StringWrite;
-  /** The same when the key is text already. */
-  stringFor(key: string, bytes: Buffer): StringWrite;
 }
 
 export type StringWrite = Pick<KvOperation, "key" | "value" | "contentType" | "validated">;
@@ -61,7 +59,6 @@ export function createValues(kv: Kv, policies: Policies): Values {
 
   return {
     kv,
-    stringFor,
     stringAt: (given, bytes) => stringFor(keyOf(given), bytes),
     on: (other) => createValues(other, policies),
     policyOf,

@@ -5,21 +5,17 @@
  * command that reads begins when the writes before it are durable, and sees them.
  */
 import type { Socket } from "node:net";
-import type { KvOperation, PlainReads } from "../../core/interface/kv.ts";
 import type { Log } from "../../core/ports.ts";
 import type { Channels, Listener, Subscriptions } from "./channels.ts";
 import { checkCount, type Command, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
-import { createDirectWrite } from "./direct-socket.ts";
-import type { GatheredWrites, Run } from "./gathered.ts";
 import type { KeyEvents } from "./key-events.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { whyUnknown } from "../commands/unsupported.ts";
-import { encodeForNow, OK, Refused, refusedBy, type Protocol, type Reply } from "../commands/reply.ts";
+import { encodeReplies, Refused, refusedBy, type Protocol, type Reply } from "../commands/reply.ts";
 import { SESSION_COMMANDS, type AboutNode, type Session, type SessionCommand } from "./session.ts";
 import { effectOf } from "../commands/strings.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
-import { bytesOf } from "../commands/values.ts";
 import { createWritten, type Written } from "./wait.ts";
 
 export type Role = "metrics" | "ro" | "rw";
@@ -50,9 +46,6 @@ export interface CommandCounts {
 export interface ConnectionDeps {
   readonly counts: CommandCounts;
   readonly store: Store;
-  readonly reads: PlainReads;
-  /** Of all connections. */
-  readonly writes: GatheredWrites;
   /** Undefined lets everybody in. */
   readonly access: ConnectionAccess | undefined;
   /** Clients wait here until the node has met its peers. */
@@ -62,10 +55,9 @@ export interface ConnectionDeps {
   readonly limits: ReaderLimits;
 }
 
-/** An answer that waits for its turn, or those of several plain writes. Without a reply it is still being made. */
+/** A slot in the queue of replies; undefined while its command is running. */
 interface Place {
   reply: Reply | undefined;
-  readonly run: Run | undefined;
 }
 
 const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMANDS.map((command) => [command.name, command]));
@@ -103,7 +95,6 @@ export class Connection implements Session, Listener {
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;
-  readonly #write: (bytes: Buffer) => void;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
   readonly #written: Written;
@@ -114,8 +105,6 @@ export class Connection implements Session, Listener {
   #replies: Reply[] = [];
   #replyBytes = 0;
   readonly #places: Place[] = [];
-  /** How many plain writes wait in them. */
-  #gathered = 0;
   /** Read, and begins when nothing before it is under way. */
   #next: readonly Buffer[] | undefined;
   /** The command under way is to be over before the next begins. */
@@ -128,7 +117,6 @@ export class Connection implements Session, Listener {
   constructor(id: number, socket: Socket, deps: ConnectionDeps) {
     this.id = id;
     this.#socket = socket;
-    this.#write = createDirectWrite(socket);
     this.#deps = deps;
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
@@ -261,14 +249,12 @@ export class Connection implements Session, Listener {
     let untilMs = Infinity;
     for (let begun = 1; !this.#isEnding; begun++) {
       if (this.#mustWait()) return true;
-      if (!this.#beginPlain()) {
-        const given = this.#next ?? this.#read();
-        this.#next = undefined;
-        if (given === undefined) return false;
-        if (!this.#begin(given)) {
-          this.#next = given;
-          return true;
-        }
+      const given = this.#next ?? this.#read();
+      this.#next = undefined;
+      if (given === undefined) return false;
+      if (!this.#begin(given)) {
+        this.#next = given;
+        return true;
       }
       // Most packets hold one command: for those the clock is not read.
       if (begun === 2) untilMs = performance.now() + SLICE_MS;
@@ -282,44 +268,8 @@ export class Connection implements Session, Listener {
 
   #mustWait(): boolean {
     if (this.#replyBytes > REPLY_BYTES_MAX) this.#flush();
-    return this.#isAlone || this.#places.length + this.#gathered >= PLACES_MAX || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
+    return this.#isAlone || this.#places.length >= PLACES_MAX || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
   }
-
-  /** Begins the next command if it is a plain GET or SET, as nearly all are. */
-  #beginPlain(): boolean {
-    if (this.#next !== undefined || this.transaction.isOpen || this.subscriptions.count > 0) return false;
-    const plain = this.#reader.nextPlain(this.#places.length === 0);
-    if (plain === undefined) return false;
-    const { counts, reads, store } = this.#deps;
-    const { key, value } = this.#reader;
-    try {
-      if (plain === "GET") {
-        counts.read++;
-        this.#checkRole("read");
-        const ahead = this.#reader.getsAhead();
-        if (ahead.length > 1) reads.expect(ahead);
-        const bytes = reads.plain(key);
-        this.#send(bytes === undefined ? valueOf(store, key) : bytes);
-      } else {
-        counts.write++;
-        this.#checkRole("write");
-        this.#written.noteKey(key);
-        this.#gather(store.values.stringFor(key, value));
-      }
-    } catch (error) {
-      this.#answer(this.#refusal(error));
-    }
-    return true;
-  }
-
-  #gather(operation: KvOperation): void {
-    const last = this.#places[this.#places.length - 1]?.run;
-    const run = this.#deps.writes.add(operation, last, this.#onGathered);
-    if (run !== last) this.#places.push({ reply: undefined, run });
-    this.#gathered++;
-  }
-
-  readonly #onGathered = (): void => this.#sendReady();
 
   #read(): readonly Buffer[] | undefined {
     try {
@@ -346,8 +296,6 @@ export class Connection implements Session, Listener {
     }
     const effect = command === undefined ? "read" : effectOf(command, given);
     if (effect !== "write" && this.#places.length > 0) return false;
-    // What was sent before is to reach the node before.
-    if (effect === "write" && this.#gathered > 0) this.#deps.writes.send();
     try {
       const reply = command === undefined ? this.#runForSession(name, given) : this.#run(command, given);
       if (!(reply instanceof Promise)) this.#answer(reply);
@@ -423,12 +371,12 @@ export class Connection implements Session, Listener {
   }
 
   #answer(reply: Reply): void {
-    if (this.#places.length > 0) this.#places.push({ reply, run: undefined });
+    if (this.#places.length > 0) this.#places.push({ reply });
     else this.#send(reply);
   }
 
   #await(work: Promise<Reply>, isAlone: boolean): void {
-    const place: Place = { reply: undefined, run: undefined };
+    const place: Place = { reply: undefined };
     this.#places.push(place);
     this.#isAlone = isAlone;
     const onReply = (reply: Reply): void => {
@@ -446,18 +394,12 @@ export class Connection implements Session, Listener {
     this.#isScheduled = false;
     let ready = 0;
     for (; ready < this.#places.length; ready++) {
-      const { reply, run } = this.#places[ready]!;
-      if (run === undefined ? reply === undefined : !run.isDone) break;
-      if (run === undefined) this.#send(reply!);
-      else this.#sendRun(run);
+      const { reply } = this.#places[ready]!;
+      if (reply === undefined) break;
+      this.#send(reply);
     }
     this.#places.splice(0, ready);
     this.#work();
-  }
-
-  #sendRun({ count, refusals }: Run): void {
-    this.#gathered -= count;
-    for (let at = 0; at < count; at++) this.#send(refusals?.[at] === undefined ? OK : this.#refusal(refusals[at]));
   }
 
   #send(reply: Reply): void {
@@ -467,10 +409,10 @@ export class Connection implements Session, Listener {
 
   #flush(): void {
     if (this.#replies.length === 0) return;
-    const bytes = encodeForNow(this.#replies, this.protocol);
+    const bytes = encodeReplies(this.#replies, this.protocol);
     this.#replies = [];
     this.#replyBytes = 0;
-    this.#write(bytes);
+    if (this.#socket.writable) this.#socket.write(bytes);
   }
 
   #refusal(error: unknown): Refused {
@@ -481,11 +423,6 @@ export class Connection implements Session, Listener {
     this.#deps.log.write("error", `a command failed in a way that it should not: ${text}`);
     return INTERNAL;
   }
-}
-
-function valueOf({ values }: Store, key: string): Uint8Array | null {
-  const held = values.kv.get(key);
-  return held === undefined ? null : bytesOf(held);
 }
 
 /** A token for metrics is nothing here. */

@@ -4,9 +4,6 @@
  * Each byte is looked at once: of a command that has come in part, what was read is kept, and a long argument is put together when its last byte
  * is there. Arguments are views of the packets and are not to be changed.
  */
-import { partOf } from "../../core/data/byte-views.ts";
-import { uint32At } from "../../core/data/bytes.ts";
-import { EXPECTED_KEYS } from "../../core/ports.ts";
 import { Refused } from "../commands/reply.ts";
 
 export interface ReaderLimits {
@@ -23,7 +20,6 @@ const LINE_BYTES_MAX = 64 * 1024;
 const [CR, LF, STAR, DOLLAR] = [0x0d, 0x0a, 0x2a, 0x24];
 
 const NOTHING = Buffer.alloc(0);
-const NO_KEYS: readonly string[] = [];
 
 export class CommandReader {
   /** May change between two commands: a client that has shown its token may send more. */
@@ -40,14 +36,6 @@ export class CommandReader {
   /** Of the argument under way; -1 before its length was read. */
   #length = -1;
   #bytes = 0;
-
-  /** Of the last GET or SET that `nextPlain` has found. */
-  key = "";
-  value: Buffer = NOTHING;
-  /** The keys of the GETs that `getsAhead` has found, where each of them ends, and how many were read since. */
-  #keysAhead: readonly string[] = NO_KEYS;
-  readonly #endsAhead: number[] = [];
-  #takenAhead = 0;
 
   constructor(limits: ReaderLimits) {
     this.limits = limits;
@@ -70,60 +58,10 @@ export class CommandReader {
 
   /** The next command, its name first; undefined until more has come. Throws Refused when the rest cannot be understood either. */
   next(): readonly Buffer[] | undefined {
-    this.#keysAhead = NO_KEYS;
     for (;;) {
       const command = this.#read();
       if (command !== undefined || !this.#join()) return command;
     }
-  }
-
-  /**
-   * Nearly all that comes is `GET key` and `SET key value`. When one of them stands here as a whole, with a key of ASCII, it is read without the pieces that
-   * other commands are made of. Undefined for everything else, of which nothing is read then.
-   * `mayRead`: a GET may be carried out now.
-   */
-  nextPlain(mayRead: boolean): "GET" | "SET" | undefined {
-    if (this.#takenAhead >= this.#keysAhead.length) return this.#readPlain(mayRead, true);
-    if (!mayRead) return undefined;
-    this.key = this.#keysAhead[this.#takenAhead]!;
-    this.#at = this.#endsAhead[this.#takenAhead++]!;
-    return "GET";
-  }
-
-  /** The keys of the plain GETs that come next, each of them once. `nextPlain` gives them all the same. */
-  getsAhead(): readonly string[] {
-    if (this.#at === this.#buffer.length || this.#takenAhead < this.#keysAhead.length) return NO_KEYS;
-    const { key } = this;
-    const at = this.#at;
-    const keys: string[] = [];
-    while (keys.length < EXPECTED_KEYS && this.#readPlain(true, false) !== undefined) this.#endsAhead[keys.push(this.key) - 1] = this.#at;
-    this.key = key;
-    this.#at = at;
-    this.#takenAhead = 0;
-    return (this.#keysAhead = keys);
-  }
-
-  #readPlain(mayRead: boolean, mayWrite: boolean): "GET" | "SET" | undefined {
-    const buffer = this.#buffer;
-    if (this.#argumentsLeft > 0 || this.#at + BEGINNING_BYTES > buffer.length) return undefined;
-    const plain = buffer[this.#at + 1] === 0x32 ? "GET" : "SET";
-    if (!(plain === "GET" ? mayRead : mayWrite)) return undefined;
-    if (!begins(buffer, this.#at, plain === "GET" ? GET_BEGINS : SET_BEGINS)) return undefined;
-    let at = this.#at + BEGINNING_BYTES;
-    let end = endOfPlain(buffer, at);
-    if (end < 0 || end - plainStart > KEY_BYTES_MAX) return undefined;
-    for (let i = plainStart; i < end; i++) if (buffer[i]! > 0x7f) return undefined;
-    const keyStart = plainStart;
-    const keyEnd = end;
-    if (plain === "SET") {
-      at = end + 2;
-      end = buffer[at] === DOLLAR ? endOfPlain(buffer, at + 1) : -1;
-      if (end < 0 || end - keyStart > this.limits.bytesMax) return undefined;
-      this.value = partOf(buffer, plainStart, end);
-    }
-    this.key = buffer.toString("latin1", keyStart, keyEnd);
-    this.#at = end + 2;
-    return plain;
   }
 
   /** Takes up what has come since, if that is enough. */
@@ -220,50 +158,6 @@ export class CommandReader {
     this.#neededBytes = bytes;
     return undefined;
   }
-}
-
-/** How both begin, as three words; a line feed and the `$` of the key follow. */
-const GET_BEGINS = wordsIn("*2\r\n$3\r\nget\r");
-const SET_BEGINS = wordsIn("*3\r\n$3\r\nset\r");
-const BEGINNING_BYTES = 14;
-
-function wordsIn(text: string): readonly number[] {
-  return [0, 4, 8].map((at) => uint32At(Buffer.from(text), at));
-}
-
-/** Longer ones are refused where all commands are. */
-const KEY_BYTES_MAX = 512;
-
-/** The name may be in any case of letters. */
-function begins(buffer: Buffer, at: number, words: readonly number[]): boolean {
-  const isNamed = (uint32At(buffer, at + 8) | SMALL_LETTERS) === words[2];
-  return (
-    isNamed &&
-    uint32At(buffer, at) === words[0] &&
-    uint32At(buffer, at + 4) === words[1] &&
-    buffer[at + 12] === LF &&
-    buffer[at + 13] === DOLLAR
-  );
-}
-
-const SMALL_LETTERS = 0x202020;
-
-/** Where the argument begins that `endOfPlain` has found. */
-let plainStart = 0;
-
-/** The end of the argument whose length stands at `at`; -1 when it is not there as a whole, or not as it should be. */
-function endOfPlain(buffer: Buffer, at: number): number {
-  let length = 0;
-  let here = at;
-  for (; here < at + 8; here++) {
-    const digit = buffer[here]! - 0x30;
-    if (!(digit >= 0 && digit <= 9)) break;
-    length = length * 10 + digit;
-  }
-  if (here === at || buffer[here] !== CR || buffer[here + 1] !== LF) return -1;
-  plainStart = here + 2;
-  const end = plainStart + length;
-  return buffer[end] === CR && buffer[end + 1] === LF ? end : -1;
 }
 
 function tooLarge(problem: string): Refused {

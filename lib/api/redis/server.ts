@@ -4,18 +4,14 @@
  */
 import type { Socket } from "node:net";
 import { takeFromHttp } from "../../net/listener/hand-off.ts";
-import type { PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
-import { readDirectly } from "./direct-socket.ts";
 import { firstOfRedis } from "./listener.ts";
-import { createGatheredWrites } from "./gathered.ts";
 import { SESSION_COMMANDS, type AboutCommand, type AboutNode } from "./session.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
   readonly about: Pick<AboutNode, "version" | "port" | "isDurable">;
   readonly valueBytesMax: number;
-  readonly kv: PlainReads & SeparateWrites;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
 }
@@ -35,26 +31,17 @@ const CONNECTIONS_MAX = 900;
 const COMMAND_BYTES_MAX = 10 * 1024 * 1024;
 const ARGUMENTS_MAX = 100_000;
 
-const LOOK_EVERY_MS = 1_000;
-
-/** Without a byte taken of an answer, or brought of a command that has begun; and to show a token. */
-const STALLED_LOOKS = 10;
+/** How long a client may make no progress in the middle of a command or a reply, or before it has authenticated. */
+const STALLED_MS = 10_000;
 
 /** What is under way when the node stops has this long. */
 const LAST_ANSWER_MS = 6_000;
-
-interface Watched {
-  readonly connection: Connection;
-  /** Bytes that came and went until the last look. */
-  moved: number;
-  looks: number;
-}
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
   const { store, access, gate, log, stopping, valueBytesMax } = deps;
   const { kv } = store.values;
   const startedMs = performance.now();
-  const sockets = new Map<Socket, Watched>();
+  const sockets = new Map<Socket, Connection>();
   const about: AboutNode = {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,
@@ -65,28 +52,11 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   };
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
-  const connectionDeps: ConnectionDeps = {
-    counts,
-    store,
-    reads: deps.kv,
-    writes: createGatheredWrites(deps.kv),
-    access,
-    gate,
-    about,
-    log,
-    limits,
-  };
+  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits };
   let lastId = 0;
-  let timer: NodeJS.Timeout | undefined;
 
-  const forget = (socket: Socket): void => {
-    sockets.delete(socket);
-    if (sockets.size > 0) return;
-    clearInterval(timer);
-    timer = undefined;
-  };
   stopping.addEventListener("abort", () => {
-    for (const { connection } of sockets.values()) connection.end();
+    for (const connection of sockets.values()) connection.end();
     setTimeout(() => cutAll(sockets), LAST_ANSWER_MS).unref();
   });
 
@@ -103,16 +73,20 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
         return true;
       }
       const connection = new Connection(++lastId, socket, connectionDeps);
-      sockets.set(socket, { connection, moved: 0, looks: 0 });
-      timer ??= setInterval(() => look(sockets), LOOK_EVERY_MS);
-      socket.on("close", () => forget(socket));
+      sockets.set(socket, connection);
+      socket.on("close", () => sockets.delete(socket));
+      socket.setTimeout(STALLED_MS);
+      socket.on("timeout", () => {
+        // An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer.
+        if (socket.writableLength > 0 || connection.isStranger || connection.isStalled) socket.destroy();
+      });
       socket.on("end", () => connection.finish());
-      readDirectly(socket, (more) => connection.take(more));
+      socket.on("data", (more: Buffer) => connection.take(more));
       connection.take(packet);
       return true;
     },
     lookAgain() {
-      for (const { connection } of sockets.values()) connection.lookAgain();
+      for (const connection of sockets.values()) connection.lookAgain();
     },
     get connections() {
       return sockets.size;
@@ -120,28 +94,6 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   };
 }
 
-function look(sockets: ReadonlyMap<Socket, Watched>): void {
-  for (const [socket, watched] of sockets) {
-    const { connection } = watched;
-    const moved = socket.bytesRead + bytesTakenOf(socket);
-    // What the node itself is at work on has its own deadlines.
-    const waits = socket.writableLength > 0 || connection.isStranger || connection.isStalled;
-    if (moved !== watched.moved || !waits) Object.assign(watched, { moved, looks: 0 });
-    else if (++watched.looks >= STALLED_LOOKS) socket.destroy();
-  }
-}
-
-interface Handle {
-  /** Bytes that the system has not taken yet. */
-  readonly writeQueueSize?: number;
-}
-
-/** `bytesWritten` counts a large answer when it is begun. */
-function bytesTakenOf(socket: Socket): number {
-  const { _handle: handle } = socket as Socket & { readonly _handle?: Handle | null };
-  return socket.bytesWritten - (handle?.writeQueueSize ?? 0);
-}
-
-function cutAll(sockets: ReadonlyMap<Socket, Watched>): void {
+function cutAll(sockets: ReadonlyMap<Socket, Connection>): void {
   for (const socket of sockets.keys()) socket.destroy();
 }

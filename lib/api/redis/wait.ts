@@ -1,10 +1,9 @@
 /** WAIT: on how many other nodes are the writes that came by this connection? */
 import type { Kv } from "../../core/interface/kv.ts";
-import type { Command } from "../commands/command.ts";
+import { keysOf, type Command } from "../commands/command.ts";
 import { Refused } from "../commands/reply.ts";
 
 export interface Written {
-  noteKey(key: string): void;
   note(command: Command, given: readonly Buffer[]): void;
   /** Resolves when so many peers hold it all, or with how many do when the time is over; 0 milliseconds are no limit, as with Redis. */
   waitFor(peers: number, timeoutMs: number): Promise<number>;
@@ -32,14 +31,9 @@ export function createWritten(kv: Kv): Written {
   };
 
   return {
-    noteKey(key) {
-      if (keys.size <= KEYS_MAX) keys.add(key);
-    },
-
-    note({ keys: [first, last, step] }, given) {
-      if (first === 0 || keys.size > KEYS_MAX) return;
-      const end = last < 0 ? given.length : last;
-      for (let at = first - 1; at < end && keys.size <= KEYS_MAX; at += step) keys.add(given[at]!.toString("utf8"));
+    note(command, given) {
+      if (keys.size > KEYS_MAX) return;
+      for (const key of keysOf(command, given)) if (keys.size <= KEYS_MAX) keys.add(key.toString("utf8"));
     },
 
     async waitFor(peers, timeoutMs) {

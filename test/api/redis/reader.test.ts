@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { CommandReader } from "../../../lib/api/redis/reader.ts";
 import { Refused } from "../../../lib/api/commands/reply.ts";
-import { anyCharacter, holds } from "../../support/property.ts";
+import { holds } from "../../support/property.ts";
 
 const LIMITS = { argumentsMax: 100, bytesMax: 10_000 };
 
@@ -45,39 +45,6 @@ test("any bytes, cut anywhere, come out as they were sent", (t) => {
       const packets = cut(Buffer.concat(commands.map(encode)), where);
       const expected = commands.map((given) => given.map((bytes) => Buffer.from(bytes).toString("hex")));
       assert.deepEqual(readAll(packets), { commands: expected, problem: undefined });
-    }),
-  );
-});
-
-test("plain reads and writes that are taken at a glance are those that would have come", (t) => {
-  const name = fc.constantFrom("GET", "get", "SET", "Set", "DEL", "SETX");
-  const text = fc.oneof(fc.string({ maxLength: 12, unit: anyCharacter }), fc.string({ minLength: 500, maxLength: 600 }));
-  const get = fc.tuple(fc.constant("GET"), fc.tuple(fc.string({ maxLength: 3 })));
-  const command = fc.oneof(fc.tuple(name, fc.array(text, { maxLength: 3 })), get);
-  holds(
-    t,
-    fc.property(fc.array(command, { maxLength: 10 }), places, fc.boolean(), (given, where, mayRead) => {
-      const commands = given.map(([first, rest]) => [first, ...rest].map((one) => Buffer.from(one, "utf8")));
-      const reader = new CommandReader(LIMITS);
-      const found: string[][] = [];
-      const expected: (readonly [at: number, key: string])[] = [];
-      for (const packet of cut(Buffer.concat(commands.map(encode)), where)) {
-        reader.push(packet);
-        for (;;) {
-          const plain = reader.nextPlain(mayRead);
-          if (plain === "GET") assert(mayRead);
-          if (plain !== undefined) expected.push(...reader.getsAhead().map((ahead, i) => [found.length + 1 + i, ahead] as const));
-          const { key, value } = reader;
-          const next = plain === undefined ? reader.next()?.map(String) : plain === "GET" ? [plain, key] : [plain, key, String(value)];
-          if (next === undefined) break;
-          found.push([next[0]!.toUpperCase(), ...next.slice(1)]);
-        }
-      }
-      assert.deepEqual(
-        found,
-        commands.map(([first, ...rest]) => [String(first).toUpperCase(), ...rest.map(String)]),
-      );
-      for (const [at, key] of expected) assert.deepEqual(found[at], ["GET", key]);
     }),
   );
 });
