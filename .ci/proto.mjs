@@ -29,7 +29,7 @@ for (const name of readdirSync(generated)) {
   const head = `/** Messages and services of ${name.replace("_pb.ts", ".proto")}, made by \`npm run proto\`: change them there. */\n`;
   writeFileSync(path, head + withoutEnums(readFileSync(path, "utf8")).replace("/* eslint-disable */\n", ""));
 }
-run("npx", ["prettier", "--write", "--log-level", "warn", generated]);
+run("npx", ["oxfmt", generated]);
 
 function run(command, given) {
   const { status } = spawnSync(command, given, { cwd: folder, stdio: "inherit" });

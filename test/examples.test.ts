@@ -5,16 +5,16 @@ import { transform } from "esbuild";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
 import { cloneFor, readText, testPage } from "./examples/test-lesson.ts";
-import { MAIN, PACKAGE_URL } from "./support/launch.ts";
+import { MAIN, moduleUrl } from "./support/launch.ts";
 
 testPage("README.md", { section: "A session", compiles: true });
 
 test("each page with commands has a test file, which runs it", (t) => {
-  const folders = readdirSync(new URL("../examples", import.meta.url)).filter((name) => !name.includes("."));
+  const folders = readdirSync("examples").filter((name) => !name.includes("."));
   const names = folders.filter((name) => parseLesson(readText(`examples/${name}/README.md`)).length > 0);
   t.true(names.length >= 15);
   const isRun = (name: string): boolean =>
-    existsSync(new URL(`examples/${name}.test.ts`, import.meta.url)) &&
+    existsSync(`test/examples/${name}.test.ts`) &&
     [`testLesson("${name}"`, `testPage("examples/${name}/README.md"`].some((call) =>
       readText(`test/examples/${name}.test.ts`).includes(call),
     );
@@ -32,11 +32,11 @@ function programIn(name: string, clone: Clone): string {
   const program = new RegExp(`\`\`\`ts ${name}\n([^]*?)\`\`\``).exec(programs)?.[1] ?? "";
   const local = program.replace(
     /from "concord\/(client|keyv|unstorage)"/g,
-    (_, part: string) => `from "./lib/${part === "client" ? "connect/connect" : `adapters/${part}`}.ts"`,
+    (_, part: string) => `from "${moduleUrl(`lib/client/${part === "client" ? "sdk/connect" : `adapters/${part}`}.ts`)}"`,
   );
   return [8001, 8002, 8003, 3000]
     .reduce((text, port, i) => text.replaceAll(String(port), String(clone.firstPort + i)), local)
-    .replace('from "concord"', `from "${PACKAGE_URL}"`);
+    .replace('from "concord"', `from "${moduleUrl("lib/index.ts")}"`);
 }
 
 test.serial("the pages: the programs that run a node, connect to one, embed one, and use the adapters", async (t) => {

@@ -1,11 +1,10 @@
 /** The pages are found by their links: each one between them, and each path that they name, leads to something that is there. */
 import { existsSync, statSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { posix } from "node:path";
 import test from "ava";
+import { ROOT as root } from "./support/launch.ts";
 import { listFiles, readText, readTopLevel } from "./tidy/tree.ts";
 
-const root = fileURLToPath(new URL("..", import.meta.url));
 const pages = ["README.md", ...["cmd", "lib", "test", "examples"].flatMap(listFiles).filter((path) => path.endsWith("/README.md"))];
 
 test("every relative link leads to a file and a heading that exist", (t) => {

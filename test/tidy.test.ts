@@ -63,7 +63,7 @@ test("imports: all their forms are seen", (t) => {
   const source = plant(
     "lib/core/a.ts",
     'import { b } from "./b.ts";',
-    'import type { C } from "../repair/c.ts";',
+    'import type { C } from "../cluster/repair/c.ts";',
     'export * from "./d.ts";',
     'type E = import("./e.ts").E;',
     'const f = await import("node:fs");',
@@ -75,7 +75,7 @@ test("imports: all their forms are seen", (t) => {
     importsOf(source).map(({ specifier, path, typeOnly, line }) => [specifier, path, typeOnly, line]),
     [
       ["./b.ts", "lib/core/b.ts", false, 1],
-      ["../repair/c.ts", "lib/repair/c.ts", true, 2],
+      ["../cluster/repair/c.ts", "lib/cluster/repair/c.ts", true, 2],
       ["./d.ts", "lib/core/d.ts", false, 3],
       ["./e.ts", "lib/core/e.ts", true, 4],
       ["node:fs", undefined, false, 5],
@@ -85,25 +85,29 @@ test("imports: all their forms are seen", (t) => {
 });
 
 const refusedImports: readonly (readonly [path: string, code: string, message: RegExp])[] = [
-  ["lib/core/a.ts", 'import "../repair/delta.ts";', /^core may not import lib\/repair\/delta\.ts: it may import core itself$/],
-  ["lib/core/a.ts", 'import type { X } from "../node.ts";', /^core may not import lib\/node\.ts/],
+  [
+    "lib/core/a.ts",
+    'import "../cluster/repair/delta.ts";',
+    /^core may not import lib\/cluster\/repair\/delta\.ts: it may import core itself$/,
+  ],
+  ["lib/core/a.ts", 'import type { X } from "../cluster/node/node.ts";', /^core may not import lib\/cluster\/node\/node\.ts/],
   ["lib/core/a.ts", 'import "node:crypto";', /only through the ports/],
   ["lib/core/data/digest.ts", 'import "node:fs";', /only through the ports/],
   ["lib/core/codec.ts", 'import "object-hash";', /only lib\/core\/data\/digest\.ts may import/],
-  ["lib/repair/a.ts", 'import "../peers/member.ts";', /^repair may not import/],
-  ["lib/peers/a.ts", 'import "../repair/push.ts";', /^peers may not import/],
-  ["lib/replica.ts", 'import "./node.ts";', /^replica may not import/],
-  ["lib/node.ts", 'import "./storage/memory.ts";', /^node may not import/],
+  ["lib/cluster/repair/a.ts", 'import "../membership/member.ts";', /^cluster\/repair may not import/],
+  ["lib/cluster/membership/a.ts", 'import "../repair/push.ts";', /^cluster\/membership may not import/],
+  ["lib/cluster/replica/a.ts", 'import "../node/node.ts";', /^cluster\/replica may not import/],
+  ["lib/cluster/node/a.ts", 'import "../../storage/memory.ts";', /^cluster\/node may not import/],
   ["lib/storage/a.ts", 'import "../transport/http.ts";', /^storage may not import/],
-  ["lib/storage/memory.ts", 'import "lmdb";', /only lib\/storage\/lmdb\.ts may import/],
+  ["lib/storage/memory.ts", 'import "lmdb";', /only lib\/storage\/lmdb\/lmdb\.ts may import/],
   ["lib/storage/lmdb.ts", 'import "fs";', /write node:fs/],
-  ["lib/api/kv.ts", 'import "@peculiar/x509/build";', /^imports @peculiar\/x509, which only lib\/auth\/certificates\.ts/],
-  ["lib/api/kv.ts", 'import "../replica.ts";', /^api may not import/],
-  ["lib/serve.ts", 'import "./sim/cluster.ts";', /^serve may not import/],
+  ["lib/api/http/kv.ts", 'import "@peculiar/x509/build";', /^imports @peculiar\/x509, which only lib\/net\/auth\/certificates\.ts/],
+  ["lib/api/http/kv.ts", 'import "../../cluster/replica/replica.ts";', /^api\/http may not import/],
+  ["lib/server/a.ts", 'import "../sim/cluster.ts";', /^server may not import/],
   ["lib/index.ts", 'export * from "./sim/cluster.ts";', /^index may not import/],
   ["lib/sim/a.ts", 'import "../storage/memory.ts";', /^sim may not import/],
-  ["lib/sim/a.ts", 'import { x } from "../repair/delta.ts";', /^sim may not import/],
-  ["lib/connect/a.ts", 'import "left-pad";', /no home/],
+  ["lib/sim/a.ts", 'import { x } from "../cluster/repair/delta.ts";', /^sim may not import/],
+  ["lib/client/sdk/a.ts", 'import "left-pad";', /no home/],
   ["cmd/kv.ts", 'import "../lib/core/kv.ts";', /^cmd may not import lib\/core\/kv\.ts: .*lib\/core\/errors\.ts/],
   ["cmd/kv.ts", 'import "../test/tidy/tree.ts";', /^cmd may not import/],
   ["lib/extras/a.ts", "", /belongs to no layer/],
@@ -120,12 +124,12 @@ for (const [path, code, message] of refusedImports) {
 test("imports: what the table allows is not refused", (t) => {
   const sources = [
     plant("lib/core/data/digest.ts", 'import "node:crypto"; import "object-hash"; import "./dot.ts";'),
-    plant("lib/replica.ts", 'import "./core/dot.ts"; import "./repair/delta.ts"; import "./peers/member.ts";'),
-    plant("lib/node.ts", 'import "./replica.ts"; import "./core/ports.ts";'),
-    plant("lib/storage/lmdb.ts", 'import "lmdb"; import "node:fs"; import "../core/ports.ts";'),
-    plant("lib/api/mounted.ts", 'import "hono/cors"; import "../core/kv.ts";'),
-    plant("lib/sim/cluster.ts", 'import "../node.ts"; import type { X } from "../repair/delta.ts";'),
-    plant("cmd/serve.ts", 'import "citty"; import "../lib/serve.ts"; import "../lib/core/errors.ts"; import "./flags.ts";'),
+    plant("lib/cluster/replica/a.ts", 'import "../../core/dot.ts"; import "../repair/delta.ts"; import "../membership/member.ts";'),
+    plant("lib/cluster/node/a.ts", 'import "../replica/replica.ts"; import "../../core/ports.ts";'),
+    plant("lib/storage/lmdb/lmdb.ts", 'import "lmdb"; import "node:fs"; import "../../core/ports.ts";'),
+    plant("lib/api/http/mounted.ts", 'import "hono/cors"; import "../../core/kv.ts";'),
+    plant("lib/sim/cluster.ts", 'import "../cluster/node/node.ts"; import type { X } from "../cluster/repair/delta.ts";'),
+    plant("cmd/serve.ts", 'import "citty"; import "../lib/server/serve.ts"; import "../lib/core/errors.ts"; import "./flags.ts";'),
   ];
   t.deepEqual(show(checkImports(sources)), []);
 });
@@ -189,7 +193,7 @@ test("globals: found where they are used, with what to use instead", (t) => {
 
 test("globals: comments, strings and members of the same name are no use of them", (t) => {
   const source = plant(
-    "lib/replica.ts",
+    "lib/cluster/replica/a.ts",
     "/** Never Date.now(); see process. */",
     'const a = "setTimeout"; // fetch',
     "const b = { fetch: 1, process() {} }; b.fetch; b.process();",
@@ -201,7 +205,14 @@ test("globals: comments, strings and members of the same name are no use of them
 
 test("globals: the rule covers what is simulated, and nothing else", (t) => {
   const uses = (path: string): number => checkGlobals(plant(path, "Date.now();")).length;
-  const covered = ["lib/core/a.ts", "lib/repair/a.ts", "lib/peers/a.ts", "lib/replica.ts", "lib/node.ts", "lib/sim/a.ts"];
+  const covered = [
+    "lib/core/a.ts",
+    "lib/cluster/repair/a.ts",
+    "lib/cluster/membership/a.ts",
+    "lib/cluster/replica/a.ts",
+    "lib/cluster/node/a.ts",
+    "lib/sim/a.ts",
+  ];
   t.deepEqual(
     covered.filter((path) => uses(path) === 0),
     [],

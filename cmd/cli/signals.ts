@@ -20,6 +20,8 @@ const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 /** npm needs some milliseconds; a person's second thought takes longer than that. */
 const IMPATIENT_AFTER_MS = 500;
 
+const PARENT_POLL_MS = 250;
+
 export function listenForStop(onImpatience: () => void): StopRequest {
   const isInTerminal = [process.stdin, process.stdout, process.stderr].some((stream) => stream.isTTY === true);
   let askedAtMs: number | undefined;
@@ -40,12 +42,17 @@ export function listenForStop(onImpatience: () => void): StopRequest {
   for (const signal of SIGNALS) process.on(signal, onSignal);
   process.on("SIGHUP", onHangup);
   if (process.channel !== undefined) process.on("disconnect", onDisconnect);
+  // npm forwards SIGTERM only to the shell that runs the script, and that shell exits without passing it on.
+  const isNpmStart = process.env["npm_lifecycle_event"] === "start" && process.env["npm_package_name"] === "concord";
+  const parent = process.ppid;
+  const parentPoll = isNpmStart ? setInterval(() => process.ppid !== parent && onDisconnect(), PARENT_POLL_MS).unref() : undefined;
   return {
     asked,
     get isAsked() {
       return askedAtMs !== undefined;
     },
     dispose() {
+      clearInterval(parentPoll);
       for (const signal of SIGNALS) process.off(signal, onSignal);
       process.off("SIGHUP", onHangup);
       process.off("disconnect", onDisconnect);

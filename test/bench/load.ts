@@ -1,3 +1,4 @@
+// @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
  * Fifty connections' load and what it measured: by wrk where it is installed (Debian's package), else by autocannon.
  *

@@ -1,11 +1,15 @@
 /** The side-by-side bench, small: every system ends with what it must hold, and the bench would notice if one did not. */
+import { existsSync } from "node:fs";
 import test from "ava";
 import { differenceOf, runCell, SYSTEMS, type CellResult } from "./repair/cell.ts";
 import { createWorkload, SHAPES } from "./repair/workload.ts";
 
 const SMALL = { keys: 200, changes: 10, seed: 1 };
 
-for (const system of SYSTEMS) {
+// The other systems are tested too once `npm run bench` has installed them.
+const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || existsSync("test/bench/node_modules"));
+
+for (const system of installed) {
   test(`${system}: deletions on both sides reach the other and stay`, async (t) => {
     const result = await new Promise<CellResult>((resolve, reject) => {
       runCell({ ...SMALL, system, shape: "deleted" }, (report) => report !== "ready" && resolve(report)).catch(reject);

@@ -2,17 +2,15 @@
  * Where a lesson runs: a folder that looks like a fresh clone, so that commands work as they are written and data/ is its own; and in it
  * the terminals, each a process group, of which none outlives the lesson.
  */
-import { spawn, spawnSync, type ChildProcess } from "node:child_process";
+import { spawn, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { stripVTControlCharacters } from "node:util";
-import { BUILT_MAIN, LOADER_URL } from "../support/launch.ts";
+import { IS_COMPILED, ROOT } from "../support/launch.ts";
 import { listenOn } from "../support/ports.ts";
+import { needTool } from "../torture/tools.ts";
 import { PORTS } from "./compare.ts";
-
-const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Four digits, so that columns are as wide as in the lessons; and below those that systems give to outgoing connections. */
 const [PORT_MIN, PORT_MAX] = [3_000, 9_990];
@@ -39,17 +37,13 @@ export interface Clone {
   remove(): Promise<void>;
 }
 
-let hasCurl = false;
-let compiledModules: string | undefined;
-
-/** `compiles`: everything runs by the real tsx, even in `npm test`. */
+/** With `compiles`, commands run exactly as written, through npm and tsx. */
 export async function makeClone({ compiles }: { readonly compiles: boolean }): Promise<Clone> {
-  hasCurl ||= spawnSync("curl", ["--version"]).status === 0;
-  if (!hasCurl) throw new Error("the lessons talk to the nodes with curl, which is not on this machine: install it");
+  needTool("curl");
   const folder = mkdtempSync(join(tmpdir(), "concord-lesson-"));
-  const names = readdirSync(root).filter((name) => !/^(\.git|data|dist|.*\.log)$/.test(name));
-  const modules = compiles || BUILT_MAIN === undefined ? undefined : (compiledModules ??= writeCompiledModules(join(root, BUILT_MAIN)));
-  for (const name of names) symlinkSync((name === "node_modules" ? modules : undefined) ?? join(root, name), join(folder, name));
+  const names = readdirSync(ROOT).filter((name) => !/^(\.git|data|.*\.log)$/.test(name));
+  for (const name of names) symlinkSync(join(ROOT, name), join(folder, name));
+  const adapt = compiles ? (command: string) => command : withCompiledProgram;
   // curl draws its progress meter into pipes, not into terminals.
   writeFileSync(join(folder, ".curlrc"), "no-progress-meter\n");
   const ports = await takePorts();
@@ -58,12 +52,11 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   const terminals: Terminal[] = [];
   return {
     firstPort,
-    run: (command) => runCommand(`[ -f .variables ] && . ./.variables\nset -a\n${command}\nexport -p > .variables`, folder, env),
+    run: (command) => runCommand(`[ -f .variables ] && . ./.variables\nset -a\n${adapt(command)}\nexport -p > .variables`, folder, env),
     open(command) {
-      // npm start takes its ports from here, and hands them on to its nodes. What npm itself does is tried by the page that is compiled as in a new clone.
+      // npm start takes its ports from here, and hands them on to its nodes.
       const own = command.startsWith("npm start") ? { ...env, CONCORD_PORT: String(firstPort) } : env;
-      const typed = compiles ? command : command.replace(/^npm start( --)?/, "exec node --import=tsx cmd/main.ts up");
-      const terminal = openTerminal(spawnShell(typed, folder, own));
+      const terminal = openTerminal(spawnShell(adapt(command), folder, own));
       terminals.push(terminal);
       return terminal;
     },
@@ -80,33 +73,10 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   };
 }
 
-/**
- * Returns the node_modules of the clones of `npm test`. There tsx is what the other tests run with: all of it is compiled by then, and the program is
- * `main`. Two hundred processes that compile it again for themselves took more processor time than any other test.
- */
-function writeCompiledModules(main: string): string {
-  const modules = join(mkdtempSync(join(dirname(main), "../lessons-")), "node_modules");
-  mkdirSync(join(modules, "tsx"), { recursive: true });
-  for (const name of readdirSync(join(root, "node_modules"))) {
-    if (name !== "tsx") symlinkSync(join(root, "node_modules", name), join(modules, name));
-  }
-  writeFileSync(join(modules, "tsx/package.json"), JSON.stringify({ name: "tsx", type: "module", exports: "./loader.js" }));
-  // The program ends its process itself: what was to be run is never reached, nor what was to be loaded before it.
-  const loader = `if (process.argv[1]?.endsWith("/cmd/main.ts")) {
-    for (const flag of process.execArgv) if (flag.startsWith("--import=file:")) await import(flag.slice("--import=".length));
-    // To import it, Node would first start a parser that looks for its exports.
-    process.getBuiltinModule("node:module").createRequire(import.meta.url)(${JSON.stringify(main)});
-    await new Promise(() => undefined);
-  }
-  const [, example] = /\\/(examples\\/.+)\\.ts$/.exec(process.argv[1] ?? "") ?? [];
-  const compiled = new URL("../../processes/children/" + example + ".mjs", ${JSON.stringify(pathToFileURL(main).href)});
-  if ((await import("node:fs")).existsSync(compiled)) {
-    await import(compiled);
-    await new Promise(() => process.once("beforeExit", () => process.exit()));
-  }
-  await import(${JSON.stringify(LOADER_URL)});`;
-  writeFileSync(join(modules, "tsx/loader.js"), loader);
-  return modules;
+/** Under `npm test`, the lessons run the compiled program: tsx would add a second to each of their two hundred commands. */
+function withCompiledProgram(command: string): string {
+  if (!IS_COMPILED) return command;
+  return command.replace(/^npm start( --)?/, "exec node dist/cmd/main.js up").replaceAll("--import=tsx cmd/main.ts", "dist/cmd/main.js");
 }
 
 function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {

@@ -6,15 +6,16 @@
  *   UPDATE_LESSONS=1 npx ava test/examples/1-three-nodes.test.ts
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import test, { type ExecutionContext } from "ava";
+import { ROOT } from "../support/launch.ts";
 import { makeClone, type Clone } from "./clone.ts";
 import { plain } from "./compare.ts";
 import { parseLesson, replaceOutputs, type Step } from "./lesson.ts";
 import { meteredIn } from "./meters.ts";
 import { runSteps } from "./run.ts";
 
-const root = new URL("../../", import.meta.url);
+const root = pathToFileURL(`${ROOT}/`);
 const isUpdate = process.env.UPDATE_LESSONS === "1";
 
 /** A lesson takes ten seconds on a machine that does nothing else. */

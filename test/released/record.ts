@@ -9,7 +9,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { format } from "prettier";
+import { format } from "oxfmt";
 import { allUp, freePorts, plainEnvironment, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
@@ -125,7 +125,7 @@ function commandsOf(program: readonly string[]): Commands {
 }
 
 async function writeJson(path: string, value: unknown): Promise<void> {
-  await writeFile(path, await format(JSON.stringify(value), { parser: "json", printWidth: 140 }));
+  await writeFile(path, (await format(path, JSON.stringify(value), { printWidth: 140 })).code);
 }
 
 async function temporary(): Promise<string> {

@@ -11,7 +11,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { temporaryFolder, type Teardown } from "../e2e/support.ts";
-import { ROOT, SHORT_LIVED } from "../support/launch.ts";
+import { ROOT } from "../support/launch.ts";
 import { unpack, writeFiles } from "./pack.ts";
 
 export const RELEASED = join(ROOT, "test/released");
@@ -41,5 +41,5 @@ export async function releasedProgram(t: Teardown, commit: string): Promise<read
 /** The program finds its libraries where an installed package has them. */
 export async function asProgram(folder: string): Promise<readonly string[]> {
   await symlink(join(ROOT, "node_modules"), join(folder, "node_modules"), "junction");
-  return [SHORT_LIVED, join(folder, "main.js")];
+  return [join(folder, "main.js")];
 }

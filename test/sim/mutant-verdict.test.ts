@@ -29,9 +29,7 @@ test("faults are called by their names", (t) => {
 });
 
 test("each planted bug still has its one place in the sources", (t) => {
-  const misplaced = MUTANTS.filter(
-    ({ file, find }) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8").split(find).length !== 2,
-  );
+  const misplaced = MUTANTS.filter(({ file, find }) => readFileSync(file, "utf8").split(find).length !== 2);
   t.deepEqual(
     misplaced.map(({ name }) => name),
     [],

@@ -9,7 +9,7 @@ import { fork, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin } from "esbuild";
-import { ROOT, SHORT_LIVED } from "../support/launch.ts";
+import { ROOT } from "../support/launch.ts";
 import type { Hunt } from "./mutant-child.ts";
 import { withSwitches } from "./mutant-switches.ts";
 import { MUTANTS, type Mutant } from "./mutant-table.ts";
@@ -131,7 +131,7 @@ function createCopy(name: string, sources: ReadonlyMap<string, string>): Copy {
     child = undefined;
   };
   const hunt = async (asked: Hunt): Promise<MutantResult | string> => {
-    const outcome = (await compiled) ?? (await ask((child ??= fork(path, { cwd: ROOT, execArgv: [SHORT_LIVED] })), asked));
+    const outcome = (await compiled) ?? (await ask((child ??= fork(path, { cwd: ROOT, execArgv: [] })), asked));
     if (typeof outcome === "string" || outcome.check === CRASHED) close();
     return outcome;
   };

@@ -18,7 +18,6 @@ const QUIET = [
 
 /** Only for what does not come about at all: a busy machine takes many times as long as an idle one. */
 const WAIT_MS = 60_000;
-const TRIES_MAX = 30;
 
 export interface OpenedPage {
   readonly page: Page;
@@ -48,8 +47,7 @@ export async function openPage(t: ExecutionContext, url: string): Promise<Opened
     // The browser notes each answer over 399, and each node that is away: the page shows them.
     if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) faults.push(message.text());
   });
-  // It is made when it is first asked for, which on a busy machine may take longer than a request.
-  for (let tries = 0; (await page.goto(url))?.status() !== 200 && tries < TRIES_MAX; tries++) await page.waitForTimeout(1_000);
+  await page.goto(url);
   return { page, faults };
 }
 
@@ -65,7 +63,7 @@ async function openBrowser(): Promise<BrowserContext> {
   });
 }
 
-function findBrowser(): string {
+export function findBrowser(): string {
   const named = process.env["TEST_BROWSER"];
   if (named !== undefined) return named;
   const find = (): string | undefined => {

@@ -5,7 +5,7 @@ import ts from "typescript";
 import { lineOf, visit, type Finding, type Source } from "./source.ts";
 
 /** Files that must give the same run for the same seed. */
-const repeatable = /^lib\/(core|repair|peers|replica|node|sim)(\/|\.ts$)/;
+const repeatable = /^lib\/(core|cluster|sim)\//;
 
 const instead = {
   clock: "take a Clock (lib/core/ports.ts), or nowMs as an argument",
@@ -34,7 +34,7 @@ const banned: ReadonlyMap<string, string> = new Map([
 
 const limits = { fileLines: 600, functionLines: 70 } as const;
 
-/** Globals that core, repair, peers, replica, node and sim must not touch. */
+/** Globals that core, cluster and sim must not touch. */
 export function checkGlobals(source: Source): Finding[] {
   if (!repeatable.test(source.path)) return [];
   const findings: Finding[] = [];

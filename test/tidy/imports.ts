@@ -14,7 +14,9 @@ interface Layer {
   readonly node: boolean | Readonly<Record<string, readonly string[]>>;
 }
 
-/** A layer is the first name below lib, file or folder ("lib/cluster/node/node.ts" and "lib/node/inbox.ts" are both `node`), or cmd. */
+const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/replica", "cluster/node"];
+
+/** A layer is a folder or file of lib/, or cmd. A file belongs to the layer with the longest matching name. */
 const layers: Readonly<Record<string, Layer>> = {
   core: {
     from: [],
@@ -25,28 +27,30 @@ const layers: Readonly<Record<string, Layer>> = {
       "lib/core/wire/frame.ts": ["node:zlib"],
     },
   },
-  repair: { from: ["core"], node: false },
-  peers: { from: ["core"], node: false },
-  replica: { from: ["core", "repair", "peers"], node: false },
-  node: { from: ["core", "replica"], node: false },
-  auth: { from: ["core"], node: true },
+  "cluster/repair": { from: ["core"], node: false },
+  "cluster/membership": { from: ["core"], node: false },
+  "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
+  "cluster/node": { from: ["core", "cluster/replica"], node: false },
+  "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   storage: { from: ["core"], node: true },
-  transport: { from: ["core", "auth"], node: true },
   runtime: { from: ["core"], node: true },
-  api: { from: ["core", "auth"], node: true },
-  redis: { from: ["core", "lib/net/listener/hand-off.ts", "lib/runtime/install-command.ts"], node: true },
-  grpc: { from: ["core", "api", "redis"], node: true },
-  mqtt: { from: ["core", "auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
-  config: { from: ["core"], typesFrom: ["replica"], node: true },
-  // Runs in browsers too, but for client.ts and what only that imports (test/client/sdk/graph.test.ts).
-  connect: {
+  "net/auth": { from: ["core"], node: true },
+  "net/transport": { from: ["core", "net/auth"], node: true },
+  "net/listener": { from: ["core", "net/auth", "api/http"], node: true },
+  "net/mqtt": { from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
+  "api/http": { from: ["core", "net/auth", "net/listener"], node: true },
+  "api/commands": { from: ["core", "api/redis", "lib/runtime/install-command.ts"], node: true },
+  "api/redis": { from: ["core", "api/commands", "net/listener"], node: true },
+  "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
+  // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
+  "client/sdk": {
     from: ["lib/net/auth/tls-reason.ts", "lib/core/errors.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
     typesFrom: ["core"],
     node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
   },
-  adapters: { from: ["connect"], node: false },
-  // Texts in, texts out.
-  portable: {
+  "client/adapters": { from: ["client/sdk"], node: false },
+  // Text in, text out.
+  "client/formats": {
     from: ["lib/core/json/json.ts", "lib/core/json/json-parts.ts"],
     node: {
       "lib/client/formats/encoding.ts": ["node:buffer"],
@@ -55,38 +59,28 @@ const layers: Readonly<Record<string, Layer>> = {
       "lib/client/formats/values.ts": ["node:buffer"],
     },
   },
-  // Runs in browsers alone: it knows a node by what that answers.
-  page: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"], node: false },
-  serve: {
+  // Runs only in browsers, and knows a node through its HTTP API.
+  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"], node: false },
+  server: {
     from: [
-      "core",
-      "repair",
-      "peers",
-      "replica",
-      "node",
-      "storage",
-      "auth",
-      "transport",
-      "runtime",
-      "api",
-      "redis",
-      "grpc",
-      "mqtt",
-      "config",
-      "connect",
+      ...[...PURE, "cluster/config", "storage", "runtime", "client/sdk"],
+      ...["net/auth", "net/transport", "net/listener", "net/mqtt", "api/http", "api/commands", "api/redis", "api/grpc"],
     ],
     node: true,
   },
-  sim: { from: ["core", "replica", "node", "config"], typesFrom: ["repair", "peers"], node: false },
-  index: { from: ["core", "replica", "node", "storage", "transport", "runtime", "api", "config", "connect", "serve"], node: false },
+  sim: { from: ["core", "cluster/replica", "cluster/node", "cluster/config"], typesFrom: PURE, node: false },
+  index: {
+    from: [...PURE, "cluster/config", "storage", "runtime", "net/transport", "net/listener", "api/http", "client/sdk", "server"],
+    node: false,
+  },
   cmd: {
     from: [
-      ...["serve", "api", "connect", "auth", "config", "sim", "portable", "lib/core/errors.ts", "lib/core/policy/names.ts"],
-      ...["lib/core/json/json.ts", "lib/core/json/text.ts", "lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts"],
-      ...["lib/runtime/install-command.ts", "lib/runtime/log.ts"],
-      // Files are written and read where the command runs.
+      ...["server", "api/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
+      ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
+      ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
+      // Backup files are read and written on the machine that runs the command.
       ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
-      // What is worth a look is the same on the page and in a terminal.
+      // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/words.ts"],
     ],
     node: true,
@@ -108,10 +102,6 @@ export const libraries: Readonly<Record<string, string>> = {
   "object-hash": "lib/core/data/digest.ts",
   undici: "lib/net/transport/",
   valibot: "lib/api/http/v1/",
-};
-
-/** What is used of them is put into the build (.ci/bundle.mjs), so that they are not installed with the package. */
-export const bundledLibraries: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",
   "@connectrpc/connect-node": "lib/api/grpc/server.ts",
@@ -197,7 +187,7 @@ function refuse(path: string, name: string, layer: Layer, imported: Import): str
   if (imported.path !== undefined) return refuseFile(name, layer, imported.path, imported.typeOnly);
   if (isBuiltin(imported.specifier)) return refuseBuiltin(path, name, layer, imported.specifier);
   const library = imported.specifier.split("/", imported.specifier.startsWith("@") ? 2 : 1).join("/");
-  const home = libraries[library] ?? bundledLibraries[library] ?? optionalLibraries[library] ?? librariesOfPage[library];
+  const home = libraries[library] ?? optionalLibraries[library] ?? librariesOfPage[library];
   if (home === undefined) return `imports ${library}, which has no home: give it a line in test/tidy/imports.ts, or do without`;
   const atHome = home.endsWith("/") ? path.startsWith(home) : path === home;
   return atHome ? undefined : `imports ${library}, which only ${home} may import`;
@@ -220,9 +210,9 @@ function refuseBuiltin(path: string, name: string, layer: Layer, specifier: stri
 }
 
 function layerOf(path: string): string | undefined {
-  const [top, first] = path.split("/");
-  if (top === "cmd") return "cmd";
-  return top === "lib" ? first?.replace(/\.ts$/, "") : undefined;
+  if (path.startsWith("cmd/")) return "cmd";
+  const matching = Object.keys(layers).filter((name) => path.startsWith(`lib/${name}/`) || path === `lib/${name}.ts`);
+  return matching.sort((a, b) => b.length - a.length)[0];
 }
 
 function pathsImportedBy(source: Source): string[] {

@@ -1,9 +1,7 @@
 /** Reads the project from the disk, for the rules to judge. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { ROOT as root } from "../support/launch.ts";
 import { createSource, type Source } from "./source.ts";
-
-const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** All TypeScript files below these folders, in order of their paths; a folder that does not exist yet has none. */
 export function readSources(folders: readonly string[]): Source[] {

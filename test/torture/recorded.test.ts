@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import test from "ava";
 import { replay } from "./recorded.ts";
 
-const recorded = readFileSync(new URL("recorded-history.br", import.meta.url));
+const recorded = readFileSync("test/torture/recorded-history.br");
 
 test("a recorded history raises no alarm, and nearly every value that is taken out of it does", (t) => {
   const { ledger, contents } = replay(recorded);

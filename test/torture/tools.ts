@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 
 /** A program to look for, and the package that brings it. Both have the same name. */
-export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell";
+export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell" | "curl" | "redis-server" | "mosquitto";
 
 /** Throws when the tool is not here and cannot be installed. */
 export function needTool(tool: Tool): void {

@@ -19,7 +19,7 @@ export function createClientFileRoutes(log: Log): ClientFileRoutes {
 }
 
 function createRoute(name: Name, log: Log): Handler {
-  const load = createBuiltFile({ path: `client/${name}`, maker: ["client-file.mjs", "print", name] });
+  const load = createBuiltFile(`client/${name}`);
   return async ({ incoming }) => {
     try {
       const { text, tag } = await load();
@@ -28,8 +28,8 @@ function createRoute(name: Name, log: Log): Handler {
       if (isAmong(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
       return answer(text, { ...headers, "content-type": TYPES[name] });
     } catch (error) {
-      log.write("warn", `there is no /${name}: ${error instanceof Error ? error.message : String(error)}`);
-      return refusal(503, `this node cannot make ${name}; its log says why. The package has it in dist/client`);
+      log.write("warn", `cannot serve /${name}: ${error instanceof Error ? error.message : String(error)}`);
+      return refusal(503, `${name} has not been built: run npm run build`);
     }
   };
 }

@@ -14,7 +14,7 @@ import { isAmong } from "./v1/conditions.ts";
 
 /** `textFor`: what is told to who does not want HTML. `base`: the URL that was asked for, such as http://localhost:8001, without a slash at its end. */
 export function createPageRoute(log: Log, textFor: (base: string) => string = commandsFor): Handler {
-  const load = createBuiltFile({ path: "page/index.html", maker: ["page-file.mjs", "print"] });
+  const load = createBuiltFile("page/index.html");
   let page: { readonly answer: Answer; readonly tag: string } | undefined;
   return async (call) => {
     const { accept = "", "if-none-match": known } = call.incoming.headers;
@@ -27,8 +27,8 @@ export function createPageRoute(log: Log, textFor: (base: string) => string = co
       }
       return isAmong(known, page.tag) ? { ...page.answer, status: 304, body: undefined } : page.answer;
     } catch (error) {
-      log.write("warn", `there is no page: ${error instanceof Error ? error.message : String(error)}`);
-      return refusal(503, "this node cannot make its page; its log says why. The package has it in dist/page");
+      log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
+      return refusal(503, "the page has not been built: run npm run build");
     }
   };
 }

@@ -1,11 +1,11 @@
 /** Clients of gRPC that know of a node what its .proto files say. */
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { ROOT } from "../../support/launch.ts";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync, type Options } from "@grpc/proto-loader";
 import type { Teardown } from "../../e2e/support.ts";
 
-const FOLDER = fileURLToPath(new URL("../../../lib/grpc/proto/", import.meta.url));
+const FOLDER = join(ROOT, "lib/grpc/proto/");
 const OPTIONS: Options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };
 
 /* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call -- answers of all shapes */

@@ -3,21 +3,14 @@ import { createHash } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import test, { type ExecutionContext } from "ava";
+import test from "ava";
 import ts from "typescript";
 import type * as client from "../../../lib/client/sdk/connect.ts";
-import { startTestNode, until } from "../../support/nodes.ts";
-
-/** It is made by a compiler, which on a busy machine may take longer than a request. */
-async function load(t: ExecutionContext, url: string): Promise<Response> {
-  let answer = await fetch(url);
-  await until(t, `${url} is made`, async () => answer.status === 200 || (answer = await fetch(url)).status === 200);
-  return answer;
-}
+import { startTestNode } from "../../support/nodes.ts";
 
 test("a page loads the client from its node, and asks whether it is still the same", async (t) => {
   const node = await startTestNode(t);
-  const answer = await load(t, `${node.url}/client.js`);
+  const answer = await fetch(`${node.url}/client.js`);
   t.is(answer.headers.get("content-type"), "text/javascript; charset=utf-8");
   t.is(answer.headers.get("x-content-type-options"), "nosniff");
   t.is(answer.headers.get("cache-control"), "no-cache");
@@ -54,7 +47,7 @@ await typed.patch("user", { town: "London" });
 
 test("its types compile by themselves, as a page's program has them", async (t) => {
   const node = await startTestNode(t);
-  const answer = await load(t, `${node.url}/client.d.ts`);
+  const answer = await fetch(`${node.url}/client.d.ts`);
   const folder = await mkdtemp(join(tmpdir(), "concord-client-"));
   t.teardown(() => rm(folder, { recursive: true }));
   await writeFile(join(folder, "client.d.ts"), await answer.text());
@@ -72,8 +65,7 @@ test("at / a browser gets the page, whole and under a policy that names its scri
   const text = await (await fetch(node.url)).text();
   t.true(text.includes(`  curl ${node.url.replace("http://", "")}/store -d '{"key":"hello","value":"world"}'\n`), text);
   const headers = { accept: "text/html,application/xhtml+xml,*/*;q=0.8" };
-  let page = await fetch(node.url, { headers });
-  await until(t, "the page is made", async () => page.status === 200 || (page = await fetch(node.url, { headers })).status === 200);
+  const page = await fetch(node.url, { headers });
   const html = await page.text();
   t.true(Buffer.byteLength(html) < 100_000, `it has ${Buffer.byteLength(html)} bytes`);
   t.notRegex(html, /(?:src|href)="?(?:https?:)?\/\//, "it loads nothing");

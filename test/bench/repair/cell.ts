@@ -1,10 +1,7 @@
 /** One cell of the table: a system, set up, loaded, changed on both sides while apart, reconciled, and looked at key by key. */
 import { createConcord } from "./concord.ts";
 import { createFullPush } from "./full-push.ts";
-import { createOkra } from "./okra.ts";
-import { createPouchdb } from "./pouchdb.ts";
 import type { CreateSystem, Measured } from "./system.ts";
-import { createTinybase } from "./tinybase.ts";
 import { createWorkload, type Shape, type WorkloadOptions } from "./workload.ts";
 
 export const SYSTEMS = ["Concord", "Concord, full push", "TinyBase", "TinyBase, √N tables", "Okra", "PouchDB"] as const;
@@ -23,26 +20,27 @@ export interface CellResult extends Measured {
   readonly wrong: string | undefined;
 }
 
-function creatorOf(system: SystemName, keys: number): CreateSystem {
+/** The other systems are loaded on demand, because only `npm run bench` installs them. */
+async function creatorOf(system: SystemName, keys: number): Promise<CreateSystem> {
   switch (system) {
     case "Concord":
       return createConcord;
     case "Concord, full push":
       return createFullPush;
     case "TinyBase":
-      return createTinybase(1);
+      return (await import("./tinybase.ts")).createTinybase(1);
     case "TinyBase, √N tables":
-      return createTinybase(Math.round(Math.sqrt(keys)));
+      return (await import("./tinybase.ts")).createTinybase(Math.round(Math.sqrt(keys)));
     case "Okra":
-      return createOkra;
+      return (await import("./okra.ts")).createOkra;
     case "PouchDB":
-      return createPouchdb;
+      return (await import("./pouchdb.ts")).createPouchdb;
   }
 }
 
 export async function runCell(task: CellTask, tell: (report: CellReport) => void): Promise<void> {
   const workload = createWorkload(task);
-  const system = await creatorOf(task.system, task.keys)();
+  const system = await (await creatorOf(task.system, task.keys))();
   await system.load(workload.before);
   for (const side of ["a", "b"] as const) for (const changes of workload.rounds[side]) await system.change(side, changes);
   tell("ready");

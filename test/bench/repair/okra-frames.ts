@@ -1,3 +1,4 @@
+// @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /** What crosses between two Okra trees, as bytes: frames of a length and a body; nodes, leaves and records as short as they can be said. */
 import type { Socket } from "node:net";
 import { hashEntry, type Key, type Node } from "@canvas-js/okra";

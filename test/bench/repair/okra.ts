@@ -1,3 +1,4 @@
+// @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
  * Okra: a prolly tree, that is a tree over the sorted keys whose pages are cut where hashes say so, so that equal ranges have equal
  * pages on both sides; a comparison walks down where they differ. Its package is the tree and the walk (`sync`) over a local and a

@@ -1,3 +1,4 @@
+// @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
  * TinyBase: two MergeableStores that synchronise over WebSockets through its own server, as its guide has it. The server is a relay that
  * holds nothing; the proxy lies between it and side a, so what is counted is what either side would send and receive on a direct link.

@@ -11,7 +11,7 @@ import { PIECE_BYTES, piecesOf, Puzzle } from "../../../lib/net/mqtt/pieces.ts";
 import { checkNodeOptions } from "../../../lib/server/options.ts";
 import { openGate } from "../../e2e/gate.ts";
 import { freePorts } from "../../e2e/support.ts";
-import { LOADER, ROOT } from "../../support/launch.ts";
+import { LOADER, moduleUrl, ROOT } from "../../support/launch.ts";
 import { certificatesFor } from "../../support/secrets.ts";
 import { allHold, openBroker, put, startAt, stranger, temporaryFolder, waitFor } from "./support.ts";
 
@@ -195,9 +195,9 @@ test("a package that is missing is named, with the command that installs it", as
   await writeFile(join(folder, "hooks.mjs"), hooks);
   await writeFile(join(folder, "register.mjs"), 'import { register } from "node:module"; register("./hooks.mjs", import.meta.url);');
   const program = `
-    const { loadClient, loadBroker } = await import("./lib/mqtt/packages.ts");
+    const { loadClient, loadBroker } = await import("${moduleUrl("lib/net/mqtt/packages.ts")}");
     for (const load of [() => loadClient(false), () => loadClient(true), loadBroker]) await load().catch(({ code, message }) => console.log(code, message));`;
-  const argv = [LOADER, `--import=${join(folder, "register.mjs")}`, "--input-type=module", "-e", program];
+  const argv = [...LOADER, `--import=${join(folder, "register.mjs")}`, "--input-type=module", "-e", program];
   const { stdout } = await promisify(execFile)(process.execPath, argv, { cwd: ROOT });
   t.deepEqual(stdout.trim().split("\n"), [
     "invalid --mqtt needs the package mqtt, which is not installed: npm install mqtt",

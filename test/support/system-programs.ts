@@ -1,0 +1,26 @@
+/** The system programs that test files need. `npm test` installs the missing ones where it can, and otherwise skips those files. */
+import { readdirSync } from "node:fs";
+import { needTool } from "../torture/tools.ts";
+import { findBrowser } from "./browser.ts";
+
+const NEEDS: readonly (readonly [files: RegExp, install: () => unknown])[] = [
+  [/^test\/web\/browser\./, findBrowser],
+  [/^test\/torture\/(power|disk)\./, () => needTool("strace")],
+  [/^test\/(torture\/clock|e2e\/clocks)\./, () => needTool("faketime")],
+  [/^test\/(examples[./]|api\/http\/(http|v1\/openapi)\.|cmd\/main\.)/, () => needTool("curl")],
+];
+
+export function findUnavailableSuites(): { readonly file: string; readonly reason: string }[] {
+  const files = readdirSync("test", { recursive: true, encoding: "utf8" })
+    .map((name) => `test/${name.replaceAll("\\", "/")}`)
+    .filter((file) => file.endsWith(".test.ts") && !file.includes("node_modules"));
+  const reasons = new Map<string, string>();
+  for (const [pattern, install] of NEEDS) {
+    try {
+      install();
+    } catch (error) {
+      for (const file of files) if (pattern.test(file)) reasons.set(file, (error as Error).message);
+    }
+  }
+  return [...reasons].map(([file, reason]) => ({ file, reason }));
+}
