@@ -6,7 +6,7 @@
  * that resolves one, what awaits it runs to its end before the next event begins.
  */
 import { Clients } from "./world/clients.ts";
-import { areEqual, checkConvergence } from "./checks/convergence.ts";
+import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./limits.ts";
@@ -30,6 +30,9 @@ const ROUNDS_TO_KNOW_ALL = 2;
 
 /** Rounds after which a cluster that still writes (sweeps, after clocks were wrong) is given up. */
 const ROUNDS_END = 40;
+
+/** A repair may deliver a value that expired long ago. Its receiver needs another tick and a disk write to remove it. */
+const NEXT_SWEEP_MS = 2_000;
 
 const CHECK_EVERY_TICKS = 20;
 const LIMITS_EVERY_TICKS = 4;
@@ -97,7 +100,10 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
     if (machines.every(({ isSound }) => isSound) && areEqual(machines)) {
       checkConvergence(world, machines);
       checkPeers(world, machines);
-      await run(world, world.events.nowMs + ROUNDS_TO_KNOW_ALL * ROUND_MS);
+      const equalMs = world.events.nowMs;
+      await run(world, equalMs + NEXT_SWEEP_MS);
+      for (const machine of machines) checkSwept(world, machine);
+      await run(world, equalMs + ROUNDS_TO_KNOW_ALL * ROUND_MS);
       checkAllKnown(world, machines);
       return rounds;
     }

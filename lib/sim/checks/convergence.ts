@@ -32,7 +32,6 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
   checkLedger(world, first);
   checkTouches(world, first);
   world.merging.checkEnd(world, (key) => machines.map((machine) => textAt(machine, key)));
-  for (const machine of machines) checkSwept(world, machine);
   const keys = new Set(world.ledger.records.map(({ key }) => keyFromBytes(key)));
   for (const machine of machines) {
     machine.checkStore();
@@ -42,7 +41,7 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
 }
 
 /** What has expired goes as fast as it came: unless a short queue holds it up, or nobody is sure what time it is. */
-function checkSwept(world: World, machine: Machine): void {
+export function checkSwept(world: World, machine: Machine): void {
   const { settings, faults } = world.plan;
   if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
   const due = machine.store?.reader.range(EXPIRY, expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS), 1).rows[0];

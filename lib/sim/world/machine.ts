@@ -292,8 +292,12 @@ export class Machine implements Receiver {
     const visits = this.#network.hasShutLinks
       ? createVisits({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
       : undefined;
+    const send = (to: string, message: Message): void => {
+      if (life === this.#lives) this.#network.checkDurable(this.name, message);
+      (visits ?? transport).send(to, message);
+    };
     const node: Node = new Node(
-      { replica, storage, transport: visits ?? transport, clock, ...timing },
+      { replica, storage, transport: { send }, clock, ...timing },
       {
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;

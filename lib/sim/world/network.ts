@@ -7,7 +7,7 @@
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
-import type { Message } from "../../core/wire/message.ts";
+import { rowOf, type Message } from "../../core/wire/message.ts";
 import { WAIT_MS } from "../../core/wire/transport.ts";
 import type { Disk } from "./disk.ts";
 import { Onward } from "../checks/onward.ts";
@@ -118,7 +118,8 @@ export class Network {
   /** `arrive`: instead of the machine at the other end. */
   #transmit(from: string, to: string, message: Message, isRequest: boolean, arrive?: (message: Message) => void): void {
     const { events, coverage } = this.#world;
-    this.#checkLeaving(from, message);
+    // A request was checked when the node handed it over. It may have waited for a reverse poll since, which is only another delay.
+    if (rowOf(message.kind).answer === undefined) this.checkDurable(from, message);
     const onward = arrive === undefined ? this.#onward : undefined;
     const said = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
     const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), said ?? message));
@@ -176,7 +177,8 @@ export class Network {
     this.#receivers.get(from)?.unreachable(to, "nobody listens there");
   }
 
-  #checkLeaving(from: string, message: Message): void {
+  /** Fails the run if the message reveals a write that is not durable at its sender. */
+  checkDurable(from: string, message: Message): void {
     if (message.kind !== "push" && message.kind !== "repair-answer" && message.kind !== "read-answer") return;
     const disk = this.#receivers.get(from)!.disk;
     const isBare = message.kind === "read-answer";
