@@ -37,7 +37,8 @@ export const leave = createCommand({
   name: "leave",
   summary: "a member leaves the cluster in order",
   details: [
-    "It takes no more writes, waits until another member holds all that it holds, says goodbye and stops. While no other member is up it refuses. " +
+    "It refuses writes, waits until a member that stays confirms that it has stored all the data, says goodbye and stops. That member must be up " +
+      "and run version 0.3.0 or later. Without a confirmation within two minutes the node stays and accepts writes again. " +
       "Its data folder stays; started again, it is a member again.",
   ],
   args: {

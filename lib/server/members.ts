@@ -1,15 +1,13 @@
 /**
  * The members of the cluster, for whoever runs it: who they are, how one leaves in order, and how a dead one is forgotten.
- *
- * A node leaves when another one holds all that it holds. So it takes no more writes, compares itself with its peers until one lacks
- * nothing, says goodbye and stops. If that does not come about, it stays and takes writes again.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import { ConcordError } from "../core/errors.ts";
-import type { Kv } from "../core/interface/kv.ts";
+import type { LeaveResult, ReplicaEvent } from "../core/interface/output.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
+import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { Member, Replica } from "../cluster/replica/replica.ts";
 import type { Links } from "./links.ts";
 
@@ -17,8 +15,7 @@ export interface MembersDeps {
   readonly name: string;
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly node: () => Pick<Node, "operate" | "backlog">;
-  readonly kv: () => Pick<Kv, "compare">;
+  readonly node: () => Pick<Node, "operate">;
   readonly links: Pick<Links, "request">;
 }
 
@@ -41,26 +38,35 @@ export interface Members {
   leave(name: string | undefined): Promise<boolean>;
   /** Throws ConcordError. */
   forget(name: string): void;
-  readonly isLeaving: boolean;
+  onEvent(event: ReplicaEvent): void;
   /** Resolves when this node has left. It is still to be stopped. */
   readonly left: Promise<void>;
 }
 
 const STATES: Readonly<Record<Member["status"], MemberRow["state"]>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
-/** How long who asks is kept waiting, how long the peers have to take over what they lack, and how long their answers to the goodbye may take. */
+/** How long a request waits for the result before it is answered with "not yet". */
 const ANSWER_MS = 3_000;
-const LEAVE_MS = 120_000;
+/** How long the answers to the goodbye may take. */
 const GOODBYE_MS = 1_000;
-const STAY_MS = 1_000;
-const LOOK_EVERY_MS = 100;
+/** How long a result is kept for a caller that is between two requests. */
+const RESULT_KEPT_MS = 1_000;
+const POLL_MS = 100;
+
+export const WHY_IT_STAYS: Readonly<Record<Exclude<LeaveResult, "left">, string>> = {
+  "no-member-up": "no other member is up, so nobody would hold what this node holds: start one, or stop this node and leave it at that",
+  "members-too-old":
+    "this node stays: no member that is up can confirm that it holds the data, which needs version 0.3.0. Upgrade one of them and leave again",
+  "all-leaving": "this node stays: all other members that could hold its data are leaving too. Start another member and leave again",
+  timeout: `this node stays: no member has confirmed within ${LEAVE_TIMEOUT_MS / 1_000} s that it holds the data. Check the repairs in \`concord status\` of the others and leave again; what they have copied is kept`,
+};
 
 export function createMembers(deps: MembersDeps): Members {
   const { name: ownName, replica, clock, links } = deps;
   const { membership, members: exchange, self } = replica;
-  let leaving: Promise<void> | undefined;
-  let resolveLeft: () => void = () => undefined;
-  const left = new Promise<void>((resolve) => (resolveLeft = resolve));
+  const own = createOwnLeave(deps);
+  /** Members whose leave this node has forwarded and not yet reported as done: their ids, by the name that the caller used. */
+  const forwarded = new Map<string, string>();
 
   const rowOf = (member: Member): MemberRow => ({
     id: formatIncarnation(member.id),
@@ -74,16 +80,16 @@ export function createMembers(deps: MembersDeps): Members {
   });
 
   const list = (): readonly MemberRow[] => {
-    const [own, ...others] = exchange.rows;
+    const [ownRow, ...others] = exchange.rows;
     const known = membership.members();
     const ids = new Set(known.map(({ id }) => id));
     const here: MemberRow = {
       id: formatIncarnation(self.id),
       name: ownName,
-      addresses: own?.addresses ?? [],
+      addresses: ownRow?.addresses ?? [],
       state: "up",
       asked: true,
-      joined: own?.hasJoined === true,
+      joined: ownRow?.hasJoined === true,
     };
     const silent = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && hasJoined && !ids.has(id));
     return [
@@ -112,75 +118,24 @@ export function createMembers(deps: MembersDeps): Members {
     );
   };
 
-  /** Whether this peer has all that this node has. */
-  const hasAll = async ({ address }: Member): Promise<boolean> => {
-    try {
-      const { sides, atLeast } = await deps.kv().compare(address);
-      return sides === undefined ? atLeast === 0 : sides.peer.receives === 0;
-    } catch (error) {
-      if (error instanceof ConcordError) return false;
-      throw error;
-    }
-  };
-
-  const leaveInOrder = async (): Promise<void> => {
-    const node = deps.node();
-    const untilMs = performance.now() + LEAVE_MS;
-    while (node.backlog.writes > 0 && performance.now() < untilMs) await pause(LOOK_EVERY_MS);
-    for (;;) {
-      for (const member of membership.members().filter(({ isUp }) => isUp)) if (await hasAll(member)) return sayGoodbye(node);
-      if (performance.now() >= untilMs)
-        throw new ConcordError(
-          "too-few-copies",
-          `no other member has taken over all that this node holds within ${LEAVE_MS / 1_000} s, so it stays`,
-        );
-      await pause(LOOK_EVERY_MS);
-    }
-  };
-
-  const sayGoodbye = async (node: Pick<Node, "operate">): Promise<void> => {
-    node.operate({ type: "leave" });
-    const untilMs = performance.now() + GOODBYE_MS;
-    do await pause(LOOK_EVERY_MS);
-    while (membership.members().some(({ isUp, ping }) => isUp && ping !== undefined) && performance.now() < untilMs);
-    // Whoever has asked may still have to hear that it is done.
-    setTimeout(resolveLeft, STAY_MS);
-  };
-
-  const leaveHere = async (): Promise<boolean> => {
-    if (leaving === undefined) {
-      const others = membership.members();
-      if (others.length === 0)
-        throw new ConcordError("invalid", "this node is the only member: there is nothing to leave, and nobody else holds its data");
-      if (!others.some(({ isUp }) => isUp))
-        throw new ConcordError(
-          "too-few-copies",
-          "no other member is up, so nobody would hold what this node holds: start one, or stop this node and leave it at that",
-        );
-      leaving = leaveInOrder();
-      leaving.catch(() => (leaving = undefined));
-    }
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<boolean>((resolve) => (timer = setTimeout(() => resolve(false), ANSWER_MS)));
-    try {
-      return await Promise.race([leaving.then(() => true), late]);
-    } finally {
-      clearTimeout(timer);
-    }
-  };
-
   return {
     list() {
       const { name, ids } = exchange.cluster;
       return { cluster: { ...(name !== "" && { name }), ...(ids.length > 0 && { id: formatIncarnation(ids[0]!) }) }, members: list() };
     },
     async leave(name) {
-      const row = name === undefined ? undefined : find(name);
-      if (row === undefined || row.asked === true) return leaveHere();
+      if (name === undefined) return own.request();
+      const awaited = forwarded.get(name);
+      forwarded.delete(name);
+      // It may have left between two requests of the caller, and is then no longer on the list.
+      if (exchange.rows.some(({ id, belongs }) => belongs === "left" && formatIncarnation(id) === awaited)) return true;
+      const row = find(name);
+      if (row.asked === true) return own.request();
       const member = membership.find(row.addresses[0] ?? "");
       if (member?.isUp !== true)
         throw new ConcordError("invalid", `${row.name} is down, so it cannot leave in order; if it will not come back, forget it`);
       const { status, body } = await links.request(member.route, { method: "POST", path: "/v1/members/leave" });
+      if (status === 202) forwarded.set(name, row.id);
       if (status === 200 || status === 202) return status === 200;
       const said = /"detail":"((?:[^"\\]|\\.){1,300})/.exec(Buffer.from(body).toString("utf8"))?.[1];
       throw new ConcordError("peer-failed", `${row.name} answered ${status}${said === undefined ? "" : `: ${said}`}`);
@@ -192,9 +147,60 @@ export function createMembers(deps: MembersDeps): Members {
         throw new ConcordError("invalid", `${called} is up: let it leave, so that nothing is lost that only it holds`);
       deps.node().operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
     },
-    get isLeaving() {
-      return leaving !== undefined;
-    },
-    left,
+    onEvent: own.onEvent,
+    left: own.left,
   };
+}
+
+/** This node's own leave. The replica decides (cluster/replica/leave.ts); this passes its result to the callers. */
+function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
+  let attempt: Promise<void> | undefined;
+  let onResult: ((result: LeaveResult) => void) | undefined;
+  let resolveLeft: () => void = () => undefined;
+  const left = new Promise<void>((resolve) => (resolveLeft = resolve));
+
+  const run = async (): Promise<void> => {
+    const result = await new Promise<LeaveResult>((resolve) => {
+      onResult = resolve;
+      node().operate({ type: "leave" });
+    });
+    if (result !== "left") throw new ConcordError("too-few-copies", WHY_IT_STAYS[result]);
+    const untilMs = performance.now() + GOODBYE_MS;
+    do await pause(POLL_MS);
+    while (membership.members().some(({ isUp, ping }) => isUp && ping !== undefined) && performance.now() < untilMs);
+    setTimeout(resolveLeft, RESULT_KEPT_MS);
+  };
+
+  const begin = (): Promise<void> => {
+    if (membership.members().length === 0)
+      throw new ConcordError("invalid", "this node is the only member: there is nothing to leave, and nobody else holds its data");
+    const begun = run();
+    // A failure that no request has reported yet is kept, or a polling caller would start over without ever seeing it.
+    begun.catch(() => setTimeout(() => drop(begun), RESULT_KEPT_MS).unref());
+    return begun;
+  };
+
+  const drop = (failed: Promise<void>): void => {
+    if (attempt === failed) attempt = undefined;
+  };
+
+  const request = async (): Promise<boolean> => {
+    const current = (attempt ??= begin());
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<boolean>((resolve) => (timer = setTimeout(() => resolve(false), ANSWER_MS)));
+    try {
+      return await Promise.race([current.then(() => true), late]);
+    } catch (error) {
+      drop(current);
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  };
+
+  const onEvent = (event: ReplicaEvent): void => {
+    if (event.kind === "leave-ended") onResult?.(event.result);
+  };
+
+  return { request, onEvent, left };
 }

@@ -217,6 +217,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     pace.onEvent(event);
     observer.onEvent(event);
     history.onEvent(event);
+    belonging.onEvent(event);
     if (event.kind === "push-dropped") links.forget(event.peer);
     if (options.folder !== undefined) keepIn(options.folder, event, replica, log);
     if (event.kind !== "members-changed") round.look();
@@ -256,10 +257,10 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   );
   const valueBytesMax = options.valueBytesMax ?? VALUE_BYTES_MAX;
   const kv = createKv({ node, storage, clock, name, address, valueBytesMax, later, sideOf: (peer) => links.sideOf(peer) });
-  const clientsKv = withoutWritesWhen(() => stopping !== undefined || belonging.isLeaving, kv);
+  const clientsKv = withoutWritesWhen(() => stopping !== undefined, kv);
   const members = () => replica.membership.members();
   const { policies } = store;
-  const belonging = createMembers({ name, replica, clock, node: () => node, kv: () => kv, links });
+  const belonging = createMembers({ name, replica, clock, node: () => node, links });
   const commands = createCommands({ ...parts, kv: clientsKv, policies, clock, members, later, transport: links.transport });
   links.begin();
   let stopping: Promise<void> | undefined;

@@ -103,6 +103,11 @@ export class Pull {
     return { ...this.#counts, kind: this.#requests.kind, why: this.#requests.why };
   }
 
+  /** The mark under which the peer's data was frozen when it sent the last page (handoff.ts). */
+  get mark(): string | undefined {
+    return this.#last?.answer.extras?.mark;
+  }
+
   /** There is work that needs no message: call `advance`. */
   get isBusy(): boolean {
     return this.hasAll || this.#pages.length > 0 || this.#requests.waitsForTable;

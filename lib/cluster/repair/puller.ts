@@ -13,6 +13,7 @@ import { sameSummary, type RepairAnswer, type Summary, type RepairRequest } from
 import type { Output, RepairProgress, RepairReceipt } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
+import { Receipts } from "./handoff.ts";
 import { hintOf } from "./strategy.ts";
 import { Pull, type PullOptions, type PullResult } from "./pull.ts";
 import { NO_FIGURES } from "./pull-counts.ts";
@@ -61,6 +62,8 @@ interface Session {
   readonly startedMs: number;
   /** By how many values the peer had more when it began. */
   readonly expected: number;
+  /** The mark for which the peer awaited a receipt when the repair began. */
+  readonly mark: string | undefined;
   exchange: number;
   /** The answer to the last question has not come yet. */
   isAwaited: boolean;
@@ -89,6 +92,8 @@ export class Puller {
   readonly #served = new Map<string, number>();
   #session: Session | undefined;
   readonly stalls = new Stalls();
+  readonly receipts = new Receipts();
+  #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
   /** The output `continue` has been given, and has not come back yet. */
@@ -126,6 +131,7 @@ export class Puller {
 
   /** Whether this node is about to repair from the peer, as far as it can tell. */
   willRepairFrom(peer: string): boolean {
+    if (this.#isPaused) return false;
     return this.activePeer === peer || !this.#failures.has(peer);
   }
 
@@ -145,6 +151,24 @@ export class Puller {
   scheduleNow(peer: string, now: Now, acceptsRemovals = false): void {
     if (this.#session?.peer === peer) this.#session.pull.acceptsRemovals ||= acceptsRemovals;
     else this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs, summary: undefined, isAsked: true, acceptsRemovals });
+  }
+
+  /** A peer that has frozen its data needs a repair for its receipt, even if the summaries are equal. */
+  onMark(peer: string, mark: string | undefined, now: Now): Output[] {
+    this.receipts.onMark(peer, mark);
+    if (this.receipts.awaitedBy(peer) === undefined) return [];
+    this.schedule(peer, true, now);
+    return this.onTick(now);
+  }
+
+  /** This node's own data is frozen: the running repair ends, and none starts until `resume`. */
+  pause(now: Now): Output[] {
+    this.#isPaused = true;
+    return this.abandon(now);
+  }
+
+  resume(): void {
+    this.#isPaused = false;
   }
 
   /** The peer holds the same now. Earlier failures with it are forgotten. */
@@ -185,6 +209,7 @@ export class Puller {
   /** Begins the next repair if one is due, or asks again for a page that does not come. */
   onTick(now: Now): Output[] {
     const session = this.#session;
+    if (this.#isPaused) return this.#refuseScheduled(now);
     if (session === undefined) return this.#startDue(now);
     if (!session.isAwaited || session.pull.isBusy || now.monotonicMs - session.movedMs < this.#options.answerTimeoutMs) return [];
     if (session.attempts >= ATTEMPTS_MAX) return this.#end("interrupted", now);
@@ -198,6 +223,7 @@ export class Puller {
     this.#postponed.delete(peer);
     this.#served.delete(peer);
     this.stalls.forget(peer);
+    this.receipts.onMark(peer, undefined);
     if (isAsked) return [this.#ended({ peer, ...NEVER_BEGUN, result: "interrupted", tookMs: 0, endedMs: now.wallMs })];
     return this.#session?.peer === peer && !this.#session.pull.hasAll ? this.#end("interrupted", now) : [];
   }
@@ -207,6 +233,7 @@ export class Puller {
    * fault.
    */
   abandon(now: Now): Output[] {
+    this.receipts.revokeAll();
     const peer = this.#session?.peer;
     if (peer === undefined) return [];
     const outputs = this.#end("interrupted", now);
@@ -247,6 +274,14 @@ export class Puller {
     return { outputs: this.#goOn(session, now), merged };
   }
 
+  /** An operator who asked for a repair gets a result. The next pings schedule the others again. */
+  #refuseScheduled({ wallMs }: Now): Output[] {
+    const asked = [...this.#scheduled].filter(([, { isAsked }]) => isAsked);
+    this.#scheduled.clear();
+    const why = "this node is leaving the cluster";
+    return asked.map(([peer]) => this.#ended({ peer, ...NEVER_BEGUN, why, result: "interrupted", tookMs: 0, endedMs: wallMs }));
+  }
+
   #startDue(now: Now): Output[] {
     for (const [peer, { notBeforeMs, summary, isAsked, acceptsRemovals = false }] of this.#scheduled) {
       if (notBeforeMs > now.monotonicMs || (this.#served.get(peer) ?? 0) > now.monotonicMs) continue;
@@ -259,7 +294,8 @@ export class Puller {
       const pull = new Pull(this.#store, "delta", this.#options, patient, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals;
       const expected = (summary?.count ?? 0) - this.#store.count;
-      this.#session = { peer, pull, startedMs: now.monotonicMs, expected, exchange: 0, isAwaited: false, movedMs: 0, attempts: 0 };
+      const mark = this.receipts.awaitedBy(peer);
+      this.#session = { peer, pull, startedMs: now.monotonicMs, expected, mark, exchange: 0, isAwaited: false, movedMs: 0, attempts: 0 };
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#goOn(this.#session, now)];
     }
     return [];
@@ -285,8 +321,9 @@ export class Puller {
   }
 
   #end(result: RepairReceipt["result"], now: Now, why?: string): Output[] {
-    const { peer, pull, startedMs } = this.#session!;
+    const { peer, pull, startedMs, mark } = this.#session!;
     pull.stop();
+    if (result === "joined") this.receipts.onJoined(peer, mark, pull.mark);
     const refused: Output[] = pull.refused === undefined ? [] : [refusedOf(peer, pull.refused)];
     this.#session = undefined;
     if (result === "behind") this.#behind.set(peer, (this.#behind.get(peer) ?? 0) + 1);

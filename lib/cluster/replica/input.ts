@@ -55,8 +55,11 @@ export type Input =
   | { readonly type: "compare"; readonly peer: string; readonly ticket: number }
   /** A person says that the member with this id, or at this address, will not come back. */
   | { readonly type: "forget"; readonly id: string; readonly address: string }
-  /** This node is to be a member no longer. */
-  | { readonly type: "leave" }
+  /**
+   * Leave the cluster once another member has sent a receipt for the data (leave.ts). `withoutProof`: only say goodbye, as version 0.2.0
+   * does. The simulator uses that to test the member list; no command does.
+   */
+  | { readonly type: "leave"; readonly timeoutMs?: number; readonly withoutProof?: boolean }
   | { readonly type: "tick" }
   /** Everything that is stored is to be checked. */
   | { readonly type: "scrub"; readonly reason: ScrubReason }

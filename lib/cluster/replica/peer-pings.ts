@@ -10,6 +10,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Placement } from "../../core/data/placement.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
+import type { Member } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Pinger, type PingResult, type PingerOptions, type Sighting } from "../membership/pinger.ts";
 import type { Comparer } from "../repair/comparer.ts";
@@ -76,6 +77,12 @@ export class PeerPings {
   /** This node leaves the cluster, and tells everybody who is there. */
   leave(now: Now): Output[] {
     return [...this.#deps.members.leave(), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)];
+  }
+
+  /** Pings these members now, except those with an unanswered ping: a new one would void the answer that is on its way. */
+  pingIdle(members: readonly Member[], now: Now): Output[] {
+    const idle = members.filter(({ ping }) => ping === undefined);
+    return this.#pinger.pingThese(idle, this.#summary(), now);
   }
 
   forget(id: string, address: string, now: Now): Output[] {

@@ -159,7 +159,8 @@ export class Reads {
     return all;
   }
 
-  onAnswer(from: string, answer: ReadAnswer, now: Now): ReadStep {
+  /** `isFrozen`: nothing may be merged, so the answer counts as a failure. */
+  onAnswer(from: string, answer: ReadAnswer, now: Now, isFrozen = false): ReadStep {
     const { exchange, entry } = answer;
     const outputs: Output[] = [];
     try {
@@ -167,6 +168,7 @@ export class Reads {
       if (held !== undefined) return { outputs: held, merged: [] };
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.asked.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
+      if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");
       this.#pushWhatLacks(from, outcome, outputs);
       // What the breaker (guards.ts) keeps, the peer does not hold: this node does not show what both know.

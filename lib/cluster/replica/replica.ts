@@ -19,11 +19,13 @@ import type { Store } from "../../core/store/store.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/pinger.ts";
 import { Comparer } from "../repair/comparer.ts";
+import { Freeze } from "../repair/handoff.ts";
 import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { Pusher, type PusherOptions } from "../repair/pusher.ts";
 import { Identity, type IdentityOptions } from "./identity.ts";
 import type { Input, Operation } from "./input.ts";
+import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { isDamageFound, refuseClient, carryOutAlone, carryOutOperation, checkOperations, type Applied } from "./operations.ts";
 import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
 import { MergeReports, takePush, OwnDotsCheck } from "./peer-entries.ts";
@@ -67,6 +69,8 @@ export class Replica {
   /** Who this node is to its peers. */
   readonly self: Identity;
   readonly #peers: PeerPings;
+  readonly #freeze: Freeze;
+  readonly #leave: Leave;
   readonly #sketches: Sketches;
   readonly #table: TableBuilding;
   readonly #puller: Puller;
@@ -80,15 +84,15 @@ export class Replica {
   readonly scrubber: Scrubber;
   readonly #placement: Placement;
   readonly #handlers: MessageHandlers = {
-    ping: (message, _from, now) => this.#peers.onPing(message, now),
-    pong: (message, { address }, now) => this.#peers.onPong(address, message, now),
+    ping: (message, _from, now) => [...this.#peers.onPing(message, now), ...this.#leave.onPing(message, now)],
+    pong: (message, { address }, now) => [...this.#peers.onPong(address, message, now), ...this.#leave.onPing(message, now)],
     push: (message, { name }, now) => this.#onPush(name, message, now),
     "push-ack": (message, { name }, now) => this.#pusher.onAck(name, message, now),
     "repair-request": (message, { name }, now) => this.#repairs.onRequest(name, message, now),
     "repair-answer": (message, { name }, now) => this.#repairs.onAnswer(name, message, now),
     "read-request": (message) => this.#reads.answer(message),
     "read-answer": (message, { name }, now) => {
-      const { outputs, merged } = this.#reads.onAnswer(name, message, now);
+      const { outputs, merged } = this.#reads.onAnswer(name, message, now, this.#leave.isFrozen);
       return [...this.#reports.describe(name, merged), ...outputs];
     },
     // The node tells them on (node/node.ts).
@@ -124,6 +128,7 @@ export class Replica {
     this.#pusher = new Pusher(store, this.members, options, nextExchange, placement);
     this.#sweeping = new Sweeping(store, this.#pusher, options);
     this.#reads = new Reads(store, this.membership, this.#pusher, options, nextExchange, placement);
+    this.#freeze = new Freeze(random);
     this.#repairs = this.#createRepairMessages();
     const others = { puller: this.#puller, comparer: this.#comparer, pusher: this.#pusher, reads: this.#reads };
     this.#peers = new PeerPings({
@@ -136,6 +141,8 @@ export class Replica {
       nextExchange,
       placement,
     });
+    const { membership, members } = this;
+    this.#leave = new Leave({ freeze: this.#freeze, membership, members, peers: this.#peers, puller: this.#puller });
   }
 
   #createRepairMessages(): RepairMessages {
@@ -148,6 +155,7 @@ export class Replica {
       puller,
       comparer,
       ownDots,
+      freeze: this.#freeze,
       reports: this.#reports,
       options: this.#options,
     });
@@ -157,6 +165,11 @@ export class Replica {
   get load(): { readonly pushKeys: number; readonly waitingWrites: number; readonly waitingReads: number; readonly wantedPulls: number } {
     const { queuedKeys: pushKeys, waitingWrites } = this.#pusher;
     return { pushKeys, waitingWrites, waitingReads: this.#reads.waitingCount, wantedPulls: this.#puller.scheduledCount };
+  }
+
+  /** The mark under which the data is frozen because this node is leaving, or has left. */
+  get frozenMark(): string | undefined {
+    return this.#freeze.mark;
   }
 
   /** The peer that a repair session runs with. */
@@ -193,12 +206,12 @@ export class Replica {
     const peer = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : (this.#puller.activePeer ?? "");
     const outputs = this.#catchDamage(now, () => this.#decide(input, peer, now));
     const told = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))), now);
-    return this.time.withTime(told, now);
+    return this.time.withTime(this.#leave.withHandoff(told), now);
   }
 
   /** Several long works may want to go on at once. There is one `continue` for all of them, and they take turns. */
   #withOneContinue(outputs: Output[]): Output[] {
-    const isWanted = this.#table.isWanted || this.#sweeping.isWanted;
+    const isWanted = this.#table.isWanted || (this.#sweeping.isWanted && !this.#leave.isFrozen);
     if (!isWanted && !outputs.some(({ type }) => type === "continue")) return outputs;
     const others = outputs.filter(({ type }) => type !== "continue");
     if (this.#continues) return others;
@@ -210,8 +223,10 @@ export class Replica {
   #decide(input: Input, peer: string, now: Now): Output[] {
     switch (input.type) {
       case "write":
+        if (this.#leave.isFrozen) return refuseWhileLeaving(input.ticket);
         return input.separate === true ? this.#onSeparateWrites(input, now) : this.#onWrite(input, now);
       case "read":
+        return this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#reads.begin(input, now);
       case "holders":
         return this.#reads.begin(input, now);
       case "message":
@@ -234,7 +249,7 @@ export class Replica {
       case "forget":
         return this.#peers.forget(input.id, input.address, now);
       case "leave":
-        return this.#peers.leave(now);
+        return input.withoutProof === true ? this.#peers.leave(now) : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, now);
       case "tick":
         return this.#onTick(now);
       case "continue":
@@ -269,9 +284,12 @@ export class Replica {
   #onContinue(now: Now): Output[] {
     const { activePeer } = this.#puller;
     const isRepairing = activePeer !== undefined;
-    const swept = this.#comparer.step(now) ?? this.#sweeping.step(this.time.forRemoving(now), isRepairing || this.#table.isWanted);
+    const sweep = () => this.#sweeping.step(this.time.forRemoving(now), isRepairing || this.#table.isWanted);
+    const swept = this.#comparer.step(now) ?? (this.#leave.isFrozen ? undefined : sweep());
     const other = swept ?? this.#table.step(isRepairing);
-    return other ?? this.#repairs.afterPull(activePeer ?? "", this.#puller.onContinue(now), now);
+    if (other !== undefined) return other;
+    const outputs = this.#repairs.afterPull(activePeer ?? "", this.#puller.onContinue(now), now);
+    return [...outputs, ...this.#leave.announceReceipt(outputs, now)];
   }
 
   #scrubSome(now: Now): Output[] {
@@ -288,13 +306,14 @@ export class Replica {
     this.#table.onTick();
     const outputs = this.#peers.onTick(now);
     outputs.push(
+      ...this.#leave.onTick(now),
       ...this.#pusher.onTick(now),
       ...this.#puller.onTick(now),
       ...this.#puller.stalls.onTick(now),
       ...this.#comparer.onTick(now),
     );
     outputs.push(...this.#scrubSome(now), ...this.scrubber.onTick());
-    const sweep = () => (this.time.mayRemove(now) ? this.#sweeping.onTick(this.time.forRemoving(now)) : []);
+    const sweep = () => (!this.#leave.isFrozen && this.time.mayRemove(now) ? this.#sweeping.onTick(this.time.forRemoving(now)) : []);
     // If one of these meets a damaged record, the pings above must go out all the same.
     for (const work of [() => this.#reads.onTick(now), sweep]) outputs.push(...this.#catchDamage(now, work));
     return outputs;
@@ -352,6 +371,7 @@ export class Replica {
 
   /** In a large cluster the writer does not send to all: who gets something new passes it on. */
   #onPush(from: string, push: MessageOf<"push">, now: Now): Output[] {
+    if (this.#leave.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
     const outputs = takePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
     if (!this.members.isSparse) return outputs;
     const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
@@ -374,4 +394,8 @@ export class Replica {
     // A single one is checked as it is carried out.
     return operations.length === 1 ? [] : checkOperations(this.store, operations, now.wallMs);
   }
+}
+
+function refuseWhileLeaving(ticket: number): Output[] {
+  return refuseClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; ask another one"));
 }

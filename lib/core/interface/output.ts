@@ -101,6 +101,9 @@ export interface StalledRepair {
   readonly why: string;
 }
 
+/** How an attempt to leave the cluster ended. With any result but `left` the node remains a member. */
+export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-leaving" | "timeout";
+
 export type ReplicaEvent =
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
   /** `isNew`: it has never been up since this node began. */
@@ -115,6 +118,10 @@ export type ReplicaEvent =
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
   /** What a next start should know of the members, or of the cluster, is not what it was. */
   | { readonly kind: "members-changed" }
+  /** This node has frozen its data, and waits for a receipt. */
+  | { readonly kind: "leave-started" }
+  /** `holder`: the member that sent the receipt. */
+  | { readonly kind: "leave-ended"; readonly result: LeaveResult; readonly holder?: string }
   | { readonly kind: "all-peers-up" }
   | { readonly kind: "in-sync"; readonly peer: string }
   | { readonly kind: "differs"; readonly peer: string }

@@ -27,7 +27,13 @@ export interface Extras {
   readonly members?: ToldMembers | undefined;
   /** Of the last page of a repair: dots that the sender has seen and that are not live, by its books (tally.ts). */
   readonly gone?: number | undefined;
+  /** Of a ping, and of the last page of a repair: the sender has frozen its data under this mark (cluster/repair/handoff.ts). */
+  readonly mark?: string | undefined;
+  /** Of a ping: the marks of other nodes whose frozen data the sender holds durably. */
+  readonly receipts?: readonly string[] | undefined;
 }
+
+export const RECEIPTS_MAX = 256;
 
 /** The header by which an answer with extras is asked for in a frame that has none. */
 export const EXTRAS_HEADER = "concord-extras";
@@ -46,6 +52,15 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },
+  mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
+  receipts: {
+    number: 49,
+    write(writer, marks) {
+      writer.varint(marks.length);
+      for (const mark of marks) writer.fixedChars(mark);
+    },
+    read: (reader) => Array.from({ length: reader.varint(RECEIPTS_MAX) }, () => reader.fixedChars(8)),
+  },
 };
 
 const BY_NUMBER = new Map(Object.entries(FIELDS).map(([name, field]) => [field.number, { name, field }]));

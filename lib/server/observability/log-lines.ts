@@ -5,6 +5,7 @@ import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
 import { isAtBroker } from "../../net/mqtt/link.ts";
 import { keptText } from "./attention.ts";
+import { WHY_IT_STAYS } from "../members.ts";
 
 export interface Line {
   readonly level: LogLevel;
@@ -27,6 +28,10 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are one node`);
     case "members-changed":
       return undefined;
+    case "leave-started":
+      return info("Leaving the cluster: writes are refused while another member takes over the data");
+    case "leave-ended":
+      return event.result === "left" ? info(`Left the cluster: ${event.holder} holds the data`) : warn(WHY_IT_STAYS[event.result]);
     case "all-peers-up":
       return info("All peers are up");
     case "in-sync":

@@ -191,7 +191,7 @@ export class Machine implements Receiver {
 
   leave(): void {
     const life = this.#life;
-    this.whenAwake(() => life === this.#life && life?.node.operate({ type: "leave" }));
+    this.whenAwake(() => life === this.#life && life?.node.operate({ type: "leave", withoutProof: true }));
   }
 
   get #address(): string {

@@ -39,7 +39,7 @@ export function createLeave({ members }: OperationDeps): Operation {
   return createOperation({
     summary: "A member leaves the cluster",
     description:
-      "It takes no more writes, waits until another member holds all that it holds, says goodbye, and stops. Started again, it is a member again.",
+      "It refuses writes, waits until a member that stays confirms that it has stored all the data, says goodbye, and stops. Started again, it is a member again.",
     query: { name: v.optional(named) },
     headers: {},
     answers: {
