@@ -1,21 +1,12 @@
 /**
- * A second address for the peers of a node (`--peer-port`, `--peer-host`), so that a firewall can part them from clients: one server for each, and what
- * is for the others is refused there, with a word on where it is answered.
- *
- * To the rest of the node both are one server.
+ * A second address for peers (`--peer-port`, `--peer-host`), so that a firewall can separate them from clients. Both listeners serve the same
+ * app, which rejects requests on the wrong port (api/http/admission.ts). The rest of the node sees one server.
  */
-import type { App } from "../api/http/app.ts";
-import { isSigned } from "../net/auth/signature.ts";
-import type { FoundCall } from "../api/http/find-route.ts";
-import { refusalAt } from "../api/http/exchange/problem.ts";
+import type { Bindings, FetchApp } from "../api/http/exchange/call.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 
 export function partServers(clients: HttpServer, peers: HttpServer): HttpServer {
   const both = [clients, peers] as const;
-  const only = (app: App, isWelcome: (call: FoundCall) => boolean, elsewhere: string): App => ({
-    ...app,
-    answer: (call) => (isWelcome(call) ? app.answer(call) : refusalAt(call.path, 403, elsewhere, {})),
-  });
   return {
     meter: clients.meter,
     get connections() {
@@ -23,11 +14,9 @@ export function partServers(clients: HttpServer, peers: HttpServer): HttpServer 
     },
     port: clients.port,
     url: clients.url,
-    serve(app) {
-      clients.serve(only(app, (call) => !isOfPeer(call), `peers of this node are answered on port ${peers.port} (--peer-port)`));
-      peers.serve(
-        only(app, (call) => isOfPeer(call) || isOpen(call), `clients of this node are answered on port ${clients.port} (--port)`),
-      );
+    serve(app, warn) {
+      clients.serve(onPort(app, { serves: "clients", other: peers.port }), warn);
+      peers.serve(onPort(app, { serves: "peers", other: clients.port }), warn);
     },
     offerOthers: (take) => clients.offerOthers?.(take),
     offerCalls: (take) => clients.offerCalls?.(take),
@@ -37,13 +26,6 @@ export function partServers(clients: HttpServer, peers: HttpServer): HttpServer 
   };
 }
 
-/** What only peers ask, and what they sign where clients may ask it too. */
-function isOfPeer({ route, incoming }: FoundCall): boolean {
-  if (route?.who === "peer") return true;
-  return route !== undefined && /^peer or /.test(route.who) && isSigned(incoming.headers.authorization ?? "");
-}
-
-/** Is it there, and does it live: whoever watches over the network asks on both. */
-function isOpen({ route }: FoundCall): boolean {
-  return route?.who === "anybody" && route.urgent === true;
+function onPort(app: FetchApp, port: NonNullable<Bindings["port"]>): FetchApp {
+  return { fetch: (request, env) => app.fetch(request, { ...env, port }) };
 }

@@ -7,7 +7,6 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { guardBrowsers } from "../api/http/browsers.ts";
 import { createApp, type RefusedRequest } from "../api/http/app.ts";
 import { DEFAULT_HOSTNAME, listenHttp, type HttpServer } from "../net/listener/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
@@ -293,12 +292,13 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const onRefused = (refused: RefusedRequest): void => history.onRefused(refused);
   const reports = { about, health, upkeep, events: observer, cluster, members: belonging, onRefused };
   const forHttp = access.incoming(log);
-  const app = createApp({ ...clients, ...reports, access: forHttp, meter: server.meter, inbox, takePairs });
   const trustsOwnMachine = options.tokenFile === undefined && options.insecure !== true;
+  const browsers = { allowed: options.allowOrigins ?? [], trustsOwnMachine, address };
+  const app = createApp({ ...clients, ...reports, browsers, access: forHttp, meter: server.meter, inbox, takePairs });
   const asRedis = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about: asRedis });
   // Last: requests that have waited are answered at once.
-  server.serve(guardBrowsers(app, { allowed: options.allowOrigins ?? [], trustsOwnMachine, address }));
+  server.serve(app, (text) => log.write("warn", text));
   server.offerOthers?.(redis.take);
   const grpc = createGrpcDoor({ ...clients, commands: commands.runner, access: forHttp, meter: server.meter, notReady });
   server.offerCalls?.(grpc.take);

@@ -40,7 +40,7 @@ const layers: Readonly<Record<string, Layer>> = {
   "net/mqtt": { from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
   "api/http": { from: ["core", "net/auth", "net/listener"], node: true },
   "api/commands": { from: ["core", "api/redis", "lib/runtime/install-command.ts"], node: true },
-  "api/redis": { from: ["core", "api/commands", "net/listener"], node: true },
+  "api/redis": { from: ["core", "api/commands"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
   "client/sdk": {
@@ -92,11 +92,12 @@ const layers: Readonly<Record<string, Layer>> = {
  * files share the library's idiom (routes, commands). A library without a line here may not be imported by lib or cmd.
  */
 export const libraries: Readonly<Record<string, string>> = {
+  "@hono/node-server": "lib/net/listener/adapter.ts",
   "@peculiar/x509": "lib/net/auth/certificates.ts",
   "@valibot/to-json-schema": "lib/api/http/v1/openapi/openapi.ts",
   citty: "cmd/",
   consola: "lib/runtime/log.ts",
-  hono: "lib/api/http/mounted.ts",
+  hono: "lib/api/http/",
   lmdb: "lib/storage/lmdb/lmdb.ts",
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
@@ -121,7 +122,7 @@ export const optionalLibraries: Readonly<Record<string, string>> = {
 export const librariesOfPage: Readonly<Record<string, string>> = { preact: "lib/web/" };
 
 /** They come with the package though it does not use them: lib/README.md shows programs that import them. */
-export const librariesForPrograms: readonly string[] = ["@hono/node-server"];
+export const librariesForPrograms: readonly string[] = [];
 
 /** Imports of lib and cmd that the table does not allow. */
 export function checkImports(sources: readonly Source[]): Finding[] {

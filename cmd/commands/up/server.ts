@@ -7,11 +7,13 @@
  */
 import { request as send, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
-import type { FoundCall } from "../../../lib/api/http/find-route.ts";
+import { admit } from "../../../lib/api/http/admission.ts";
 import { guardBrowsers } from "../../../lib/api/http/browsers.ts";
-import { answer, json, Refusal, refusal, refusalOf, type Answer } from "../../../lib/api/http/exchange/answer.ts";
+import { answer, json, HttpError, errorAnswer, httpErrorOf, type Answer } from "../../../lib/api/http/exchange/answer.ts";
+import { callOf, createHono, rawUrl, type Call, type Handler } from "../../../lib/api/http/exchange/call.ts";
 import { createEventStreams, STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
 import { Problem, PROBLEM_KINDS } from "../../../lib/api/http/exchange/problem.ts";
+import { respond } from "../../../lib/api/http/exchange/response.ts";
 import { createPageRoute } from "../../../lib/api/http/page-route.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { NODE_ACTIONS, WIRE_ACTIONS, type Crew } from "./supervisor.ts";
@@ -40,17 +42,25 @@ export async function startPageServer(crew: Crew, port: number, complain: (line:
   const reporter = createReporter(crew);
   const closing = new AbortController();
   const routes = createRoutes(crew, reporter, closing.signal, complain);
-  const carryOut = async (call: FoundCall): Promise<Answer> => {
-    try {
-      return await routes(call);
-    } catch (error) {
-      const refused = refusalOf(error);
-      if (refused !== undefined) return refusal(refused.status, refused.message, refused.headers);
-      if (error instanceof Problem) return refusal(PROBLEM_KINDS[error.kind].status, error.message);
-      return refusal(500, `this should not have happened: ${error instanceof Error ? error.message : String(error)}`);
-    }
-  };
-  server.serve(guardBrowsers({ answer: carryOut }, { allowed: [], trustsOwnMachine: true, address: url }));
+  const app = createHono();
+  app.use(guardBrowsers({ allowed: [], trustsOwnMachine: true, address: url }), admit({ routesOfPath: [] }));
+  for (const plan of crew.plans) {
+    // The node's own page uses relative URLs.
+    app.all(`/${plan.name}`, (c) => respond(c, answer(undefined, { location: `${plan.name}/` }, 308)));
+    app.all(`/${plan.name}/*`, async (c) => respond(c, await handOn(plan, c.env)));
+  }
+  for (const [method, path, handle] of routes) {
+    app.on(method, path, async (c) => respond(c, await handle(callOf(c))));
+    app.all(path, ({ req }) => {
+      throw new HttpError(405, `${req.method} is not a method of ${req.path}; it takes ${method}`, { allow: method });
+    });
+  }
+  app.notFound(({ req: { path } }) => {
+    const hint = path.split("/")[2] === "nodes" ? `; a node takes ${NODE_ACTIONS.join(", ")}` : "";
+    throw new HttpError(404, `there is nothing at ${JSON.stringify(path)}${hint}`);
+  });
+  app.onError((error, c) => respond(c, describeError(error)));
+  server.serve(app);
   return {
     url,
     begin: () => reporter.beginAnew(),
@@ -62,16 +72,20 @@ export async function startPageServer(crew: Crew, port: number, complain: (line:
   };
 }
 
-function createRoutes(
-  crew: Crew,
-  reporter: Reporter,
-  closing: AbortSignal,
-  complain: (line: string) => void,
-): (call: FoundCall) => Promise<Answer> | Answer {
+function describeError(error: Error): Answer {
+  const known = httpErrorOf(error);
+  if (known !== undefined) return errorAnswer(known.status, known.message, known.headers);
+  if (error instanceof Problem) return errorAnswer(PROBLEM_KINDS[error.kind].status, error.message);
+  return errorAnswer(500, `this should not have happened: ${error.message}`);
+}
+
+type Route = readonly [method: "GET" | "POST", path: string, handle: Handler];
+
+function createRoutes(crew: Crew, reporter: Reporter, closing: AbortSignal, complain: (line: string) => void): readonly Route[] {
   const streams = createEventStreams(closing, LIMITS);
   const page = createPageRoute({ write: (_level, line) => complain(line) }, introduce);
-  const events = ({ incoming }: FoundCall): Answer =>
-    streams.open(incoming, {
+  const events = ({ context, incoming }: Call): Answer =>
+    streams.open(context, {
       log: () => reporter.log,
       lastEventId: incoming.headers["last-event-id"] as string | undefined,
       pick: ({ bytes }) => bytes,
@@ -88,40 +102,17 @@ function createRoutes(
     return view(outcome === "late" ? 202 : 200);
   };
 
-  return (call) => {
-    const { path } = call;
-    const [, first = "", kind, name = "", action = ""] = path.split("/");
-    const plan = crew.plans.find((one) => one.name === first);
-    // The node's own page names what it needs beside itself.
-    if (plan !== undefined && path === `/${first}`) return answer(undefined, { location: `${first}/` }, 308);
-    if (plan !== undefined) return handOn(plan, call);
-    if (path === "/") return only(call, "GET", () => page(call));
-    if (path === "/up") return only(call, "GET", () => view());
-    if (path === "/up/events") return only(call, "GET", () => events(call));
-    if (path === `/up/nodes/${name}/${action}` && isAmong(NODE_ACTIONS, action))
-      return only(call, "POST", () => act(crew.do(name, action)));
-    if (path === `/up/wires/${name}/${action}` && isAmong(WIRE_ACTIONS, action)) {
-      return only(call, "POST", () => {
-        crew.turnWire(name, action);
-        return view();
-      });
-    }
-    throw new Refusal(
-      404,
-      `there is nothing at ${JSON.stringify(path)}${kind === "nodes" ? `; a node takes ${NODE_ACTIONS.join(", ")}` : ""}`,
-    );
+  const turnWire = (name: string, action: (typeof WIRE_ACTIONS)[number]): Promise<Answer> => {
+    crew.turnWire(name, action);
+    return view();
   };
-}
-
-function isAmong<T extends string>(names: readonly T[], name: string): name is T {
-  return names.includes(name as T);
-}
-
-/** Throws Refusal. */
-function only<T>({ incoming: { method = "" }, path }: FoundCall, allowed: "GET" | "POST", run: () => T): T {
-  const isAllowed = method === allowed || (method === "HEAD" && allowed === "GET");
-  if (!isAllowed) throw new Refusal(405, `${method} is not a method of ${path}; it takes ${allowed}`, { allow: allowed });
-  return run();
+  return [
+    ["GET", "/", page],
+    ["GET", "/up", () => view()],
+    ["GET", "/up/events", events],
+    ...NODE_ACTIONS.map((action): Route => ["POST", `/up/nodes/:key/${action}`, ({ key }) => act(crew.do(key, action))]),
+    ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, ({ key }) => turnWire(key, action)]),
+  ];
 }
 
 /** For whoever asks with curl. */
@@ -151,16 +142,24 @@ const NOT_HANDED_ON: ReadonlySet<string> = new Set([
 ]);
 
 /** To the node and back, as it comes. */
-function handOn({ name, port }: NodePlan, { incoming, outgoing, url }: FoundCall): Promise<Answer> {
+function handOn({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "incoming" | "outgoing">): Promise<Answer> {
   const headers = handedOn(incoming.headers);
-  const wanted = { host: HOSTNAME, port, method: incoming.method, path: url.slice(name.length + 1), headers, agent: false };
+  const wanted = {
+    host: HOSTNAME,
+    port,
+    method: incoming.method,
+    path: rawUrl({ incoming }).slice(name.length + 1),
+    headers,
+    agent: false,
+  };
   return new Promise((resolve) => {
     const asked = send(wanted, (answered: IncomingMessage) => {
       const told = Object.entries(handedOn(answered.headers)).map(([header, value]) => [header, String(value)]);
-      const body = Readable.toWeb(answered) as ReadableStream<Uint8Array>;
-      resolve({ status: answered.statusCode ?? 502, headers: Object.fromEntries(told) as Answer["headers"], body });
+      const status = answered.statusCode ?? 502;
+      const body = status === 204 || status === 304 ? undefined : (Readable.toWeb(answered) as ReadableStream<Uint8Array>);
+      resolve({ status, headers: Object.fromEntries(told) as Answer["headers"], body });
     });
-    asked.on("error", (error) => resolve(refusal(502, `${name} does not answer: ${error.message}`)));
+    asked.on("error", (error) => resolve(errorAnswer(502, `${name} does not answer: ${error.message}`)));
     outgoing.once("close", () => asked.destroy());
     incoming.pipe(asked);
   });

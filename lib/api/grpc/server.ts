@@ -6,8 +6,8 @@ import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import type { IncomingMessage } from "node:http";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
-import { Refusal } from "../http/exchange/answer.ts";
-import { Unread } from "../http/exchange/send.ts";
+import { HttpError } from "../http/exchange/answer.ts";
+import { CHUNK_BYTES, UnreadBudget } from "../http/exchange/response.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { createClusterNode } from "./cluster-node.ts";
 import { CALLER, type Caller } from "./caller.ts";
@@ -35,7 +35,7 @@ const CONVERSATIONS_MAX = 200;
 
 export function createCalls(deps: GrpcDeps): Calls {
   const { valueBytesMax, meter, gate } = deps;
-  const unread = new Unread();
+  const unread = new UnreadBudget();
   const reading = { bytes: 0 };
   let conversations = 0;
   const router = createConnectRouter({
@@ -87,7 +87,7 @@ export function createCalls(deps: GrpcDeps): Calls {
 /** In the order in which they are listed. */
 const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
 
-function callerOf({ access }: GrpcDeps, unread: Unread, incoming: Http2Request, outgoing: Http2Response): Caller {
+function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {
   return {
     mustBeAllowed(effect) {
       if (incoming.headers.origin !== undefined) throw new ConnectError("pages in browsers may not call this", Code.PermissionDenied);
@@ -96,9 +96,9 @@ function callerOf({ access }: GrpcDeps, unread: Unread, incoming: Http2Request, 
     },
     willSend(body) {
       try {
-        unread.add({ status: 200, headers: {}, body }, outgoing as unknown as Parameters<Unread["add"]>[1]);
+        unread.add(body, outgoing);
       } catch (error) {
-        throw error instanceof Refusal ? new ConnectError(error.message, Code.Unavailable) : error;
+        throw error instanceof HttpError ? new ConnectError(error.message, Code.Unavailable) : error;
       }
     },
   };
@@ -106,7 +106,8 @@ function callerOf({ access }: GrpcDeps, unread: Unread, incoming: Http2Request, 
 
 /** The library writes "%3A" for a colon, and some clients do not read that. */
 async function* withReadableMessage({ body, trailer }: UniversalServerResponse): AsyncIterable<Uint8Array> {
-  if (body !== undefined) yield* body;
+  // In chunks, so that the listener can tell a slow reader from a stalled one.
+  for await (const bytes of body ?? []) for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
   const message = trailer?.get("grpc-message");
   if (typeof message === "string") trailer?.set("grpc-message", encodeURI(decodeURIComponent(message)));
 }

@@ -1,23 +1,24 @@
 /**
- * Who may call a route. This is decided before a byte of the request's body is read.
+ * Access control, as Hono middleware. It runs before any of the request body is read.
  *
- * The table of routes says who may call each of them (routes.ts). Here we find out who is asking:
- * - Peers sign each request with the cluster key, and get signed answers (auth/signature.ts). With TLS they show a certificate as well.
- * - Clients show a token. Where the node has no tokens, clients have to be on the same machine.
+ * The route table (routes.ts) says who may call each route. This file authenticates the caller:
+ * - Peers sign each request with the cluster key and get signed responses (net/auth/signature.ts). With TLS they also present a certificate.
+ * - Clients send a token. On a node without tokens they must be on the same machine.
  *
- * A node without key, tokens and TLS has no such check, and listens on its own machine only.
+ * A node without a key, tokens and TLS has no such check, and only listens on loopback.
  */
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
+import type { Context, MiddlewareHandler, Next } from "hono";
 import { whyElsewhere, type Elsewhere, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
-import { whoMay, type FoundCall } from "./find-route.ts";
-import type { Who } from "./routes.ts";
-import { answer, CLOSE, RETRY, withHeaders, type Answer } from "./exchange/answer.ts";
+import { answer, CLOSE, RETRY } from "./exchange/answer.ts";
 import { expectBody, readBodyBytes } from "./exchange/body.ts";
-import { refusalAt } from "./exchange/problem.ts";
+import { rawUrl, type HttpEnv } from "./exchange/call.ts";
+import { reject, respond } from "./exchange/response.ts";
+import { whoMay, type RouteMatch, type Who } from "./routes.ts";
 
 export interface Access {
   /** Clients show a token. */
@@ -25,9 +26,9 @@ export interface Access {
   /** Whether the token that the request came with has been taken away since. */
   hasLostToken(incoming: IncomingMessage): boolean;
   /** Why a client may not read, or write; undefined when it may. For calls of gRPC, which have no routes. */
-  whyNot(incoming: IncomingMessage, effect: "read" | "write"): Pick<Problem, "status" | "problem"> | undefined;
-  /** Has the request carried out, or refuses it. */
-  admit(call: FoundCall, carryOut: (call: FoundCall) => Answer | Promise<Answer>): Answer | Promise<Answer>;
+  whyNot(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
+  /** The middleware for one route. */
+  authorize(match: RouteMatch): MiddlewareHandler<HttpEnv>;
 }
 
 export interface AccessOptions {
@@ -53,7 +54,7 @@ const weakToken = (needed: Role): Readonly<Record<string, string>> => ({
 });
 const FOR_PEERS = { "www-authenticate": 'Concord realm="concord"' } as const;
 
-interface Problem {
+interface Denial {
   readonly status: 401 | 403 | 503;
   readonly problem: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -65,25 +66,29 @@ const DISCARD = { bytesMax: 0, timeMs: 500 } as const;
 export function createAccess(options: AccessOptions): Access {
   const { verifier, certificates, clients, onRefused } = options;
 
-  const refuse = async ({ incoming, path }: FoundCall, { status, problem, headers = {} }: Problem): Promise<Answer> => {
+  const deny = async (c: Context<HttpEnv>, { status, problem, headers }: Denial): Promise<Response> => {
+    const { incoming } = c.env;
     onRefused(incoming.socket.remoteAddress ?? "a closed connection", problem);
-    return refusalAt(path, status, problem, { ...headers, ...(await discardBody(incoming)) });
+    return reject(c, status, problem, { ...headers, ...(await discardBody(incoming)) });
   };
 
-  /** A signed request: what comes back is signed too, whatever it is. */
-  const admitSigned = async (call: FoundCall, checker: Verifier, carryOut: Parameters<Access["admit"]>[1]): Promise<Answer> => {
-    const { incoming, url } = call;
+  /** Every response to a correctly signed request is signed too, including errors. */
+  const authorizePeer = async (c: Context<HttpEnv>, next: Next, checker: Verifier): Promise<void> => {
+    const { incoming } = c.env;
     const { authorization = "", from = "" } = incoming.headers;
-    const verdict = checker.check(authorization, { method: incoming.method ?? "", path: url, from });
-    if (verdict.kind === "stranger") return refuse(call, notOurs(authorization));
+    const verdict = checker.check(authorization, { method: incoming.method ?? "", path: rawUrl(c.env), from });
+    if (verdict.kind === "stranger") return void (c.res = await deny(c, notOurs(authorization)));
+    const problem = verdict.kind === "full" ? FULL : certificates ? certificateProblem(incoming) : undefined;
     if (verdict.kind === "again") {
       const headers = { "content-type": "application/json", ...FOR_PEERS, ...(await discardBody(incoming)) };
-      return sealed(answer(verdict.challenge, headers, 401), verdict.seal);
+      c.res = respond(c, answer(verdict.challenge, headers, 401));
+    } else if (problem === undefined) {
+      if (verdict.kind === "peer") expectBody(incoming, verdict.digest);
+      await next();
+    } else {
+      c.res = await deny(c, problem);
     }
-    const problem = verdict.kind === "full" ? FULL : certificates ? certificateProblem(incoming) : undefined;
-    if (problem !== undefined) return sealed(await refuse(call, problem), verdict.seal);
-    if (verdict.kind === "peer") expectBody(incoming, verdict.digest);
-    return sealed(await carryOut(call), verdict.seal);
+    await signResponse(c, verdict.seal);
   };
 
   return {
@@ -93,16 +98,16 @@ export function createAccess(options: AccessOptions): Access {
       if (problem !== undefined) onRefused(incoming.socket.remoteAddress ?? "a closed connection", problem.problem);
       return problem;
     },
-    admit(call, carryOut) {
-      const { incoming } = call;
-      const who = whoMay(call);
-      if (who === "anybody") return carryOut(call);
+    authorize: (match) => async (c, next) => {
+      const { incoming } = c.env;
+      const who = whoMay(match, incoming.method);
+      if (who === "anybody") return next();
       const isForBoth = who === "peer or writer" || who === "peer or reader";
       const signed = who === "peer" || (isForBoth && isSigned(incoming.headers.authorization ?? ""));
-      if (signed && verifier !== undefined) return admitSigned(call, verifier, carryOut);
+      if (signed && verifier !== undefined) return authorizePeer(c, next, verifier);
       const problem =
-        who === "peer" ? (certificates ? certificateProblem(incoming) : undefined) : clientProblem(options, incoming, roleFor(call, who));
-      return problem === undefined ? carryOut(call) : refuse(call, problem);
+        who === "peer" ? (certificates ? certificateProblem(incoming) : undefined) : clientProblem(options, incoming, roleFor(match, who));
+      return problem === undefined ? next() : deny(c, problem);
     },
     hasLostToken({ headers }) {
       const shown = tokenIn(headers);
@@ -111,16 +116,19 @@ export function createAccess(options: AccessOptions): Access {
   };
 }
 
-/** Signs an answer as a whole. Those to peers that sign are frames and short texts, which are in memory anyway. */
-async function sealed(given: Answer, seal: Seal): Promise<Answer> {
-  const { status, body } = given;
-  const bytes = body instanceof ReadableStream ? new Uint8Array(await new Response(body).arrayBuffer()) : (body ?? "");
-  return withHeaders({ ...given, body: body === undefined ? undefined : bytes }, { "authentication-info": seal(status, bytes) });
+/** The signature covers the whole body. Responses to peers are frames and short texts, which are in memory anyway. */
+async function signResponse(c: Context<HttpEnv>, seal: Seal): Promise<void> {
+  const { status, headers, body } = c.res;
+  const bytes = new Uint8Array(await c.res.arrayBuffer());
+  const signed = { ...Object.fromEntries(headers), "authentication-info": seal(status, bytes) };
+  // Cleared first, or Hono would copy the old response's headers into yet another Response.
+  c.res = undefined;
+  c.res = respond(c, answer(body === null ? undefined : bytes, signed, status));
 }
 
-const FULL: Problem = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
+const FULL: Denial = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
 
-function notOurs(authorization: string): Problem {
+function notOurs(authorization: string): Denial {
   const problem = isSigned(authorization)
     ? "it is not signed with a key of this cluster: give the peer the same --cluster-key-file"
     : "peers sign with the cluster key here: start the peer with --cluster-key-file";
@@ -131,7 +139,7 @@ function notOurs(authorization: string): Problem {
 const ends = new WeakMap<TLSSocket, number>();
 
 /** A resumed session does not show a certificate again, so it shows none. */
-function certificateProblem({ socket }: IncomingMessage): Problem | undefined {
+function certificateProblem({ socket }: IncomingMessage): Denial | undefined {
   const tls = socket as TLSSocket;
   const isGood = tls.authorized && !tls.isSessionReused();
   if (isGood && !ends.has(tls)) ends.set(tls, Date.parse(tls.getPeerCertificate().valid_to));
@@ -145,7 +153,7 @@ function certificateProblem({ socket }: IncomingMessage): Problem | undefined {
 /** Each may do what those before it may. */
 const ROLES: readonly Role[] = ["metrics", "ro", "rw"];
 
-function roleFor({ route }: FoundCall, who: Who): Role {
+function roleFor({ route }: RouteMatch, who: Who): Role {
   if (who === "writer" || who === "peer or writer") return "rw";
   return route?.holdsNoData === true ? "metrics" : "ro";
 }
@@ -154,7 +162,7 @@ function tokenIn({ authorization = "" }: IncomingMessage["headers"]): string | u
   return /^Bearer +([^ ]+) *$/i.exec(authorization)?.[1];
 }
 
-function clientProblem({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Problem | undefined {
+function clientProblem({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Denial | undefined {
   if (clients === "anybody") return undefined;
   if (clients === "this machine") {
     const why = whyElsewhere(incoming, ownMachine);

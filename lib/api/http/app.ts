@@ -1,24 +1,27 @@
 /**
- * Answers requests as the table of routes says: who may call, whether the request waits for the node's peers, what carries it out, and how it is
- * told what went wrong.
+ * The node's Hono app. The same app answers HTTP/1.1 and HTTP/2 on the node's own ports (net/listener/server.ts) and inside another program
+ * (mounted.ts). Its routes come from the table in routes.ts.
  */
+import type { Context, Handler as HonoHandler, Hono, MiddlewareHandler } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Kv, SeparateWrites } from "../../core/interface/kv.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import type { Log } from "../../core/ports.ts";
+import { isRefusal, type Meter } from "../../net/listener/meter.ts";
 import type { Access } from "./access.ts";
+import { admit } from "./admission.ts";
+import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoutes } from "./client-file.ts";
-import type { FoundCall } from "./find-route.ts";
-import { Refusal, refusal, refusalOf, type Answer } from "./exchange/answer.ts";
+import { errorAnswer, HttpError, httpErrorOf, type Answer } from "./exchange/answer.ts";
 import { createBodies } from "./exchange/body.ts";
-import type { Handler } from "./exchange/call.ts";
-import { isRefusal, type Meter, type RouteMeter } from "../../net/listener/meter.ts";
+import { callOf, createHono, InvalidUrlError, type Call, type Handler, type HttpEnv } from "./exchange/call.ts";
 import { Problem, problemAnswer, problemOf } from "./exchange/problem.ts";
-import { Unread } from "./exchange/send.ts";
+import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Upkeep } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
-import { ROUTES, type Handlers, type Route } from "./routes.ts";
+import { createRouteMeters } from "./route-meters.ts";
+import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createKeyRoutes } from "./store/key.ts";
 import { createStoreRoutes, type TakePairs } from "./store/store.ts";
 import type { NodeEvents } from "./v1/node-events.ts";
@@ -38,11 +41,12 @@ export interface AppDeps {
   readonly events: NodeEvents;
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberDesk;
-  /** Hears of requests about keys that were refused. */
+  /** Called for each rejected request about keys. */
   readonly onRefused: (refusal: RefusedRequest) => void;
   readonly log: Log;
   readonly gate: Gate;
-  /** Decides first; undefined lets everybody in. */
+  readonly browsers: BrowsersOptions;
+  /** Undefined allows every request. */
   readonly access: Access | undefined;
   /** What GET /status says beside the node's own status. */
   readonly about: (withHistory?: boolean) => Readonly<Record<string, unknown>>;
@@ -56,60 +60,63 @@ export interface Gate {
   readonly opened: Promise<void>;
 }
 
-/** What answers requests. It never throws. */
-export interface App {
-  readonly answer: (call: FoundCall) => Answer | Promise<Answer>;
-  /** For the log: what the server itself has to say. */
-  readonly warn?: ((text: string) => void) | undefined;
+export function createApp(deps: AppDeps): Hono<HttpEnv> {
+  const { access, browsers } = deps;
+  const endpoint = createEndpoints(deps);
+  const app = createHono();
+  app.use(guardBrowsers(browsers));
+  if (browsers.allowed.length > 0) app.use(cors(browsers.allowed));
+  registerRoutes(app, (match) => [admit(match), ...(access === undefined ? [] : [access.authorize(match)]), endpoint(match)]);
+  app.onError((error, c) => respond(c, internalError(error, deps.log, { routesOfPath: [] }, c.req.path)));
+  return app;
 }
 
-export function createApp(deps: AppDeps): App {
-  const { log, gate, access } = deps;
-  const handlerOf = bindRoutes(deps);
-  const meterOf = countRoutes(deps.meter);
-  const unread = new Unread();
+/** Registers a chain of handlers for each row of the table, then for wrong methods on known paths, then for unknown paths. */
+export function registerRoutes(
+  app: Hono<HttpEnv>,
+  chainFor: (match: RouteMatch) => (MiddlewareHandler<HttpEnv> | HonoHandler<HttpEnv>)[],
+): void {
+  const register = (method: string, path: string, match: RouteMatch): void => {
+    // A key may contain slashes. An empty key is routed too, so that the handler can explain the error.
+    const patterns = path.includes("{key}") ? [path.replace("{key}", ":key{.+}"), path.replace("{key}", "")] : [path];
+    for (const handler of chainFor(match)) app.on(method, patterns, handler);
+  };
+  // /v1/kv/a/touch is also the path of the key "a/touch".
+  const routesOf = (path: string) => ROUTES.filter((row) => row.path === path || (row.path.endsWith("{key}") && path.startsWith(row.path)));
+  for (const route of ROUTES) register(route.method, route.path, { route, routesOfPath: routesOf(route.path) });
+  const longestFirst = [...new Set(ROUTES.map(({ path }) => path))].sort((a, b) => b.length - a.length);
+  for (const path of longestFirst) register("ALL", path, { routesOfPath: routesOf(path) });
+  register("ALL", "*", { routesOfPath: [] });
+}
 
-  const refuse = (error: unknown, call: FoundCall): Answer => {
-    const known = worded(error, call);
-    if (known !== undefined) {
-      if (call.route?.waits === true && isRefusal(known.status)) deps.onRefused(refusedRequest(known.status, error, call));
-      return known;
-    }
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    log.write("error", `a request failed in a way that it should not: ${text}`);
-    return worded(new Refusal(500, "an internal error; the node's log says more"), call)!;
-  };
-  const finish = (answer: Answer, call: FoundCall): Answer => {
-    try {
-      unread.add(answer, call.outgoing);
-      return answer;
-    } catch (error) {
-      return refuse(error, call);
-    }
-  };
-  const carryOut = (call: FoundCall): Answer | Promise<Answer> => {
-    const { route, outgoing } = call;
-    outgoing.route = meterOf(call);
-    try {
-      if (route === undefined || call.badUrl !== undefined) throw whyNot(call);
-      const handle = handlerOf.get(route)!;
-      const answer = route.waits === true && !gate.isOpen ? gate.opened.then(() => handle(call)) : handle(call);
-      if (!(answer instanceof Promise)) return finish(answer, call);
-      return answer.then(
-        (given) => finish(given, call),
-        (error: unknown) => refuse(error, call),
-      );
-    } catch (error) {
-      return refuse(error, call);
-    }
-  };
-  return {
-    answer: access === undefined ? carryOut : (call) => access.admit(call, carryOut),
-    warn: (text) => log.write("warn", text),
+/** The last step of each chain: runs the route's handler and turns its answer or its error into a response. */
+function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<HttpEnv> {
+  const { log, gate } = deps;
+  const handlers = bindRoutes(deps);
+  const meterOf = createRouteMeters(deps.meter);
+  const unread = new UnreadBudget();
+  return (match) => {
+    const { route } = match;
+    const handle = route === undefined ? ({ context }: Call) => rejectUnrouted(match, context) : handlers.get(route)!;
+    return async (c) => {
+      c.env.outgoing.route = meterOf(route, c.req.method, c.req.path);
+      let call: Call | undefined;
+      try {
+        call = callOf(c);
+        if (route?.waits === true && !gate.isOpen) await gate.opened;
+        const answer = await handle(call);
+        unread.add(answer.body, call.outgoing);
+        return respond(c, answer);
+      } catch (error) {
+        const answer = formatError(error, match, c.req.path) ?? internalError(error, log, match, c.req.path);
+        if (route?.waits === true && isRefusal(answer.status)) deps.onRefused(refusedRequest(answer.status, error, route, call));
+        return respond(c, answer);
+      }
+    };
   };
 }
 
-/** The handler of each row. Those under /v1, with the schema library, are loaded by the first request that needs them: most nodes never do. */
+/** The handler of each row. The /v1 handlers and their schema library are loaded by the first request that needs them. */
 function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const { kv, policies, inbox, takePairs, log, health, upkeep, about, valueBytesMax, stopping, access, events, cluster, members } = deps;
   const bodies = createBodies(valueBytesMax);
@@ -137,55 +144,20 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const operation =
     (name: OperationName): Handler =>
     (call) => {
-      // To load the operations may take a while, in which a node that has just begun has much to tell.
+      // Start recording now: a node that has just started emits many events while the module loads.
       if (name === "events") events.expect();
       return operations === undefined ? loadOnce().then((loaded) => loaded[name].handle(call)) : operations[name].handle(call);
     };
   return new Map(ROUTES.map((route) => [route, "operation" in route ? operation(route.operation) : route.handle(handlers)]));
 }
 
-/** Under /v1 each method is counted as a whole. */
-const COUNTED_METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
-
-/** What a request is counted as in GET /metrics. Dashboards go by these names. */
-function countRoutes(meter: Meter): (call: FoundCall) => RouteMeter | undefined {
-  const named = new Map<string, RouteMeter>();
-  const meterNamed = (method: string, path: string, answersByStatus = false): RouteMeter => {
-    const name = `${method} ${path}`;
-    const known = named.get(name) ?? meter.route(method, path, answersByStatus);
-    named.set(name, known);
-    return known;
-  };
-  const ofV1 = new Map(COUNTED_METHODS.map((method) => [method, meterNamed(method, "/v1/*")]));
-  const own = new Map<Route, RouteMeter>();
-  for (const route of ROUTES) {
-    const { method, path, endless, answersByStatus } = route;
-    if (isV1(path) && endless !== true) continue;
-    const counted = meterNamed(method, path.replace(/\{key\}.*/, "*"), answersByStatus);
-    counted.isOfClients = route.waits === true && endless !== true;
-    own.set(route, counted);
-  }
-  for (const counted of ofV1.values()) counted.isOfClients = true;
-  return ({ route, path, incoming: { method = "" } }) => {
-    if (route?.waits === true) meter.asked[route.who === "reader" ? "reads" : "writes"]++;
-    const counted = route === undefined ? undefined : own.get(route);
-    return counted ?? (isV1(path) ? ofV1.get(method) : undefined);
-  };
-}
-
-function isV1(path: string): boolean {
-  return path === "/v1" || path.startsWith("/v1/");
-}
-
-/** Why there is no handler for it. */
-function whyNot({ badUrl, routesOfPath, path, incoming: { method } }: FoundCall): Refusal | Problem {
-  if (badUrl !== undefined) return new Refusal(badUrl.status, badUrl.problem);
-  if (routesOfPath.length === 0) return new Refusal(404, `there is nothing at ${JSON.stringify(path)}`);
+function rejectUnrouted({ routesOfPath }: RouteMatch, { req: { method, path } }: Context<HttpEnv>): never {
+  if (routesOfPath.length === 0) throw new HttpError(404, `there is nothing at ${JSON.stringify(path)}`);
   const allow = routesOfPath.flatMap((one) => (one.method === "GET" ? ["GET", "HEAD"] : [one.method])).join(", ");
-  return new Refusal(405, `${method} is not a method of ${path}; it takes ${allow}`, { allow });
+  throw new HttpError(405, `${method} is not a method of ${path}; it takes ${allow}`, { allow });
 }
 
-/** A request about keys that was refused, for whoever runs the node. */
+/** A rejected request about keys, as shown to the operator. */
 export interface RefusedRequest {
   readonly status: number;
   /** Method and path, as the table of routes has them. */
@@ -196,26 +168,30 @@ export interface RefusedRequest {
 
 const WHY_CHARS_MAX = 300;
 
-function refusedRequest(status: number, error: unknown, { route, key, query }: FoundCall): RefusedRequest {
-  const named = key === "" ? query.get("key") : key;
+function refusedRequest(status: number, error: unknown, route: Route, call: Call | undefined): RefusedRequest {
+  const key = call?.key === "" ? call.query.get("key") : call?.key;
   return {
     status,
-    route: `${route?.method} ${route?.path}`,
-    key: named?.slice(0, KEY_BYTES_MAX),
+    route: `${route.method} ${route.path}`,
+    key: key?.slice(0, KEY_BYTES_MAX),
     why: (error as Error).message.slice(0, WHY_CHARS_MAX),
   };
 }
 
-/** In the words of the route's protocol. Undefined for an error that is not meant for the client. */
-function worded(error: unknown, { route, routesOfPath, path, badUrl }: FoundCall): Answer | undefined {
-  const [first] = routesOfPath;
+/** The error in the format of the route's protocol. Undefined for an error that the client should not see. */
+function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatch, path: string): Answer | undefined {
   if (isV1(path) || (first !== undefined && "operation" in first)) {
     const problem = problemOf(error);
     if (problem === undefined) return undefined;
-    return problemAnswer(badUrl === undefined ? problem : new Problem(problem.kind, problem.message, { ...problem.details, field: "URL" }));
+    return problemAnswer(error instanceof InvalidUrlError ? new Problem(problem.kind, problem.message, { field: "URL" }) : problem);
   }
-  const refused = refusalOf(error);
-  if (refused === undefined) return undefined;
-  const name = route !== undefined && "refusesWith" in route ? route.refusesWith : undefined;
-  return refusal(refused.status, refused.message, refused.headers, name);
+  const known = httpErrorOf(error);
+  const field = route !== undefined && "refusesWith" in route ? route.refusesWith : undefined;
+  return known && errorAnswer(known.status, known.message, known.headers, field);
+}
+
+function internalError(error: unknown, log: Log, match: RouteMatch, path: string): Answer {
+  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  log.write("error", `a request failed in a way that it should not: ${text}`);
+  return formatError(new HttpError(500, "an internal error; the node's log says more"), match, path)!;
 }

@@ -1,28 +1,16 @@
 /**
- * A node's HTTP without a port of its own: requests come from the server of the program that the node runs in, under a path of that server,
- * or as a Request of the program itself. That server may be one of hono, of Express, or Node's own.
- *
- * Routes need the raw target and the raw body of a request. So one that comes through the adapter of hono's servers is handed on as Node's
- * own message, the path of the mount taken off its target; and a bare Request is given a message that says the same.
+ * Serves the node's Hono app without a port of its own: under a path of another program's server (Hono, Express or node:http), or for a
+ * `Request` that the program makes itself.
  */
 import { IncomingMessage, type ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Hono } from "hono";
 import { whyElsewhere } from "../../net/auth/own-machine.ts";
-import type { App } from "./app.ts";
-import { effectOf, findRoute, type FoundCall } from "./find-route.ts";
-import { refusal, RETRY, type Answer } from "./exchange/answer.ts";
-import type { Call } from "./exchange/call.ts";
+import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
+import { RETRY } from "./exchange/answer.ts";
+import type { Bindings, FetchApp } from "./exchange/call.ts";
 import { isReadBefore, readAgain } from "./exchange/parsed-body.ts";
-import { send, toResponse } from "./exchange/send.ts";
-import { createPipelines } from "../../net/listener/pipelining.ts";
-
-/** What the adapter of hono's servers hands on beside its Request. */
-interface Bindings {
-  readonly incoming: IncomingMessage;
-  readonly outgoing: Call["outgoing"];
-}
 
 export interface Mounted {
   readonly meter: Meter;
@@ -35,8 +23,8 @@ export interface Mounted {
   /** For the program itself: nobody asks where the request came from. Whoever passes on requests of others answers for them. */
   fetch(request: Request): Promise<Response>;
   /** Answers from now on; called once. */
-  serve(app: App): void;
-  /** Cuts the answers without an end to these requests; the others are over soon. */
+  serve(app: FetchApp): void;
+  /** Aborts the streamed responses of the matching requests. Other responses end soon by themselves. */
   cut(isOut: (incoming: IncomingMessage) => boolean): void;
   /** Takes no more requests, and resolves when those under way are answered, or after the deadline. */
   close(deadlineMs: number): Promise<void>;
@@ -52,68 +40,47 @@ export interface MountedOptions {
 }
 
 export function createMounted({ path, ownMachineOnly, names }: MountedOptions): Mounted {
-  let app: App | undefined;
+  let app: FetchApp | undefined;
   let isClosed = false;
   let underWay = 0;
   let onIdle: () => void = () => undefined;
-
   const meter = new Meter();
-  const pipelines = createPipelines();
-  const endless = new Set<Bindings>();
+  const streaming = new Set<Bindings>();
 
-  const answer = async (call: FoundCall): Promise<Answer> => {
-    if (app === undefined || isClosed) return refusal(503, "this node is stopping; ask another one", RETRY);
-    const { incoming, outgoing } = call;
-    if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return refusal(403, ELSEWHERE);
+  const fetch = async (request: Request, env: Bindings): Promise<Response> => {
+    const { incoming, outgoing } = env;
+    const mount = splitUrl(incoming, path);
+    if (mount === undefined) return errorResponse(404, `this node answers under ${path}`);
+    if (app === undefined || isClosed) return errorResponse(503, "this node is stopping; ask another one", RETRY);
+    if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return errorResponse(403, ELSEWHERE);
     const reread = isReadBefore(incoming) ? readAgain(incoming) : undefined;
-    if (reread?.ok === false) return refusal(500, reread.problem);
+    if (reread?.ok === false) return errorResponse(500, reread.problem);
     const startedMs = performance.now();
     underWay++;
     try {
-      const given = await app.answer(reread === undefined ? call : { ...call, incoming: reread.incoming });
-      meter.count(outgoing.route, given.status, (performance.now() - startedMs) / 1000);
-      return given;
+      const response = await app.fetch(request, { ...env, incoming: reread?.incoming ?? incoming, mount });
+      meter.count(outgoing.route, response.status, (performance.now() - startedMs) / 1000);
+      if (response.headers.get("content-length") === null && !outgoing.closed) {
+        streaming.add(env);
+        outgoing.once("close", () => streaming.delete(env));
+      }
+      return response;
     } finally {
-      underWay--;
-      if (underWay === 0) onIdle();
+      if (--underWay === 0) onIdle();
     }
   };
 
-  const answerInTurn = async ({ incoming, outgoing }: Bindings): Promise<Answer> => {
-    const found = targetOf(incoming, path);
-    if (found === undefined) return refusal(404, `this node answers under ${path}`);
-    const call = findRoute(incoming, outgoing, found.target, found.mount);
-    if (call.route?.endless === true) {
-      const open = { incoming, outgoing };
-      endless.add(open);
-      outgoing.once("close", () => endless.delete(open));
-    }
-    await new Promise<void>((begin) => pipelines.enter(incoming.socket, outgoing, effectOf(call), begin));
-    try {
-      return await answer(call);
-    } finally {
-      outgoing.place?.answer();
-    }
-  };
-
-  const hono = new Hono<{ Bindings: Partial<Bindings> }>();
-  hono.all("*", async ({ env: { incoming, outgoing } = {} }) =>
-    toResponse(incoming === undefined || outgoing === undefined ? refusal(500, NO_BINDINGS) : await answerInTurn({ incoming, outgoing })),
-  );
   return {
     meter,
     connections: 0,
-    app: hono,
-    listener: (incoming, outgoing) => void answerInTurn({ incoming, outgoing }).then((given) => send(incoming, outgoing, given)),
-    async fetch(request) {
-      const incoming = incomingOf(request);
-      const found = targetOf(incoming, path);
-      if (found === undefined) return toResponse(refusal(404, `this node answers under ${path}`));
-      return toResponse(await answer(findRoute(incoming, nowhere(), found.target, found.mount)));
-    },
+    app: new Hono<{ Bindings: Partial<Bindings> }>().all("*", ({ req, env: { incoming, outgoing } = {} }) =>
+      incoming === undefined || outgoing === undefined ? errorResponse(500, NO_BINDINGS) : fetch(req.raw, { incoming, outgoing }),
+    ),
+    listener: (incoming, outgoing) => handleRequest({ fetch }, { incoming, outgoing }),
+    fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), isInProcess: true }),
     serve: (given) => void (app = given),
     cut(isOut) {
-      for (const { incoming, outgoing } of endless) if (isOut(incoming)) outgoing.destroy();
+      for (const { incoming, outgoing } of streaming) if (isOut(incoming)) outgoing.destroy();
     },
     async close(deadlineMs) {
       isClosed = true;
@@ -128,22 +95,20 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   };
 }
 
-/**
- * The target as the routes know it, and what stood in front of it; undefined when it is not under the path. Express takes the path of a mount off
- * the target, and keeps the whole beside it.
- */
-function targetOf(
-  { url = "/", originalUrl = url }: IncomingMessage & { readonly originalUrl?: string },
-  path: string,
-): { readonly target: string; readonly mount: string } | undefined {
-  if (path === "") return { target: url, mount: originalUrl.endsWith(url) ? originalUrl.slice(0, -url.length) : "" };
-  if (!originalUrl.startsWith(path)) return undefined;
-  const rest = originalUrl.slice(path.length);
-  if (rest === "" || rest.startsWith("?")) return { target: `/${rest}`, mount: path };
-  return rest.startsWith("/") ? { target: rest, mount: path } : undefined;
+function errorResponse(status: number, error: string, headers: Record<string, string> = {}): Response {
+  return Response.json({ error }, { status, headers });
 }
 
-/** A message as if this Request had come by a socket of this machine. */
+/** Undefined when the URL is not under the mount path. Express removes that path from `url` and keeps the whole in `originalUrl`. */
+function splitUrl({ url = "/", originalUrl = url }: IncomingMessage & { readonly originalUrl?: string }, path: string): Bindings["mount"] {
+  if (path === "") return { url, path: originalUrl.endsWith(url) ? originalUrl.slice(0, -url.length) : "" };
+  if (!originalUrl.startsWith(path)) return undefined;
+  const rest = originalUrl.slice(path.length);
+  if (rest === "" || rest.startsWith("?")) return { url: `/${rest}`, path };
+  return rest.startsWith("/") ? { url: rest, path } : undefined;
+}
+
+/** The same request as Node would present it if it had come over loopback. */
 function incomingOf(request: Request): IncomingMessage {
   const incoming = new IncomingMessage(Object.defineProperty(new Socket(), "remoteAddress", { value: "127.0.0.1" }));
   const { pathname, search } = new URL(request.url);
@@ -168,8 +133,8 @@ async function feed(incoming: IncomingMessage, body: Request["body"]): Promise<v
 const NO_BINDINGS = "the program's server must be one of @hono/node-server: the node needs the request as it came";
 const ELSEWHERE = "without a cluster key this node answers its own machine only: give createNode a clusterKeyFile, or say insecure";
 
-/** Where what is said past the Response goes when there is no socket: nobody waits for it to be read. */
-function nowhere(): Call["outgoing"] {
+/** Takes the place of Node's response for `node.fetch`. Nothing is buffered for a socket, so "close" listeners run at once. */
+function noSocket(): Bindings["outgoing"] {
   const socketless = { removeHeader: () => undefined, once: (_event: string, listener: () => void) => listener() };
   return socketless as unknown as ServerResponse;
 }

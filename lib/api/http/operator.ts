@@ -3,7 +3,7 @@
  * do about its data.
  */
 import type { Kv } from "../../core/interface/kv.ts";
-import { answer, json, refusal, Refusal, RETRY, type Answer } from "./exchange/answer.ts";
+import { answer, json, errorAnswer, HttpError, RETRY, type Answer } from "./exchange/answer.ts";
 import type { Handler } from "./exchange/call.ts";
 
 export interface Health {
@@ -87,11 +87,11 @@ export function createOperatorRoutes(
 
     /** Only a peer that the node knows is repaired from, so that the route does nothing that the next pings would not do as well. */
     async repair({ query }) {
-      for (const name of query.keys()) if (!REPAIR_PARAMETERS.has(name)) throw new Refusal(400, `"${name}" is no parameter of /repair`);
+      for (const name of query.keys()) if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is no parameter of /repair`);
       const peer = query.get("peer");
       const dryRun = flagOf(query, "dryRun");
       const acceptRemovals = flagOf(query, "acceptRemovals");
-      if (peer === undefined || peer === "") throw new Refusal(400, '"peer" is missing: /repair?peer=http://localhost:8002');
+      if (peer === undefined || peer === "") throw new HttpError(400, '"peer" is missing: /repair?peer=http://localhost:8002');
       if (dryRun) return json(JSON.stringify(await kv.compare(peer)));
       const said = await kv.repair(peer, { acceptRemovals });
       return json(JSON.stringify(said), "underWay" in said ? 202 : 200);
@@ -100,11 +100,11 @@ export function createOperatorRoutes(
 }
 
 function notReady(why: string): Answer {
-  return refusal(503, `not ready: ${why}`, RETRY);
+  return errorAnswer(503, `not ready: ${why}`, RETRY);
 }
 
 function flagOf(query: ReadonlyMap<string, string>, name: string): boolean {
   const text = query.get(name) ?? "false";
-  if (text !== "true" && text !== "false") throw new Refusal(400, `"${name}" is true or false, not ${JSON.stringify(text)}`);
+  if (text !== "true" && text !== "false") throw new HttpError(400, `"${name}" is true or false, not ${JSON.stringify(text)}`);
   return text === "true";
 }

@@ -1,14 +1,13 @@
 /**
- * THE TABLE of what a node answers over HTTP: one row for each method and path, with who may call it and what it does.
+ * The route table: one row for each method and path, with who may call it and which handler answers. app.ts registers the rows on the Hono app.
  *
- * All else follows from it: which requests are let in (access.ts), which wait and which are answered at once (server.ts), the order of
- * those that a client sends ahead (http/pipelining.ts), the answers 404 and 405, the names in GET /metrics, and GET /openapi.json. To add a
- * route, add a row.
+ * Access control, priority under load, pipelining order, 404 and 405, the labels in GET /metrics and GET /openapi.json all follow from this
+ * table. To add a route, add a row. The handlers of /ping, /store, /store/key, /store/hash and /replicate are in store/store.ts.
  */
+import type { Effect } from "../../net/listener/pipelining.ts";
 import type { ClientFileRoutes } from "./client-file.ts";
-import type { Answer } from "./exchange/answer.ts";
 import type { Handler } from "./exchange/call.ts";
-import { ALIVE, OPENING, type OperatorRoutes } from "./operator.ts";
+import type { OperatorRoutes } from "./operator.ts";
 import type { KeyRoutes } from "./store/key.ts";
 import type { StoreRoutes } from "./store/store.ts";
 import type { OperationName } from "./v1/operations.ts";
@@ -38,8 +37,6 @@ interface Common {
   readonly urgent?: true;
   /** It waits until the node has met its peers: what is answered before may be old. */
   readonly waits?: true;
-  /** What is answered while the node's data is still being opened. All others wait for that. */
-  readonly early?: Answer;
   /** Its status is what it was asked for: 503 is not counted as a refusal. */
   readonly answersByStatus?: true;
   /** It writes, and looks at what is there first: what the client has sent before it has to be durable by then. */
@@ -71,8 +68,8 @@ export const ROUTES: readonly Route[] = [
   { method: "POST",   path: "/replicate",    who: "peer or writer", looksFirst: true, handle: ({ store }) => store.replicate },
 
   // Whoever runs the node.
-  { method: "GET",    path: "/livez",        who: "anybody", urgent: true, early: ALIVE,   handle: ({ operator }) => operator.alive },
-  { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, early: OPENING, answersByStatus: true, handle: ({ operator }) => operator.ready },
+  { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
+  { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, answersByStatus: true, handle: ({ operator }) => operator.ready },
   { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
   { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, holdsNoData: true, handle: ({ operator }) => operator.metrics },
   { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, holdsNoData: true, handle: ({ operator }) => operator.status },
@@ -124,3 +121,31 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/client.js",    who: "anybody", handle: ({ clientFile }) => clientFile.code },
   { method: "GET",    path: "/client.d.ts",  who: "anybody", handle: ({ clientFile }) => clientFile.types },
 ];
+
+/** What the table says about a request. */
+export interface RouteMatch {
+  /** Undefined when no row has this method and path. */
+  readonly route?: Route;
+  /** The rows for this path, with any method. Empty for an unknown path. */
+  readonly routesOfPath: readonly Route[];
+}
+
+/** A request without a row needs write access, unless its method can only read. */
+export function whoMay({ route, routesOfPath }: RouteMatch, method: string | undefined): Who {
+  if (route !== undefined) return route.who;
+  const forPeers = routesOfPath.find(({ who }) => who === "peer" || who === "peer or writer");
+  return forPeers?.who ?? (isRead(method) ? "reader" : "writer");
+}
+
+export function effectOf({ route }: RouteMatch, method: string | undefined): Effect {
+  const onlyReads = isRead(method) || route?.who === "reader";
+  return { reads: onlyReads || route?.looksFirst === true, writes: !onlyReads };
+}
+
+function isRead(method: string | undefined): boolean {
+  return method === "GET" || method === "HEAD";
+}
+
+export function isV1(path: string): boolean {
+  return path === "/v1" || path.startsWith("/v1/");
+}

@@ -3,10 +3,9 @@
  * stopped reading, or sends half a command and no more, is cut off. An idle client stays, as it does with Redis.
  */
 import type { Socket } from "node:net";
-import { takeFromHttp } from "../../net/listener/hand-off.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
-import { firstOfRedis } from "./listener.ts";
+import { isRedis } from "./listener.ts";
 import { SESSION_COMMANDS, type AboutCommand, type AboutNode } from "./session.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
@@ -17,8 +16,8 @@ export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log
 }
 
 export interface RedisServer {
-  /** Takes a connection that HTTP cannot understand, if it speaks the Redis protocol. */
-  readonly take: (error: Error, socket: Socket) => boolean;
+  /** Takes a new connection if its first bytes, already read into `packet`, are the Redis protocol. */
+  readonly take: (packet: Buffer, socket: Socket) => boolean;
   /** The tokens have changed. */
   lookAgain(): void;
   readonly connections: number;
@@ -62,11 +61,8 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
 
   return {
     counts,
-    take(error, socket) {
-      const packet = firstOfRedis(error, socket);
-      if (packet === undefined) return false;
-      takeFromHttp(socket);
-      socket.on("error", () => socket.destroy());
+    take(packet, socket) {
+      if (!isRedis(packet)) return false;
       const problem = access?.whyNot(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
       if (problem !== undefined || stopping.aborted) {
         socket.end(`-${problem ?? "LOADING this node is stopping; ask another one"}\r\n`, () => socket.destroy());

@@ -6,7 +6,6 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
-import { Server as TlsServer } from "node:tls";
 import { arrivalMsMax } from "../../api/http/exchange/body.ts";
 
 interface Watched {
@@ -75,7 +74,7 @@ export function createDeadlines(server: Server, limitMs: number, crowdFrom = Inf
   const sockets = new Map<Socket, Watched>();
   const stalledMs = Math.min(limitMs, STALLED_MS);
   let isLeaving = false;
-  server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
+  server.on("connection", (socket: Socket) => {
     sockets.set(socket, { ...UNUSED });
     socket.once("close", () => sockets.delete(socket));
   });
@@ -87,7 +86,8 @@ export function createDeadlines(server: Server, limitMs: number, crowdFrom = Inf
         if (++watched.looks > IDLE_LOOKS_MAX && sockets.size >= crowdFrom) socket.destroy();
         continue;
       }
-      const bytesTaken = bytesTakenOf(socket);
+      // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
+      const bytesTaken = socket.bytesWritten;
       if (watched.outgoing.writableFinished) Object.assign(watched, { outgoing: undefined, looks: 0 });
       else if (bytesTaken !== watched.bytesTaken) Object.assign(watched, { bytesTaken, looks: 0 });
       else if (++watched.looks * LOOK_EVERY_MS > (watched.outgoing.headersSent ? stalledMs : limitMs)) cut(socket, watched.outgoing);
@@ -144,24 +144,14 @@ function isArriving(server: Server, socket: Socket, watched: Watched): boolean {
   if (watched.arrivingLooks++ === 0) watched.bytesBefore = socket.bytesRead;
   if (watched.arrivingLooks * LOOK_EVERY_MS <= arrivalMsMax(ARRIVAL_MS, socket.bytesRead - watched.bytesBefore))
     return watched.outgoing?.headersSent !== true;
-  // As Node does when its own limit for a whole request has passed.
-  const error = Object.assign(new Error("Request timeout"), { code: "ERR_HTTP_REQUEST_TIMEOUT" });
-  if (!server.emit("clientError", error, socket)) socket.destroy(error);
+  timeOut(server, socket);
   return true;
 }
 
-interface Handle {
-  /** Bytes that the system has not taken yet. */
-  readonly writeQueueSize?: number;
-}
-
-/**
- * A large answer is one write, and `bytesWritten` counts it when it is begun. How much of it is still to go only the handle knows, which
- * Node's own timeouts look at in the same way.
- */
-function bytesTakenOf(socket: Socket): number {
-  const { _handle: handle } = socket as Socket & { readonly _handle?: Handle | null };
-  return socket.bytesWritten - (handle?.writeQueueSize ?? 0);
+/** Reports a request that arrives too slowly, in the same way as Node's own request timeout. */
+export function timeOut(server: Server, socket: Socket): void {
+  const error = Object.assign(new Error("Request timeout"), { code: "ERR_HTTP_REQUEST_TIMEOUT" });
+  if (!server.emit("clientError", error, socket)) socket.destroy(error);
 }
 
 /** Past the response object: its handler may still come back to it, and must find it untouched. */

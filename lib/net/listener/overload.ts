@@ -1,24 +1,4 @@
-/** Many clients at once: those over the limit are told to come back later, and the requests of the others are handled a few at a time. */
-import type { Server, Socket } from "node:net";
-import { Server as TlsServer } from "node:tls";
-
-export interface ConnectionLimit {
-  /** There were too many when this connection came, and there still are. */
-  isOver(socket: Socket): boolean;
-}
-
-/**
- * More clients than a node serves at once. Each connection has one request under way, so the number of connections is the length of the
- * queue: up to `servedMax` they wait their turn, and those beyond are told to come back later, before anything is done for them. Closed
- * without a word they would try again at once.
- */
-export function createConnectionLimit(server: Server, connections: () => number, servedMax: number): ConnectionLimit {
-  const late = new WeakSet<Socket>();
-  server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
-    if (connections() > servedMax) late.add(socket);
-  });
-  return { isOver: (socket) => connections() > servedMax && late.has(socket) };
-}
+/** Time-slices request handling, so that the event loop keeps accepting connections under load. */
 
 export interface Slices<T> {
   /** Handles it now, or soon. */

@@ -10,7 +10,6 @@
  */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { MeteredResponse } from "./meter.ts";
 
 /** A response that knows its request's place among those of its connection. */
 export interface Placed {
@@ -53,17 +52,6 @@ export class Place {
     if (this.isAnswered) return;
     this.isAnswered = true;
     this.pipeline?.leave(this);
-  }
-}
-
-/** Those of a server of ours, which say themselves when they are answered. */
-export class PlacedResponse extends MeteredResponse implements Placed {
-  place: Place | undefined = undefined;
-
-  override end(...given: unknown[]): this {
-    super.end(...(given as Parameters<MeteredResponse["end"]>));
-    this.place?.answer();
-    return this;
   }
 }
 

@@ -1,34 +1,34 @@
 /**
- * The HTTP server of a node that has a port of its own: Node's server, with limits.
+ * The node's listener. It accepts connections, detects their protocol (protocol.ts), and hands each to the HTTP/1.1 server, the HTTP/2 server
+ * or the Redis handler. Both HTTP servers pass their requests to the same Hono app (adapter.ts).
  *
- * - Node's own timeouts are one minute and five, and it looks at them twice a minute. Ours are seconds, so that slow attacks end soon.
- * - The port is taken before the data is opened: when another program has it, we say so at once. Requests that come in between wait.
- * - With TLS we ask everybody for a certificate and let everybody in, because clients have none. access.ts decides what a missing or bad
- *   certificate means for a request, and can say why. TLS sessions are not resumed: on a resumed one OpenSSL says "verified" of a client
- *   that has shown nothing.
+ * - Node's default timeouts are minutes. Ours are seconds, so that slow clients cannot hold connections.
+ * - The port is bound before the data is opened, so a port in use is reported at once. Requests that arrive in between wait.
+ * - With TLS a client certificate is requested but not required, because only peers have one; api/http/access.ts checks it per route. Sessions
+ *   are not resumed: on a resumed session OpenSSL reports a client as verified that has presented nothing.
  */
 import { constants } from "node:crypto";
-import { createServer, IncomingMessage } from "node:http";
-import { createServer as createTlsServer, type Server as TlsServer } from "node:https";
-import type { AddressInfo, Socket } from "node:net";
-import type { TLSSocket } from "node:tls";
-import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
-import { assert, ConcordError } from "../../core/errors.ts";
-import type { App } from "../../api/http/app.ts";
-import { effectOf, findRoute, type FoundCall } from "../../api/http/find-route.ts";
-import { CLOSE, RETRY, type Answer } from "../../api/http/exchange/answer.ts";
+import { once } from "node:events";
+import { createServer as createHttpServer, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
+import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from "node:tls";
+import { CLOSE, HttpError, RETRY } from "../../api/http/exchange/answer.ts";
 import { arrivalMsMax, BODY_BYTES_MAX } from "../../api/http/exchange/body.ts";
-import { answerParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
-import { createConnectionLimit, createSlices } from "./overload.ts";
-import { createDeadlines } from "./deadlines.ts";
-import { watchOpenFiles } from "./open-files.ts";
-import { Meter } from "./meter.ts";
-import { refusalAt } from "../../api/http/exchange/problem.ts";
-import { send } from "../../api/http/exchange/send.ts";
-import { createPipelines, PlacedResponse } from "./pipelining.ts";
+import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
+import { errorAnswerAt } from "../../api/http/exchange/problem.ts";
+import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
+import { assert, ConcordError } from "../../core/errors.ts";
+import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
+import { handleRequest } from "./adapter.ts";
+import { createDeadlines, timeOut } from "./deadlines.ts";
 import { CALL_CODES, isCall, refuseCall, type TakeCall } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
 import { createHttp2 } from "./http2/server.ts";
+import { Meter, MeteredResponse } from "./meter.ts";
+import { watchOpenFiles } from "./open-files.ts";
+import { createSlices } from "./overload.ts";
+import { answerParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
+import { createDetector, isHttp2 } from "./protocol.ts";
 
 export interface HttpServerOptions {
   readonly hostname: string;
@@ -52,10 +52,10 @@ export interface HttpServer {
   readonly port: number;
   /** The base URL at which this machine reaches it. */
   readonly url: string;
-  /** Answers from now on; called once. */
-  serve(app: App): void;
-  /** `take` is offered what is no HTTP, and says whether it takes the connection. Only on a port of its own. */
-  offerOthers?(take: (error: Error, socket: Socket) => boolean): void;
+  /** Starts answering with this app; called once. `warn` receives the listener's own log lines. */
+  serve(app: FetchApp, warn?: (text: string) => void): void;
+  /** `take` sees the first bytes of each connection before HTTP/1.1 does, and returns whether it takes the connection. Not when embedded. */
+  offerOthers?(take: (first: Buffer, socket: Socket) => boolean): void;
   /** `take` is given the calls of gRPC. Only on a port of its own. */
   offerCalls?(take: TakeCall): void;
   /** For connections from now on. Those of peers are closed when they are free: others may be believed now. */
@@ -87,21 +87,35 @@ const SERVED_MAX = 900;
  */
 const CONNECTIONS_MAX = 2_000;
 /** Where the system allows few open files: of the connections that there is room for, those that are served. */
-const TOLD_SHARE = 0.9;
+const SERVED_SHARE = 0.9;
 /** A handshake is one round trip; whoever takes longer holds a socket without having said a word. */
 const HANDSHAKE_TIMEOUT_MS = 5_000;
-/** Requests kept before there is an app: it takes a second at most. */
-const EARLY_MAX = 1_000;
+/** For connections that have sent nothing yet, such as a Redis client's. They are closed earlier when the listener is full. */
+const SILENT_MS = 300_000;
+/** On shutdown, a connection that was just accepted gets this long to send its request. */
+const LAST_REQUEST_MS = 500;
+
+class Http1Response extends MeteredResponse {
+  /** Set for peer frames, where every header byte counts. @hono/node-server would add a default Content-Type. */
+  omitsContentType = false;
+
+  override writeHead(status: number, ...given: readonly unknown[]): this {
+    const headers = given.at(-1) as OutgoingHttpHeaders | undefined;
+    if (this.omitsContentType) delete headers?.["content-type"];
+    return super.writeHead(status, headers);
+  }
+}
 
 const LIMITS = {
-  IncomingMessage,
-  ServerResponse: PlacedResponse,
+  ServerResponse: Http1Response,
   maxHeaderSize: HEADERS_BYTES_MAX,
   headersTimeout: HEADERS_TIMEOUT_MS,
   requestTimeout: REQUEST_TIMEOUT_MS,
   connectionsCheckingInterval: 1_000,
-  noDelay: true,
 } as const;
+
+const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { ...RETRY, ...CLOSE });
+const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", RETRY);
 
 /** HTTP/2 for clients that know it. */
 const ALPN = ["h2", "http/1.1"];
@@ -112,154 +126,202 @@ function secureContextOf({ cert, key, ca }: TlsTexts) {
   return { cert, key, ca, minVersion: TLS_VERSION_MIN, secureOptions: constants.SSL_OP_NO_TICKET } as const;
 }
 
-/** Rejects with `invalid` when the port or the interface cannot be had. */
+/** Rejects with `invalid` when the port or the interface is not available. */
 export async function listenHttp(options: HttpServerOptions): Promise<HttpServer> {
-  const { hostname, port, tls, connectionsMax: connectionsWanted = CONNECTIONS_MAX } = options;
-  let warn: App["warn"];
+  const { hostname, port, tls, meter = new Meter(), connectionsMax: connectionsWanted = CONNECTIONS_MAX } = options;
+  let warn: ((text: string) => void) | undefined;
   const openFiles = watchOpenFiles({ connectionsWanted, warn: (text) => warn?.(text) });
   const { connectionsMax } = openFiles;
-  // Whoever comes when all places are taken is told so, as long as there is room for that.
+  // Reserve some connections for answering 503.
   const servedMax = Math.min(
     options.servedMax ?? SERVED_MAX,
-    connectionsMax === connectionsWanted ? Infinity : connectionsMax * TOLD_SHARE,
+    connectionsMax === connectionsWanted ? Infinity : connectionsMax * SERVED_SHARE,
   );
-  const meter = options.meter ?? new Meter();
-  const early: FoundCall[] = [];
-  let begin = (call: FoundCall): void => {
-    const { incoming, outgoing, route, path } = call;
-    if (route?.early !== undefined) send(incoming, outgoing, route.early);
-    else if (early.length < EARLY_MAX) early.push(call);
-    else send(incoming, outgoing, refusalAt(path, 503, "the data is being opened; try again", RETRY));
-  };
-  const limits = { ...LIMITS, keepAliveTimeout: options.idleMs ?? IDLE_MS };
-  const server = tls === undefined ? createServer(limits) : createTlsServer({ ...limits, ...TLS_LIMITS, ...secureContextOf(tls) });
-  server.maxConnections = connectionsMax;
-  const deadlines = createDeadlines(server, HANDLER_TIMEOUT_MS, servedMax);
-  const connections = (): number => deadlines.connections + http2.connections;
-  const limit = createConnectionLimit(server, connections, servedMax);
-  const slices = createSlices<FoundCall>((call) => begin(call));
-  const pipelines = createPipelines();
-  server.on("request", (incoming: IncomingMessage, outgoing: PlacedResponse) => {
-    deadlines.watch(outgoing);
-    meter.watch(outgoing);
-    const call = findRoute(incoming, outgoing);
-    const isUrgent = call.route?.urgent === true;
-    if (!isUrgent && limit.isOver(incoming.socket)) {
-      return send(incoming, outgoing, refusalAt(call.path, 503, "too many connections; try again", { ...RETRY, ...CLOSE }));
-    }
-    pipelines.enter(incoming.socket, outgoing, effectOf(call), () => (isUrgent ? begin(call) : slices.take(call)));
-  });
-  const earlyCalls: Parameters<TakeCall>[] = [];
-  let takeCall: TakeCall = (...call) => {
-    if (earlyCalls.length < EARLY_MAX) earlyCalls.push(call);
-    else refuseCall(call[1], CALL_CODES.unavailable, "the data is being opened; try again");
-  };
-  const http2 = createHttp2({
-    headersBytesMax: HEADERS_BYTES_MAX,
-    requestsMax: SERVED_MAX,
-    handlerMsMax: HANDLER_TIMEOUT_MS,
-    isCrowded: () => connections() >= servedMax,
-    refuse: (...[incoming, outgoing, status, problem]) => {
-      if (isCall(incoming)) return refuseCall(outgoing, status === 431 ? CALL_CODES.tooLarge : CALL_CODES.deadlineExceeded, problem);
-      const call = asHttp1(incoming, outgoing);
-      send(call.incoming, call.outgoing, refusalAt(incoming.url, status, problem, RETRY));
-    },
-    isOver: (socket) => limit.isOver(socket),
-    onRequest(given, answered, isTooMuch) {
-      const { incoming, outgoing } = asHttp1(given, answered);
-      meter.watch(outgoing);
-      if (isCall(given)) return takeCall(given, answered, isTooMuch);
-      const call = findRoute(incoming, outgoing);
-      if (call.route?.urgent === true) return begin(call);
-      if (!isTooMuch) return slices.take(call);
-      send(incoming, outgoing, refusalAt(call.path, 503, "too many requests; try again", RETRY));
-    },
-  });
-  server.on("connection", () => slices.hurry());
-  server.on("drop", () => {
+  const handlers = createHandlers();
+  const servers = createServers(handlers, meter, servedMax, options.idleMs);
+  const { http1, http2, deadlines, detector } = servers;
+  const listener = createListener(tls, connectionsMax, servers, () => {
     meter.droppedConnections++;
     openFiles.turnedAway();
   });
-  let takeOther = (_error: Error, _socket: Socket): boolean => false;
-  server.on("clientError", (error: Error, socket: Socket) => {
-    if (http2.take(error, socket) || takeOther(error, socket)) return;
-    const status = answerParserError(error, socket, deadlines.answering(socket));
-    if (status !== undefined) meter.count(undefined, status, 0);
-  });
-  await new Promise<void>((resolve, reject) => {
-    const fail = (error: NodeJS.ErrnoException): void => {
-      deadlines.stop();
-      openFiles.stop();
-      reject(listenError(error, hostname, port));
-    };
-    server.once("error", fail);
-    // As many may wait to be taken: whoever finds that queue full tries again after a second.
-    server.listen(port, hostname, connectionsMax, () => {
-      // From now on it is one connection that could not be taken, and no reason to end.
-      server.off("error", fail).on("error", (error) => openFiles.refused(error));
-      resolve();
-    });
-  });
+  const stopTimers = (): void => {
+    http1.close();
+    deadlines.stop();
+    openFiles.stop();
+  };
+  try {
+    // The backlog is as long as the connection limit: a client that finds it full only retries after a second.
+    await once(listener.listen(port, hostname, connectionsMax), "listening");
+  } catch (error) {
+    stopTimers();
+    throw listenError(error as NodeJS.ErrnoException, hostname, port);
+  }
+  // From here on an error concerns one connection that could not be accepted.
+  listener.on("error", (error) => openFiles.refused(error));
 
-  const taken = (server.address() as AddressInfo).port;
+  const bound = (listener.address() as AddressInfo).port;
   return {
     meter,
     get connections() {
-      return connections();
+      return deadlines.connections + http2.connections + detector.pending.size;
     },
-    port: taken,
-    url: `${tls === undefined ? "http" : "https"}://${reachable(hostname)}:${taken}`,
-    serve(app) {
-      ({ warn } = app);
-      begin = (call) => {
-        const { incoming, outgoing } = call;
-        const given = app.answer(call);
-        if (given instanceof Promise) void given.then((answer: Answer) => send(incoming, outgoing, answer));
-        else send(incoming, outgoing, given);
-      };
-      for (const call of early.splice(0)) begin(call);
+    port: bound,
+    url: `${tls === undefined ? "http" : "https"}://${reachable(hostname)}:${bound}`,
+    serve(app, onWarning) {
+      warn = onWarning;
+      handlers.setApp(app);
     },
-    offerOthers: (take) => void (takeOther = take),
-    offerCalls(take) {
-      takeCall = take;
-      for (const call of earlyCalls.splice(0)) take(...call);
-    },
+    offerOthers: (take) => void (handlers.takeOther = take),
+    offerCalls: (take) => handlers.setTakeCall(take),
     renew(renewed) {
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");
-      (server as TlsServer).setSecureContext(secureContextOf(renewed));
-      // Clients show no certificate, and a request of theirs would be lost.
+      (listener as TlsServer).setSecureContext(secureContextOf(renewed));
+      // Only peers are disconnected: clients present no certificate, and could lose a request.
       deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.part(socket));
+      for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
     cut(isOut) {
       deadlines.each((socket, outgoing) => outgoing !== undefined && isOut(outgoing.req) && socket.destroy());
       http2.cut(({ headers }) => isOut({ headers } as IncomingMessage));
     },
-    async close(deadlineMs) {
-      // A client that goes on using its connection would have it closed under its next request.
-      deadlines.sayGoodbye();
-      http2.sayGoodbye();
-      const closed = new Promise<void>((resolve) => server.close(() => resolve()));
-      // A connection whose request ends now would stay open for the next one.
-      const sweep = setInterval(() => server.closeIdleConnections(), 20);
-      const deadline = setTimeout(() => {
-        server.closeAllConnections();
-        http2.end();
-      }, deadlineMs);
-      await closed;
-      clearInterval(sweep);
-      clearTimeout(deadline);
-      deadlines.stop();
-      openFiles.stop();
-    },
+    close: (deadlineMs) => drain(listener, servers, deadlineMs).then(stopTimers),
   };
 }
 
-/** They are like those of HTTP/1.1 in all that is used of them (http2/messages.ts). */
-function asHttp1(
-  incoming: Http2Request,
-  outgoing: Http2Response,
-): { readonly incoming: IncomingMessage; readonly outgoing: PlacedResponse } {
-  return { incoming: incoming as unknown as IncomingMessage, outgoing: outgoing as unknown as PlacedResponse };
+/** What answers each protocol. Until the node has opened its data, HTTP requests and gRPC calls wait here. */
+function createHandlers() {
+  const waitingCalls: Parameters<TakeCall>[] = [];
+  let onApp: (app: FetchApp) => void;
+  const handlers = {
+    app: createStartupApp(new Promise((resolve) => (onApp = resolve))),
+    takeOther: (_first: Buffer, _socket: Socket): boolean => false,
+    takeCall(...call: Parameters<TakeCall>): void {
+      if (waitingCalls.length < WAITING_MAX) waitingCalls.push(call);
+      else refuseCall(call[1], CALL_CODES.unavailable, "the data is being opened; try again");
+    },
+    setApp(app: FetchApp): void {
+      handlers.app = app;
+      onApp(app);
+    },
+    setTakeCall(take: TakeCall): void {
+      handlers.takeCall = take;
+      for (const call of waitingCalls.splice(0)) take(...call);
+    },
+  };
+  return handlers;
+}
+
+type Servers = ReturnType<typeof createServers>;
+
+/** The HTTP/1.1 and HTTP/2 servers. Neither listens itself: the detector hands them their connections. */
+function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter, servedMax: number, idleMs: number | undefined) {
+  const slices = createSlices<() => void>((work) => work());
+  const enqueue = (work: () => void): void => slices.take(work);
+  const served = (): number => deadlines.connections + http2.connections;
+  // Connections that arrived over the limit get 503 while it is still exceeded. If they were just closed, clients would retry at once.
+  const late = new WeakSet<Socket>();
+  const isOver = (socket: Socket): boolean => served() > servedMax && late.has(socket);
+
+  const http1 = createHttpServer({ ...LIMITS, keepAliveTimeout: idleMs ?? IDLE_MS }, (incoming, outgoing) => {
+    deadlines.watch(outgoing);
+    meter.watch(outgoing);
+    handleRequest(handlers.app, {
+      incoming,
+      outgoing,
+      load: { error: isOver(incoming.socket) ? TOO_MANY_CONNECTIONS : undefined, enqueue },
+    });
+  });
+  const deadlines = createDeadlines(http1, HANDLER_TIMEOUT_MS, servedMax);
+  http1.on("clientError", (error: Error, socket: Socket) => {
+    const status = answerParserError(error, socket, deadlines.answering(socket));
+    if (status !== undefined) meter.count(undefined, status, 0);
+  });
+  // Node starts to enforce headersTimeout and to track idle connections on this event.
+  http1.emit("listening");
+
+  const http2 = createHttp2({
+    headersBytesMax: HEADERS_BYTES_MAX,
+    requestsMax: SERVED_MAX,
+    handlerMsMax: HANDLER_TIMEOUT_MS,
+    isCrowded: () => served() >= servedMax,
+    isOver,
+    refuse: rejectHttp2,
+    onRequest(incoming, outgoing, isTooMuch) {
+      // The HTTP/2 classes match those of HTTP/1.1 in everything that the app uses (http2/messages.ts).
+      const env = { incoming, outgoing } as unknown as Bindings & { outgoing: Http1Response };
+      meter.watch(env.outgoing);
+      if (isCall(incoming)) handlers.takeCall(incoming, outgoing, isTooMuch);
+      else handleRequest(handlers.app, { ...env, load: { error: isTooMuch ? TOO_MANY_REQUESTS : undefined, enqueue } });
+    },
+  });
+
+  const detector = createDetector({
+    silentMsMax: idleMs ?? SILENT_MS,
+    firstLineMsMax: HEADERS_TIMEOUT_MS,
+    onTooSlow: (socket) => timeOut(http1, socket),
+    onDetected(first, socket) {
+      if (served() >= servedMax) late.add(socket);
+      if (isHttp2(first)) return http2.take(first, socket);
+      if (handlers.takeOther(first, socket)) return;
+      socket.pause().unshift(first);
+      http1.emit("connection", socket);
+      // The parser now reads from the socket directly, so it must get the buffered bytes before any later ones.
+      socket.resume().read();
+    },
+  });
+  return { http1, http2, deadlines, detector, slices };
+}
+
+function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
+  if (isCall(incoming)) return refuseCall(outgoing, status === 431 ? CALL_CODES.tooLarge : CALL_CODES.deadlineExceeded, message);
+  const { headers, body } = errorAnswerAt(incoming.url, status, message, RETRY);
+  outgoing.writeHead(status, headers).end(body as string);
+}
+
+/** The TCP or TLS server. `onDrop` is called for each connection that is closed because there are too many. */
+function createListener(tls: TlsTexts | undefined, connectionsMax: number, { detector, slices }: Servers, onDrop: () => void): Server {
+  const detect = (socket: Socket): void => detector.add(socket);
+  const listener =
+    tls === undefined
+      ? createTcpServer({ noDelay: true, allowHalfOpen: true }, detect)
+      : createTlsServer({ noDelay: true, ...TLS_LIMITS, ...secureContextOf(tls) }, detect).on("tlsClientError", (_error, socket) =>
+          socket.destroy(),
+        );
+  listener.maxConnections = connectionsMax;
+  let open = 0;
+  listener.on("drop", onDrop).on("connection", (socket: Socket) => {
+    slices.hurry();
+    socket.once("close", () => open--);
+    if (++open < connectionsMax) return;
+    // Silent connections must not lock others out: the oldest one gives up its slot.
+    for (const silent of detector.pending) {
+      if (silent === socket || silent.destroyed) continue;
+      silent.destroy();
+      return onDrop();
+    }
+  });
+  return listener;
+}
+
+/** Stops accepting connections, lets running requests finish, and closes whatever is left at the deadline. */
+async function drain(listener: Server, { http1, http2, deadlines, detector }: Servers, deadlineMs: number): Promise<void> {
+  // Announced to clients, or they would send their next request on a connection that is being closed.
+  deadlines.sayGoodbye();
+  http2.sayGoodbye();
+  const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
+  const startedMs = performance.now();
+  const sweep = (): void => {
+    const waitedMs = performance.now() - startedMs;
+    http1.closeIdleConnections();
+    if (waitedMs >= Math.min(LAST_REQUEST_MS, deadlineMs)) for (const socket of detector.pending) socket.destroy();
+    if (waitedMs < deadlineMs) return;
+    http1.closeAllConnections();
+    http2.end();
+  };
+  const timer = setInterval(sweep, 20);
+  sweep();
+  await closed;
+  clearInterval(timer);
 }
 
 /** An interface as a URL names it; all interfaces are reached at the machine itself. */

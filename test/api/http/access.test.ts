@@ -1,10 +1,7 @@
 /** Who may do what, route by route, over real sockets; the addresses of other machines are played. */
-import type { IncomingMessage } from "node:http";
 import test from "ava";
 import { createAccess } from "../../../lib/api/http/access.ts";
-import { findRoute } from "../../../lib/api/http/find-route.ts";
-import { json as jsonAnswer, type Answer } from "../../../lib/api/http/exchange/answer.ts";
-import type { Call } from "../../../lib/api/http/exchange/call.ts";
+import { createHono } from "../../../lib/api/http/exchange/call.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { Conversation, type SealedAnswer } from "../../../lib/net/auth/conversation.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
@@ -201,10 +198,11 @@ test("with a key and no tokens, clients are on the same machine", async (t) => {
     ownMachine: { names: new Set(["n1.example.org"]), addresses: () => new Set(["192.0.2.7", "2001:db8::7", "fe80::7"]) },
     onRefused: (from: string) => void refusals.push(from),
   };
-  const answerTo = async (clients: "this machine" | "anybody", remoteAddress: string | undefined, more: object = {}): Promise<Answer> => {
+  const answerTo = async (clients: "this machine" | "anybody", remoteAddress: string | undefined, more: object = {}) => {
     const incoming = { method: "GET", url: "/store", headers: {}, httpVersion: "1.1", socket: { remoteAddress }, ...more };
-    const call = findRoute(incoming as unknown as IncomingMessage, {} as Call["outgoing"]);
-    return createAccess({ ...options, clients }).admit(call, () => jsonAnswer("fine"));
+    const app = createHono().use(createAccess({ ...options, clients }).authorize({ routesOfPath: [] }), async (c) => c.text("fine"));
+    const response = await app.request("/store", {}, { incoming, outgoing: {} });
+    return { status: response.status, body: await response.text() };
   };
   const statusFor = async (...given: Parameters<typeof answerTo>): Promise<number> => (await answerTo(...given)).status;
   for (const local of ["127.0.0.1", "127.8.8.8", "::1", "::ffff:127.0.0.1"]) t.is(await statusFor("this machine", local), 200, local);
@@ -223,15 +221,15 @@ test("with a key and no tokens, clients are on the same machine", async (t) => {
       t.is(await statusFor("this machine", own, { headers: { host } }), 200, `${own} ${host}`);
     const strange = await answerTo("this machine", own, { headers: { host: "evil.example:8001" } });
     t.is(strange.status, 403, "a page whose name was made to lead here");
-    t.regex(strange.body as string, /use localhost, an IP address/);
+    t.regex(strange.body, /use localhost, an IP address/);
     for (const name of ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto", "x-real-ip"]) {
       const forwarded = await answerTo("this machine", own, { headers: { host: "192.0.2.7", [name]: "198.51.100.9" } });
       t.is(forwarded.status, 403, name);
-      t.regex(forwarded.body as string, /a proxy has forwarded this request: start it with --token-file=FILE/);
+      t.regex(forwarded.body, /a proxy has forwarded this request: start it with --token-file=FILE/);
     }
     t.is(await statusFor("this machine", own, { httpVersion: "1.0" }), 403, "as nginx asks whom it stands before");
   }
-  t.regex((await answerTo("this machine", "198.51.100.9")).body as string, /start it with --token-file=FILE .*Authorization: Bearer TOKEN/);
+  t.regex((await answerTo("this machine", "198.51.100.9")).body, /start it with --token-file=FILE .*Authorization: Bearer TOKEN/);
 });
 
 test("without key, tokens and TLS nothing is asked of anybody", async (t) => {

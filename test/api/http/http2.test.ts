@@ -10,6 +10,7 @@ import { send, type Sent } from "../../support/http.ts";
 import { answerOf, connectHttp2 } from "../../support/http2.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { appAnswering } from "./apps.ts";
 
 const LARGE = Buffer.alloc(900_000, "xyz");
 
@@ -117,7 +118,7 @@ async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): P
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax, connectionsMax: 20 });
   t.teardown(() => server.close(0));
   const large = answer(Buffer.alloc(1_000_000));
-  server.serve({ answer: ({ path }) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path)) });
+  server.serve(appAnswering((path) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path))));
   return server;
 }
 

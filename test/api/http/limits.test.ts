@@ -34,7 +34,7 @@ test("a compressed body is refused", async (t) => {
 });
 
 test("headers that do not end, and connections that say nothing, are cut in seconds", async (t) => {
-  const { url } = await startTestNode(t);
+  const { url } = await startTestNode(t, { idleMs: 5_000 });
   const attacks = ["", "GET / HTTP/1.1\r\nhost: localhost\r\n", "GET /ping HT"];
   for (const { text, tookMs } of await Promise.all(attacks.map((attack) => sendRaw(url, attack)))) {
     t.true(tookMs < 9_000, `cut after ${tookMs} ms`);

@@ -11,6 +11,7 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, type Answer } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { appAnswering } from "./apps.ts";
 
 const MIB = 1024 * 1024;
 
@@ -108,7 +109,7 @@ async function startCrowded(t: ExecutionContext): Promise<Crowded> {
   t.teardown(() => server.close(0));
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  server.serve({ answer: ({ path }) => (path === "/hang" ? released.then(() => json("done")) : json(path)) });
+  server.serve(appAnswering((path) => (path === "/hang" ? released.then(() => json("done")) : json(path))));
   return { server, release };
 }
 

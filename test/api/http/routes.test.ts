@@ -1,31 +1,51 @@
 /** The table of routes: that each row is reached, by its method alone, and that what follows from it holds for a running node. */
-import type { IncomingMessage } from "node:http";
 import test from "ava";
-import { effectOf, findRoute, whoMay, type FoundCall } from "../../../lib/api/http/find-route.ts";
-import type { Call } from "../../../lib/api/http/exchange/call.ts";
-import { ROUTES } from "../../../lib/api/http/routes.ts";
+import { registerRoutes } from "../../../lib/api/http/app.ts";
+import { callOf, createHono, InvalidUrlError } from "../../../lib/api/http/exchange/call.ts";
+import { effectOf, ROUTES, whoMay, type RouteMatch } from "../../../lib/api/http/routes.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
-function find(method: string, url: string): FoundCall {
-  return findRoute({ method, url } as IncomingMessage, {} as Call["outgoing"]);
+interface Found extends RouteMatch {
+  readonly key: string;
+  readonly query: ReadonlyMap<string, string>;
+  readonly badUrl?: InvalidUrlError;
+}
+
+/** Which row Hono routes the request to, and what the handler would be given. */
+async function find(method: string, url: string): Promise<Found> {
+  let found: Found | undefined;
+  const app = createHono();
+  registerRoutes(app, (match) => [
+    async (c) => {
+      try {
+        found = { ...match, ...callOf(c) };
+      } catch (error) {
+        if (!(error instanceof InvalidUrlError)) throw error;
+        found = { ...match, key: "", query: new Map(), badUrl: error };
+      }
+      return c.body(null);
+    },
+  ]);
+  await app.request("/", { method }, { incoming: { method, url } });
+  return found!;
 }
 
 const names = ROUTES.map(({ method, path }) => `${method} ${path}`);
 
-test("each row is found by its method and path, and no two are for the same", (t) => {
+test("each row is found by its method and path, and no two are for the same", async (t) => {
   t.is(new Set(names).size, ROUTES.length);
   for (const route of ROUTES) {
     const { method, path } = route;
     const url = path.replace("{key}", "a/b%2Fc");
-    const found = find(method, url);
+    const found = await find(method, url);
     t.is(found.route, route, `${method} ${path}`);
     t.is(found.key, path.includes("{key}") ? "a/b/c" : "");
-    if (method === "GET") t.is(find("HEAD", url).route, route);
+    if (method === "GET") t.is((await find("HEAD", url)).route, route);
   }
 });
 
-test("a path is what stood on the wire; keys are decoded", (t) => {
+test("a path is what stood on the wire; keys are decoded", async (t) => {
   const cases: [url: string, path: string | undefined, key?: string][] = [
     ["/ping?x=1", "/ping"],
     ["http://localhost:1/ping", "/ping"],
@@ -45,17 +65,17 @@ test("a path is what stood on the wire; keys are decoded", (t) => {
     ["/v1/kv/{key}", "/v1/kv/{key}", "{key}"],
   ];
   for (const [url, path, key = ""] of cases) {
-    const found = find("GET", url);
+    const found = await find("GET", url);
     t.deepEqual([found.route?.path, found.key], [path, key], url);
   }
   for (const url of ["/store?a=%", "/v1/kv/%ff", "/key/a\\b", `/store/key?key=${"k".repeat(9_000)}`])
-    t.truthy(find("GET", url).badUrl, url);
-  t.is(find("GET", "/v1/kv/%ff").route?.path, "/v1/kv/{key}", "it is refused as this route refuses");
-  t.deepEqual([...find("GET", "/store/key?key=a.b").query], [["key", "a.b"]]);
-  t.deepEqual([...find("GET", "/store/key?key=a+b&x").query], [["key", "a b"], ["x", ""]]); // prettier-ignore
+    t.truthy((await find("GET", url)).badUrl, url);
+  t.is((await find("GET", "/v1/kv/%ff")).route?.path, "/v1/kv/{key}", "it is refused as this route refuses");
+  t.deepEqual([...(await find("GET", "/store/key?key=a.b")).query], [["key", "a.b"]]);
+  t.deepEqual([...(await find("GET", "/store/key?key=a+b&x")).query], [["key", "a b"], ["x", ""]]); // prettier-ignore
 });
 
-test("what is not in the table is guarded like a write, unless it can only read", (t) => {
+test("what is not in the table is guarded like a write, unless it can only read", async (t) => {
   const cases: [method: string, url: string, who: string][] = [
     ["GET", "/nothing", "reader"],
     ["HEAD", "/v1/nothing", "reader"],
@@ -67,10 +87,10 @@ test("what is not in the table is guarded like a write, unless it can only read"
     ["POST", "/v1/read", "reader"],
     ["GET", "/ping", "anybody"],
   ];
-  for (const [method, url, who] of cases) t.is(whoMay(find(method, url)), who as never, `${method} ${url}`);
+  for (const [method, url, who] of cases) t.is(whoMay(await find(method, url), method), who as never, `${method} ${url}`);
 });
 
-test("what only reads does not hold up others that only read", (t) => {
+test("what only reads does not hold up others that only read", async (t) => {
   const effects: [method: string, url: string, effect: string][] = [
     ["GET", "/store", "reads"],
     ["POST", "/v1/read", "reads"],
@@ -82,7 +102,7 @@ test("what only reads does not hold up others that only read", (t) => {
     ["DELETE", "/v1/kv/a", "writes"],
   ];
   for (const [method, url, effect] of effects) {
-    const { reads, writes } = effectOf(find(method, url));
+    const { reads, writes } = effectOf(await find(method, url), method);
     t.is([reads && "reads", writes && "writes"].filter(Boolean).join(), effect, `${method} ${url}`);
   }
 });

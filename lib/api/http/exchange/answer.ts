@@ -1,8 +1,7 @@
 /**
- * Answers as plain values: a status, headers and a body. Routes return them, and send.ts writes them to the socket.
+ * What handlers return: a status, headers and a body. response.ts turns it into a `Response`.
  *
- * A value travels as the JSON that was stored, byte for byte, and is never parsed on its way out. What is not carried out is thrown as a
- * Refusal, from however deep, and becomes an answer in one place (app.ts).
+ * Stored JSON is sent byte for byte and never parsed on its way out. To reject a request, throw HttpError; app.ts formats it.
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
 
@@ -29,14 +28,14 @@ export function withHeaders({ status, headers, body }: Answer, more: Answer["hea
   return { status, headers: { ...headers, ...more }, body };
 }
 
-/** A request that is not carried out. */
-export class Refusal extends Error {
+/** Rejects a request with this status. */
+export class HttpError extends Error {
   readonly status: number;
   readonly headers: Answer["headers"];
 
   constructor(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS) {
     super(problem);
-    this.name = "Refusal";
+    this.name = "HttpError";
     this.status = status;
     this.headers = headers;
   }
@@ -49,7 +48,7 @@ export const CLOSE = { connection: "close" } as const;
 export const RETRY = { "retry-after": "1" } as const;
 
 /** `{"error":"…"}`, or with another name for the sentence. */
-export function refusal(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
+export function errorAnswer(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
   return { status, headers: { ...JSON_HEADERS, ...headers }, body: `{"${name}":${JSON.stringify(problem)}}` };
 }
 
@@ -75,8 +74,10 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
 const RETRYABLE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "damaged"]);
 
 /** Undefined for an error that is not meant for the client. */
-export function refusalOf(error: unknown): Refusal | undefined {
-  if (error instanceof Refusal) return error;
+export function httpErrorOf(error: unknown): HttpError | undefined {
+  if (error instanceof HttpError) return error;
   if (!(error instanceof ConcordError)) return undefined;
-  return new Refusal(STATUSES[error.code], error.message, RETRYABLE.has(error.code) ? RETRY : {});
+  return new HttpError(STATUSES[error.code], error.message, RETRYABLE.has(error.code) ? RETRY : {});
 }
+
+export { errorAnswer as refusal, HttpError as Refusal };

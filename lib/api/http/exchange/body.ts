@@ -15,16 +15,16 @@ import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
 import { assert } from "../../../core/errors.ts";
 import { isUtf16, notUtf8, withoutMark } from "../../../core/json/text.ts";
-import { CLOSE, Refusal, RETRY } from "./answer.ts";
+import { CLOSE, HttpError, RETRY } from "./answer.ts";
 
 export interface Bodies {
   /** Bytes that a value may have which is written here. */
   readonly valueBytesMax: number;
-  /** Throws Refusal. */
+  /** Throws HttpError. */
   text(incoming: IncomingMessage): Promise<string>;
-  /** Throws Refusal. */
+  /** Throws HttpError. */
   bytes(incoming: IncomingMessage, bytesMax: number): Promise<Uint8Array>;
-  /** Throws Refusal. */
+  /** Throws HttpError. */
   frame(incoming: IncomingMessage, bytesMax: number): Promise<Uint8Array>;
 }
 
@@ -71,10 +71,10 @@ class Budget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Throws Refusal. */
+  /** Throws HttpError. */
   async spend<T>(bytes: number, read: () => Promise<T>): Promise<T> {
     if (bytes > 0 && this.#reserved + bytes > this.#bytesMax) {
-      throw new Refusal(503, "too many large requests at once; try again", { ...CLOSE, ...RETRY });
+      throw new HttpError(503, "too many large requests at once; try again", { ...CLOSE, ...RETRY });
     }
     this.#reserved += bytes;
     try {
@@ -99,7 +99,7 @@ function textIn(read: BodyText | BodyRefusal): string {
 
 function okOf<T extends { readonly ok: true }>(read: T | BodyRefusal): T {
   if (read.ok) return read;
-  throw new Refusal(read.status, read.problem, read.close ? CLOSE : {});
+  throw new HttpError(read.status, read.problem, read.close ? CLOSE : {});
 }
 
 /**

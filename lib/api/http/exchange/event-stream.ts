@@ -1,10 +1,11 @@
 /**
- * Answers that have no end: server-sent events out of an EventLog, each when it happens.
+ * Server-sent events from an EventLog, written with Hono's streaming helper.
  *
- * No event is left out in silence. A reader that has missed some we no longer know is sent `reset`. One that reads too slowly is sent
- * `overrun`, and the connection ends; it comes back with the id of the last event that it has read.
+ * No event is skipped silently. A reader that missed events which are no longer in the log gets `reset`. A reader that is too slow gets
+ * `overrun` and is disconnected; it reconnects with the id of the last event that it read.
  */
-import type { IncomingMessage } from "node:http";
+import type { Context } from "hono";
+import { streamSSE, type SSEStreamingApi } from "hono/streaming";
 import { answer, type Answer } from "./answer.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
 import { Problem } from "./problem.ts";
@@ -48,7 +49,7 @@ export interface StreamOptions<E extends LoggedEvent> {
 
 export interface EventStreams {
   /** Throws Problem. */
-  open<E extends LoggedEvent>(incoming: Pick<IncomingMessage, "method">, options: StreamOptions<E>): Answer;
+  open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): Answer;
 }
 
 /** `stopping`: readers are let go then, or a stop would wait for them. */
@@ -58,67 +59,63 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
     for (const close of [...closers]) close();
   });
   return {
-    open(incoming, options) {
+    open(c, options) {
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
-      if (incoming.method === "HEAD") return answer(undefined, headers);
+      if (c.req.method === "HEAD") return answer(undefined, headers);
       if (stopping.aborted) throw new Problem("stopping", "this node is stopping");
       if (closers.size >= limits.watchersMax) throw new Problem("overloaded", `${limits.watchersMax} watch already`);
-      return answer(streamOf(options, limits, closers), headers);
+      // Only the body is used: the helper's headers include some that HTTP/2 forbids.
+      return answer(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },
   };
 }
 
-/**
- * The queue of the stream is the reader's queue, counted in bytes; what is in it stays there until the socket takes it. `closers`: how to let go
- * each that reads; this one adds itself, and takes itself out when it is gone for whatever reason.
- */
-function streamOf<E extends LoggedEvent>(
+/** Resolves when the stream should end. While it runs, `closers` holds a function that ends it. */
+async function sendEvents<E extends LoggedEvent>(
+  stream: SSEStreamingApi,
   { log: logOf, lastEventId, fromOldest = false, pick, resetHint, greeting }: StreamOptions<E>,
   limits: StreamLimits,
   closers: Set<() => void>,
-): ReadableStream<Uint8Array> {
+): Promise<void> {
   const log = logOf();
-  let end: () => void = () => undefined;
-  return new ReadableStream<Uint8Array>(
-    {
-      start(controller) {
-        let ended = false;
-        const push = (text: string | Uint8Array): void => controller.enqueue(typeof text === "string" ? Buffer.from(text, "utf8") : text);
-        const tell = (event: E): void => {
-          const bytes = ended ? undefined : pick(event);
-          if (bytes === undefined) return;
-          if ((controller.desiredSize ?? 0) > 0) return push(bytes);
-          push(`event: overrun\ndata: {"hint":"what is read comes slower than what changes; come back with the id of the last event"}\n\n`);
-          close();
-        };
-        const unlisten = log.listen(tell);
-        // With the id of what was passed over too: who reads few of the events would otherwise lose its place to the others.
-        const beat = setInterval(() => push(`: \nid: ${log.lastId}\n\n`), limits.heartbeatMs);
-        beat.unref();
-        const close = (): void => {
-          if (ended) return;
-          end();
-          controller.close();
-        };
-        end = () => {
-          if (ended) return;
-          ended = true;
-          clearInterval(beat);
-          unlisten();
-          closers.delete(close);
-        };
-        closers.add(close);
-        push(`retry: ${RETRY_MS}\n`);
-        const known = fromOldest ? log.remembered : [];
-        const missed = lastEventId === undefined ? known : log.since(lastEventId);
-        if (missed === undefined) push(`id: ${log.lastId}\nevent: reset\ndata: ${JSON.stringify({ hint: resetHint })}\n\n`);
-        for (const event of missed ?? known) tell(event);
-        if (ended) return;
-        if (greeting !== undefined && (missed === undefined || lastEventId === undefined)) push(greeting(log.lastId));
-        else if (missed !== undefined) push(`id: ${log.lastId}\n\n`);
-      },
-      cancel: () => end(),
-    },
-    { highWaterMark: limits.queueBytesMax, size: (chunk) => chunk.length },
-  );
+  let queuedBytes = 0;
+  let isOpen = true;
+  let close: () => void = () => undefined;
+  const closed = new Promise<void>((resolve) => {
+    close = () => {
+      isOpen = false;
+      closers.delete(close);
+      resolve();
+    };
+  });
+  // Events are rendered once for all readers (event-log.ts), so they are written as bytes rather than with writeSSE().
+  const write = (data: string | Uint8Array): void => {
+    if (!isOpen) return;
+    queuedBytes += data.length;
+    void stream.write(data).then(() => (queuedBytes -= data.length));
+  };
+  const send = (event: E): void => {
+    const bytes = pick(event);
+    if (bytes === undefined) return;
+    if (queuedBytes < limits.queueBytesMax) return write(bytes);
+    write(`event: overrun\ndata: {"hint":"what is read comes slower than what changes; come back with the id of the last event"}\n\n`);
+    close();
+  };
+  closers.add(close);
+  stream.onAbort(close);
+
+  write(`retry: ${RETRY_MS}\n`);
+  const known = fromOldest ? log.remembered : [];
+  const missed = lastEventId === undefined ? known : log.since(lastEventId);
+  if (missed === undefined) write(`id: ${log.lastId}\nevent: reset\ndata: ${JSON.stringify({ hint: resetHint })}\n\n`);
+  for (const event of missed ?? known) send(event);
+  if (greeting !== undefined && (missed === undefined || lastEventId === undefined)) write(greeting(log.lastId));
+  else if (missed !== undefined) write(`id: ${log.lastId}\n\n`);
+
+  const unlisten = log.listen(send);
+  // The heartbeat carries the latest id, so that a reader whose filter matches few events keeps its position.
+  const heartbeat = setInterval(() => write(`: \nid: ${log.lastId}\n\n`), limits.heartbeatMs).unref();
+  await closed;
+  clearInterval(heartbeat);
+  unlisten();
 }

@@ -4,7 +4,7 @@
  * The kinds are one closed table. Each has its place on the docs page, to which `type` leads.
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
-import { answer, Refusal, refusal, RETRY, type Answer } from "./answer.ts";
+import { answer, HttpError, errorAnswer, RETRY, type Answer } from "./answer.ts";
 
 export interface ProblemKind {
   readonly status: number;
@@ -95,7 +95,7 @@ export function problemAnswer({ kind, message, details }: Problem): Answer {
 /** Undefined for an error that is not meant for the client. */
 export function problemOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): Problem | undefined {
   if (error instanceof Problem) return error;
-  if (error instanceof Refusal) return new Problem(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
+  if (error instanceof HttpError) return new Problem(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
   if (!(error instanceof ConcordError)) return undefined;
   const field = error.operation === undefined ? undefined : fieldOf(error.operation);
   const [token, ...others] = error.tokens ?? [];
@@ -104,8 +104,8 @@ export function problemOf(error: unknown, fieldOf: (operation: number) => string
 }
 
 /** What is refused before a route is found, in the form that its path has for refusals. */
-export function refusalAt(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
-  if (!path.startsWith("/v1/")) return refusal(status, text, headers);
+export function errorAnswerAt(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
+  if (!path.startsWith("/v1/")) return errorAnswer(status, text, headers);
   return problemAnswer(new Problem(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
 }
 

@@ -40,6 +40,11 @@ export function parseTarget(target: string): Target | TargetRefusal {
   return query instanceof Map ? { ok: true, segments, query } : query;
 }
 
+/** Like parseTarget, but also rejects a backslash in the path: some proxies turn it into a slash, which names another key. */
+export function checkUrl(url: string): Target | TargetRefusal {
+  return pathOf(url).includes("\\") ? refuse('the URL holds "\\", which must be a percent escape') : parseTarget(url);
+}
+
 /**
  * The path as it stood on the wire. Nothing is decoded or normalised: `/store/../ping` is no path of ours. Of the absolute form, which a
  * client of a proxy sends, the part after the host.
@@ -48,21 +53,6 @@ export function pathOf(url: string): string {
   const target = withoutHost(url);
   const query = target.indexOf("?");
   return query < 0 ? target : target.slice(0, query);
-}
-
-const NO_QUERY: ReadonlyMap<string, string> = new Map();
-
-/** One parameter in which nothing has to be decoded, as most queries are. */
-const PLAIN_QUERY = /^(\w+)=([\w.~-]+)$/;
-
-/** The query alone, of a path that is known; what is no URL is refused all the same. */
-export function queryOf(url: string): ReadonlyMap<string, string> | TargetRefusal {
-  const at = url.indexOf("?");
-  if (at < 0) return NO_QUERY;
-  const plain = url.length > targetBytesMax ? null : PLAIN_QUERY.exec(url.slice(at + 1));
-  if (plain !== null) return new Map<string, string>().set(plain[1]!, plain[2]!);
-  const target = parseTarget(url);
-  return target.ok ? target.query : target;
 }
 
 /** A client of a proxy sends the absolute form, which every server has to take. Its host adds nothing here. */

@@ -8,7 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
-import { Refusal } from "./answer.ts";
+import { HttpError } from "./answer.ts";
 import { Problem } from "./problem.ts";
 
 const JSON_TYPE = "application/json";
@@ -71,29 +71,29 @@ export function base64Bytes(value: unknown): Buffer | undefined {
   return bytes?.toString("base64") === value ? bytes : undefined;
 }
 
-/** Throws Refusal. The text of a value, as it will be stored. */
+/** Throws HttpError. The text of a value, as it will be stored. */
 export function checkValue(text: string, bytesMax: number): void {
   if (text.length * 3 <= bytesMax) return;
   const bytes = bytesOver(Buffer.from(text, "utf8"), true, bytesMax);
-  if (bytes !== undefined) throw new Refusal(413, `"value" has ${bytes} bytes; ${bytesMax} are the most here`);
+  if (bytes !== undefined) throw new HttpError(413, `"value" has ${bytes} bytes; ${bytesMax} are the most here`);
 }
 
-/** Throws Refusal: `status` is 414 for a key that came in the URL. */
+/** Throws HttpError: `status` is 414 for a key that came in the URL. */
 export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
-  if (key === "") throw new Refusal(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
+  if (key === "") throw new HttpError(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
   // No character takes more than three bytes of UTF-8 for each of its code units.
   if (key.length * 3 <= KEY_BYTES_MAX) return;
   const bytes = Buffer.byteLength(key);
-  if (bytes > KEY_BYTES_MAX) throw new Refusal(tooLong, `"key" has ${bytes} bytes; ${KEY_BYTES_MAX} are the most`);
+  if (bytes > KEY_BYTES_MAX) throw new HttpError(tooLong, `"key" has ${bytes} bytes; ${KEY_BYTES_MAX} are the most`);
 }
 
 /** Some three hundred years, of which the store takes the first hundred. */
 export const SECONDS_MAX = 1e10;
 
-/** Throws Refusal. */
+/** Throws HttpError. */
 export function millisecondsOf(ttl: unknown): number {
   const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d+(?:\.\d+)?$/.test(ttl)) ? Number(ttl) : NaN;
   if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
   const shown = (JSON.stringify(ttl) ?? "").slice(0, 60);
-  throw new Refusal(400, `"ttl" is ${shown}; it says in how many seconds the value expires, such as 60 or 0.5`);
+  throw new HttpError(400, `"ttl" is ${shown}; it says in how many seconds the value expires, such as 60 or 0.5`);
 }

@@ -5,7 +5,7 @@
 import type { Context } from "../../../core/data/context.ts";
 import { claimedKind } from "../../../core/wire/frame.ts";
 import type { Message } from "../../../core/wire/message.ts";
-import { CLOSE, Refusal, RETRY } from "../exchange/answer.ts";
+import { CLOSE, HttpError, RETRY } from "../exchange/answer.ts";
 
 /** Some forty pushes of the usual size, which take half a megabyte each when they are decoded. */
 const HELD_BYTES_MAX = 24 * 1024 * 1024;
@@ -23,7 +23,7 @@ export class FrameBudget {
   #held = 0;
   #heavy = 0;
 
-  /** Before a frame is decoded. Returns what to call when it is answered. Throws Refusal. */
+  /** Before a frame is decoded. Returns what to call when it is answered. Throws HttpError. */
   enter(frame: Uint8Array): () => void {
     const isHeavy = frame.length > HEAVY_BYTES && claimedKind(frame) === "repair-request";
     if (!isHeavy) return () => undefined;
@@ -32,7 +32,7 @@ export class FrameBudget {
     return () => void this.#heavy--;
   }
 
-  /** Keeps room for a message while it is worked on. Throws Refusal. */
+  /** Keeps room for a message while it is worked on. Throws HttpError. */
   async hold<T>(message: Message, frameBytes: number, work: () => Promise<T>): Promise<T> {
     const bytes = frameBytes + weightOf(message);
     if (this.#held > 0 && this.#held + bytes > HELD_BYTES_MAX) throw busy();
@@ -45,8 +45,8 @@ export class FrameBudget {
   }
 }
 
-function busy(): Refusal {
-  return new Refusal(503, "too many messages at once; try again", { ...CLOSE, ...RETRY });
+function busy(): HttpError {
+  return new HttpError(503, "too many messages at once; try again", { ...CLOSE, ...RETRY });
 }
 
 function weightOf(message: Message): number {

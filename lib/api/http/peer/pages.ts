@@ -7,9 +7,9 @@
 import { inTurns } from "../../../core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../core/wire/message.ts";
 import { framePartSteps, pagePartSteps, PageSender } from "../../../core/wire/pages.ts";
-import { Refusal } from "../exchange/answer.ts";
+import { HttpError } from "../exchange/answer.ts";
 
-/** What this node answers. Rejects with Refusal. */
+/** What this node answers. Rejects with HttpError. */
 export type Ask = (request: RepairRequest) => Promise<Message | undefined>;
 
 interface Part {
@@ -54,5 +54,5 @@ export function pagesOf(request: RepairRequest, first: RepairAnswer, ask: Ask, e
 }
 
 function orNothing(error: unknown): undefined {
-  if (!(error instanceof Refusal)) throw error;
+  if (!(error instanceof HttpError)) throw error;
 }

@@ -9,7 +9,7 @@ import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
 import { withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
 import { PAGES_FOLLOW, PAGES_WANTED, mayGoOn } from "../../../core/wire/pages.ts";
 import { VISIT } from "../../../core/wire/transport.ts";
-import { answer, Refusal, RETRY } from "../exchange/answer.ts";
+import { answer, HttpError, RETRY } from "../exchange/answer.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { FrameBudget } from "./frame-budget.ts";
@@ -36,9 +36,6 @@ export interface VisitDesk {
 }
 
 const FRAME_TYPE = "application/octet-stream";
-
-/** Said, or the server of a program that the node is mounted in waits for more before it begins. */
-const IN_CHUNKS = { "content-type": FRAME_TYPE, "transfer-encoding": "chunked" };
 
 /** What a peer may begin with. The others are replies, which only travel as answers to requests of ours. */
 const REQUESTS: ReadonlySet<Message["kind"]> = new Set(["ping", "push", "repair-request", "read-request", "publish"]);
@@ -69,19 +66,19 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   const budget = new FrameBudget();
   let pagesOpen = 0;
 
-  /** Throws Refusal. */
+  /** Throws HttpError. */
   const checkRoom = (): void => {
-    if (inbox.stopped !== undefined) throw new Refusal(503, inbox.stopped.message);
-    if (inbox.backlog.isFull) throw new Refusal(503, "too many messages wait; try again", RETRY);
+    if (inbox.stopped !== undefined) throw new HttpError(503, inbox.stopped.message);
+    if (inbox.backlog.isFull) throw new HttpError(503, "too many messages wait; try again", RETRY);
   };
 
-  /** Rejects with Refusal. */
+  /** Rejects with HttpError. */
   const ask = async (from: string, message: Message, frameBytes: number): Promise<Message | undefined> => {
     checkRoom();
     return budget.hold(message, frameBytes, () => new Promise((resolve) => inbox.receive(from, message, resolve)));
   };
 
-  /** A peer that this node cannot reach waits for what there is to say, or brings the reply to it. Throws Refusal; null for any other message. */
+  /** A peer that this node cannot reach waits for what there is to say, or brings the reply to it. Throws HttpError; null for any other message. */
   const answerVisit = (message: Message, { headers }: IncomingMessage, outgoing: ServerResponse): Promise<Message | undefined> | null => {
     const { visits } = inbox;
     if (visits === undefined) return null;
@@ -101,17 +98,17 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     return visits.take(message) ? Promise.resolve(undefined) : null;
   };
 
-  /** The frame is decoded, and what it holds is kept, only while there is room for it. Throws Refusal. */
+  /** The frame is decoded, and what it holds is kept, only while there is room for it. Throws HttpError. */
   const answerTo = async (incoming: IncomingMessage, frame: Uint8Array, outgoing: ServerResponse): Promise<Message | Pages | undefined> => {
     const { headers } = incoming;
     const leave = budget.enter(frame);
     try {
       const decoded = decodeFrame(frame);
-      if (!decoded.ok) throw new Refusal(400, decoded.problem);
+      if (!decoded.ok) throw new HttpError(400, decoded.problem);
       const { message } = decoded;
       const visited = answerVisit(message, incoming, outgoing);
       if (visited !== null) return await visited;
-      if (!REQUESTS.has(message.kind)) throw new Refusal(400, `a ${message.kind} that nobody asked for`);
+      if (!REQUESTS.has(message.kind)) throw new HttpError(400, `a ${message.kind} that nobody asked for`);
       const from = message.kind === "ping" ? message.address : (headers.from ?? "");
       const isReader = readsExtras(message, headers);
       const answered = await ask(from, message, frame.length);
@@ -131,13 +128,14 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
 
   return async ({ incoming, outgoing }) => {
     // No page in a browser may send this type to another site without asking first.
-    if (incoming.headers["content-type"] !== FRAME_TYPE) throw new Refusal(415, `frames are sent as ${FRAME_TYPE}`);
+    if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
     const said = await answerTo(incoming, await bodies.frame(incoming, FRAME_BYTES_MAX), outgoing);
     // Nodes ping each other day and night: what no frame needs is not sent with each.
     outgoing.sendDate = false;
     outgoing.removeHeader("connection");
     if (said === undefined) return answer(undefined, {}, 204);
-    if ("pages" in said) return answer(said.pages, { ...PAGES_FOLLOW, ...IN_CHUNKS });
+    if ("pages" in said) return answer(said.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
+    outgoing.omitsContentType = true;
     return answer(await inTurns(encodeSteps(said), setImmediate));
   };
 }

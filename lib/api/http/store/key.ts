@@ -9,7 +9,7 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { Kv } from "../../../core/interface/kv.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
-import { json, Refusal } from "../exchange/answer.ts";
+import { json, HttpError } from "../exchange/answer.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { handedOver } from "../../../net/listener/pipelining.ts";
@@ -25,14 +25,14 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
   return {
     async create({ incoming, outgoing }) {
       const pair = pairIn(await bodies.text(incoming));
-      if (pair === undefined) throw new Refusal(400, 'the body must be an object with exactly one key, such as {"key1":"value1"}');
+      if (pair === undefined) throw new HttpError(400, 'the body must be an object with exactly one key, such as {"key1":"value1"}');
       const [key, valueText] = pair;
       checkKey(key);
       try {
         const operation = { key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
         await handedOver(outgoing, kv.write([operation]));
       } catch (error) {
-        if (error instanceof ConcordError && error.code === "condition-failed") throw new Refusal(409, `key ${key} already exists`);
+        if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
       }
       return json(`{${JSON.stringify(key)}:${valueText}}`);
@@ -54,8 +54,8 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
   };
 }
 
-function missing(key: string): Refusal {
-  return new Refusal(404, `key '${key}' not found`);
+function missing(key: string): HttpError {
+  return new HttpError(404, `key '${key}' not found`);
 }
 
 /** Undefined when it is not exactly one. Throws `invalid` for what is no JSON. */

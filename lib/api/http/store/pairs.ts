@@ -9,7 +9,7 @@ import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
 import { inPair, parsePairs, validateJson, plainPair, type JsonRefusal, type Pair } from "../../../core/json/json.ts";
 import type { KvOperation } from "../../../core/interface/kv.ts";
-import { Refusal } from "../exchange/answer.ts";
+import { HttpError } from "../exchange/answer.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
 
 export interface Taken {
@@ -36,7 +36,7 @@ const KNOWN: ReadonlySet<string> = new Set(["contentType", "encoding", "ttl", "e
 const IGNORED_MAX = 20;
 const NAME_CHARS_MAX = 60;
 
-/** Throws Refusal. `ttlMs`: of each pair that does not say its own. */
+/** Throws HttpError. `ttlMs`: of each pair that does not say its own. */
 export function operationsIn(text: string, valueBytesMax: number, ttlMs?: number): Taken {
   const plain = plainPair(text);
   if (plain !== undefined) {
@@ -59,7 +59,7 @@ export function operationsIn(text: string, valueBytesMax: number, ttlMs?: number
   return { operations, isList, ignored };
 }
 
-/** Throws Refusal. */
+/** Throws HttpError. */
 export function pairsIn(
   text: string,
   valueBytesMax: number,
@@ -82,8 +82,8 @@ function check({ key, valueText }: Pair, valueBytesMax: number): void {
   checkValue(valueText, valueBytesMax);
 }
 
-export function badJson({ problem, at }: JsonRefusal): Refusal {
-  return new Refusal(400, `the body is not the JSON that is expected here: ${problem} (at character ${at + 1})`);
+export function badJson({ problem, at }: JsonRefusal): HttpError {
+  return new HttpError(400, `the body is not the JSON that is expected here: ${problem} (at character ${at + 1})`);
 }
 
 /** A refusal of one of several pairs says which it is. */
@@ -91,8 +91,8 @@ function named<T>(isList: boolean, { key }: Pair, index: number, read: () => T):
   try {
     return read();
   } catch (error) {
-    if (!isList || !(error instanceof Refusal)) throw error;
-    throw new Refusal(error.status, inPair(error.message, index, key), error.headers);
+    if (!isList || !(error instanceof HttpError)) throw error;
+    throw new HttpError(error.status, inPair(error.message, index, key), error.headers);
   }
 }
 
@@ -100,7 +100,7 @@ export function ignore(ignored: Set<string>, name: string): void {
   if (ignored.size < IGNORED_MAX) ignored.add(name.length <= NAME_CHARS_MAX ? name : `${name.slice(0, NAME_CHARS_MAX)}…`);
 }
 
-/** Throws Refusal for what would be stored as something else than was meant, or for longer. */
+/** Throws HttpError for what would be stored as something else than was meant, or for longer. */
 function operationOf(pair: Pair, about: About, ttlMs: number | undefined, ignored: Set<string>): KvOperation {
   if (about.contentType === undefined && about.encoding === undefined) return jsonOperation(pair, ttlMs);
   const { key } = pair;
@@ -110,7 +110,7 @@ function operationOf(pair: Pair, about: About, ttlMs: number | undefined, ignore
   if (about.encoding !== undefined && !isBase64) ignore(ignored, "encoding");
   if (isBase64) {
     const bytes = base64Bytes(value);
-    if (bytes === undefined) throw new Refusal(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
+    if (bytes === undefined) throw new HttpError(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
     if (type === "") checkJson(bytes);
     return { key, value: bytes, contentType: type ?? contentTypeOf(undefined), ttlMs };
   }
@@ -120,11 +120,11 @@ function operationOf(pair: Pair, about: About, ttlMs: number | undefined, ignore
   return jsonOperation(pair, ttlMs);
 }
 
-/** Throws Refusal. */
+/** Throws HttpError. */
 function checkJson(bytes: Buffer): void {
-  if (!isUtf8(bytes)) throw new Refusal(400, notUtf8('"value" is to be JSON and', bytes));
+  if (!isUtf8(bytes)) throw new HttpError(400, notUtf8('"value" is to be JSON and', bytes));
   const checked = validateJson(bytes.toString("utf8"));
-  if (!checked.ok) throw new Refusal(400, `"value" is not the JSON that its "contentType" says: ${checked.problem}`);
+  if (!checked.ok) throw new HttpError(400, `"value" is not the JSON that its "contentType" says: ${checked.problem}`);
 }
 
 function jsonOperation({ key, valueText }: Pair, ttlMs: number | undefined): KvOperation {
@@ -142,7 +142,7 @@ function typeIn(text: string | undefined): string | undefined {
   }
 }
 
-/** In milliseconds; undefined when the pair does not say. Throws Refusal. */
+/** In milliseconds; undefined when the pair does not say. Throws HttpError. */
 function lifeOf({ ttl = "null", expiresIn = "null" }: About, ignored: Set<string>): number | undefined {
   if (ttl !== "null") return millisecondsOf(JSON.parse(ttl));
   if (expiresIn === "null") return undefined;

@@ -8,7 +8,7 @@ import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
 import type { Kv, KvListing, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
-import { answer, json, refusal, Refusal, type Answer } from "../exchange/answer.ts";
+import { answer, json, errorAnswer, HttpError, type Answer } from "../exchange/answer.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
@@ -44,7 +44,7 @@ const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
 
 const NOTHING: ReadonlySet<string> = new Set();
 
-const NOT_FOUND = refusal(404, "Key not found");
+const NOT_FOUND = errorAnswer(404, "Key not found");
 
 /** A value of this many bytes or more is put into its answer without becoming a string on the way. */
 const TEXT_MAX = 16 * 1024;
@@ -156,7 +156,7 @@ function ignoredField(properties: ReadonlySet<string>, query: ReadonlyMap<string
 
 async function keyInBody(bodies: Bodies, incoming: IncomingMessage): Promise<string> {
   const text = await bodies.text(incoming);
-  if (text === "") throw new Refusal(400, '"key" is missing: send {"key":"hello"} as the body, or ?key=hello');
+  if (text === "") throw new HttpError(400, '"key" is missing: send {"key":"hello"} as the body, or ?key=hello');
   const parsed = parsePair(text, { valueNeeded: false });
   if (!parsed.ok) throw badJson(parsed);
   checkKey(parsed.key);
@@ -167,7 +167,7 @@ function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
   const w = query.get("w");
   if (w === undefined) return {};
   if (!/^[1-9][0-9]{0,3}$/.test(w))
-    throw new Refusal(400, `"w" is ${JSON.stringify(w)}; it says how many nodes must hold the write: 1 or more`);
+    throw new HttpError(400, `"w" is ${JSON.stringify(w)}; it says how many nodes must hold the write: 1 or more`);
   return { copies: Number(w) };
 }
 

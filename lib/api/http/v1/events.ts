@@ -49,8 +49,8 @@ export function createEvents({ events, stopping }: OperationDeps, limits: Stream
     answers: { 200: { description: "Events without an end.", content: { "text/event-stream": eventData } } },
     problems: [400, 503],
     example: "curl -N localhost:8001/v1/events",
-    handle: ({ query: { keys, recent }, headers: { "last-event-id": lastEventId }, incoming }) =>
-      streams.open(incoming, {
+    handle: ({ query: { keys, recent }, headers: { "last-event-id": lastEventId }, context }) =>
+      streams.open(context, {
         log: () => events.log,
         lastEventId,
         fromOldest: recent,

@@ -80,10 +80,10 @@ export function createOperation<const Q extends Fields, const H extends Fields>(
   const headersSchema = v.object(options.headers);
   return {
     ...options,
-    handle({ incoming, outgoing, key, query, mount }) {
+    handle({ context, incoming, outgoing, key, query, mount }) {
       const parsedQuery = parse(querySchema, Object.fromEntries(query), (name) => queryField(name, options.query));
       const parsedHeaders = parse(headersSchema, incoming.headers, (name) => ({ field: name }));
-      return options.handle({ incoming, outgoing, key, mount, query: parsedQuery, headers: parsedHeaders });
+      return options.handle({ context, incoming, outgoing, key, mount, query: parsedQuery, headers: parsedHeaders });
     },
   };
 }

@@ -30,8 +30,8 @@ export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimit
     answers: { 200: { description: "Events without an end.", content: { "text/event-stream": eventData } } },
     problems: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
-    handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, incoming }) =>
-      streams.open(incoming, {
+    handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
+      streams.open(context, {
         log: () => (feed ??= createFeed(kv)),
         lastEventId,
         pick: ({ key, bytes }) => (key.startsWith(prefix) ? bytes : undefined),

@@ -111,6 +111,7 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
     watch(incoming, outgoing) {
       const watched: Watched = { incoming, outgoing, turn: "node", waiting: 0, looks: 0 };
       open.add(watched);
+      outgoing.stream.on("drain", () => (watched.looks = 0));
       outgoing.stream.once("close", () => open.delete(watched));
     },
     cut(isOut) {

@@ -5,7 +5,6 @@
 import { constants, createServer, type Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { takeFromHttp } from "../hand-off.ts";
 import { createHttp2Deadlines, type Http2DeadlinesOptions } from "./deadlines.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
 
@@ -20,8 +19,8 @@ export interface Http2Options extends Http2DeadlinesOptions {
 }
 
 export interface Http2Server {
-  /** Takes a connection that HTTP/1.1 gave up on, if it speaks HTTP/2. */
-  take(error: Error, socket: Socket): boolean;
+  /** Serves a connection whose first bytes, already read, are the HTTP/2 preface. */
+  take(first: Buffer, socket: Socket): void;
   /** Open ones. */
   readonly connections: number;
   /** Clients finish what they have asked for, and ask elsewhere from now on. */
@@ -31,9 +30,6 @@ export interface Http2Server {
   /** Ends what has not ended. */
   end(): void;
 }
-
-/** With these letters a connection of HTTP/2 begins. */
-const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
 /** What a client may ask for at once on one connection. */
 const STREAMS_MAX = 100;
@@ -68,23 +64,15 @@ export function createHttp2(options: Http2Options): Http2Server {
     onRequest(incoming, outgoing, deadlines.requests > requestsMax || (socket !== undefined && isOver(socket)));
   });
   return {
-    take(error, socket) {
-      const first = firstOfHttp2(error, socket);
-      if (first === undefined) return false;
-      takeFromHttp(socket);
-      socket.on("error", () => socket.destroy());
-      if (socket.destroyed) return true;
-      // HTTP/1.1 has left it open for clients that send no more and still read, which with HTTP/2 nobody does.
+    take(first, socket) {
+      // Only HTTP/1.1 and Redis clients close their side and keep reading.
       socket.allowHalfOpen = false;
-      // Read again, by HTTP/2.
-      socket.pause();
-      socket.unshift(first);
-      // Some clients do not say it in the handshake, and then with these first bytes.
+      socket.pause().unshift(first);
+      // Some clients send the preface without having negotiated h2 in the TLS handshake.
       if ("encrypted" in socket) (socket as TLSSocket).alpnProtocol = "h2";
       begin(socket);
-      // HTTP/2 takes what was put back in the next tick, and then what comes.
+      // The session reads the buffered bytes in the next tick.
       process.nextTick(() => socket.resume());
-      return true;
     },
     get connections() {
       return deadlines.connections;
@@ -98,16 +86,6 @@ export function createHttp2(options: Http2Options): Http2Server {
       for (const session of deadlines.sessions) session.destroy();
     },
   };
-}
-
-/** The parser of HTTP/1.1 stops at the end of the preface. `error`: what it gave up with. */
-function firstOfHttp2(error: Error, socket: Socket): Buffer | undefined {
-  const { code, rawPacket: packet } = error as { readonly code?: string; readonly rawPacket?: Buffer };
-  if (code !== "HPE_PAUSED_H2_UPGRADE" || packet === undefined) return undefined;
-  // It may have come in several packets, and this is the last of them.
-  const first = Buffer.concat([PREFACE.subarray(0, socket.bytesRead - packet.length), packet]);
-  // Behind a request of HTTP/1.1 it is nonsense.
-  return first.length === socket.bytesRead && first.indexOf(PREFACE) === 0 ? first : undefined;
 }
 
 /** In two steps (RFC 9113, section 6.8), so that a request which is on its way now is still answered. */

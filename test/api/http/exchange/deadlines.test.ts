@@ -2,9 +2,12 @@
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
+import { answer } from "../../../../lib/api/http/exchange/answer.ts";
+import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { createDeadlines, type Deadlines } from "../../../../lib/net/listener/deadlines.ts";
 import { send } from "../../../support/http.ts";
 import { pause } from "../../../support/nodes.ts";
+import { appAnswering } from "../apps.ts";
 
 async function start(t: ExecutionContext, handler: RequestListener, limitMs = 1_000): Promise<string> {
   return (await startWith(t, handler, limitMs)).url;
@@ -98,9 +101,10 @@ test("an answer that keeps coming is not cut, however long it takes", async (t) 
   t.is((await send(url, "GET", "/")).text.length, 12);
 });
 
-test("a client that reads a large answer slowly is not cut, although it was written in one go", async (t) => {
+test("a client that reads a large answer slowly is not cut, although its handler returned it in one piece", async (t) => {
   const bytes = 24 * 1024 * 1024;
-  const url = await start(t, (_incoming, outgoing) => void outgoing.end(Buffer.alloc(bytes)));
+  const app = appAnswering(() => answer(Buffer.alloc(bytes)));
+  const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
   let received = 0;
   let pauses = 0;
   await new Promise<void>((resolve, reject) => {
@@ -123,7 +127,7 @@ test("a request that comes slowly is waited for, and its handler has its time wh
   const url = await start(t, (incoming, outgoing) => {
     incoming.on("end", () => outgoing.end("all here")).resume();
   });
-  const answer = new Promise<string>((resolve, reject) => {
+  const reply = new Promise<string>((resolve, reject) => {
     const sending = ask(url, { method: "POST", agent: false }, (incoming) => {
       incoming.setEncoding("utf8").once("data", resolve);
     });
@@ -136,7 +140,7 @@ test("a request that comes slowly is waited for, and its handler has its time wh
       sending.end();
     }, 250);
   });
-  t.is(await answer, "all here");
+  t.is(await reply, "all here");
 });
 
 test("a client that stops reading is cut", async (t) => {

@@ -1,6 +1,7 @@
 /** Watching: events over real sockets, going on after a break without a gap, and the limits of what waits for a watcher. */
-import { get, type IncomingMessage, type ServerResponse } from "node:http";
+import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
+import { callOf, createHono } from "../../../../lib/api/http/exchange/call.ts";
 import { createFeed } from "../../../../lib/api/http/v1/feed.ts";
 import type { StreamLimits } from "../../../../lib/api/http/exchange/event-stream.ts";
 import { createWatch } from "../../../../lib/api/http/v1/watch.ts";
@@ -119,9 +120,10 @@ function createBench(limits: Partial<StreamLimits>) {
   const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
   const route = createWatch({ kv, stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
-    const incoming = { method: "GET", headers: {} } as IncomingMessage;
-    const answer = await route.handle({ incoming, outgoing: {} as ServerResponse, key: "", query: new Map(), mount: "" });
-    return (answer.body as ReadableStream<Uint8Array>).getReader();
+    const app = createHono().get("/", async (c) => new Response((await route.handle(callOf(c))).body as ReadableStream<Uint8Array>));
+    app.onError((error) => Promise.reject(error));
+    const response = await app.request("/", {}, { incoming: { url: "/", headers: {} } });
+    return response.body!.getReader();
   };
   const tell = (key: string): void => listeners.forEach((listener) => listener({ kind: "delete", key, value: undefined, token: "t" }));
   return { open, tell, stopping };

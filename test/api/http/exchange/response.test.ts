@@ -1,21 +1,16 @@
 /** Answers on their way to the socket: whole, in parts, to who asks for the head alone, and to who leaves. */
 import { once } from "node:events";
-import { createServer, get, type IncomingMessage } from "node:http";
-import { connect, type AddressInfo } from "node:net";
+import { get, type IncomingMessage } from "node:http";
+import { connect } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { answer, json, type Answer } from "../../../../lib/api/http/exchange/answer.ts";
-import { send as sendAnswer, toResponse } from "../../../../lib/api/http/exchange/send.ts";
+import type { Bindings } from "../../../../lib/api/http/exchange/call.ts";
 import { send } from "../../../support/http.ts";
 import { until } from "../../../support/nodes.ts";
+import { appAnswering, serveApp } from "../apps.ts";
 
-async function serve(t: ExecutionContext, answerTo: (incoming: IncomingMessage) => Answer): Promise<string> {
-  const server = createServer((incoming, outgoing) => sendAnswer(incoming, outgoing, answerTo(incoming)));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+function serve(t: ExecutionContext, answerTo: (path: string) => Answer): Promise<string> {
+  return serveApp(t, appAnswering(answerTo));
 }
 
 /** So many parts of this size, and what becomes of them. */
@@ -30,7 +25,7 @@ function parts(count: number, bytes: number) {
 }
 
 test("a text says its length in bytes, also to who asks for the head alone; no body has none", async (t) => {
-  const url = await serve(t, ({ url: path }) => (path === "/none" ? answer(undefined, { etag: '"x"' }, 304) : json('"é"', 201)));
+  const url = await serve(t, (path) => (path === "/none" ? answer(undefined, { etag: '"x"' }, 304) : json('"é"', 201)));
   const whole = await send(url, "GET", "/");
   t.deepEqual([whole.status, whole.text, whole.headers["content-length"]], [201, '"é"', "4"]);
   const head = await send(url, "HEAD", "/");
@@ -42,7 +37,7 @@ test("a text says its length in bytes, also to who asks for the head alone; no b
 test("a stream arrives whole, is not begun for the head alone, and ends when the client leaves", async (t) => {
   const few = parts(100, 100_000);
   const endless = parts(Infinity, 1_000_000);
-  const url = await serve(t, ({ url: path }) => answer((path === "/few" ? few : endless).stream()));
+  const url = await serve(t, (path) => answer((path === "/few" ? few : endless).stream()));
   t.is((await send(url, "GET", "/few")).bytes.length, 10_000_000);
   t.is((await send(url, "HEAD", "/")).text, "");
   t.is(endless.seen.made, 0);
@@ -76,8 +71,10 @@ test("who goes on sending what nobody reads gets the answer, and is cut a moment
 });
 
 test("for other servers an answer is a Response that says the same", async (t) => {
-  const given = toResponse(json('{"a":"é"}', 202));
+  const env = { incoming: { url: "/", socket: {} }, outgoing: {} } as Bindings;
+  const toResponse = async (given: Answer) => appAnswering(() => given).fetch(new Request("http://inside/"), env);
+  const given = await toResponse(json('{"a":"é"}', 202));
   t.true(given instanceof Response);
   t.deepEqual([given.status, given.headers.get("content-length"), await given.text()], [202, "10", '{"a":"é"}']);
-  t.is(toResponse(answer(undefined, {}, 204)).body, null);
+  t.is((await toResponse(answer(undefined, {}, 204))).body, null);
 });

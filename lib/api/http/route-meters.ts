@@ -1,0 +1,30 @@
+/** Maps requests to the `route` label under which GET /metrics counts them. Dashboards depend on these labels. */
+import type { Meter, RouteMeter } from "../../net/listener/meter.ts";
+import { isV1, ROUTES, type Route } from "./routes.ts";
+
+/** Under /v1 all requests with the same method share one label. */
+const V1_METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
+
+export function createRouteMeters(meter: Meter): (route: Route | undefined, method: string, path: string) => RouteMeter | undefined {
+  const byLabel = new Map<string, RouteMeter>();
+  const meterFor = (method: string, path: string, answersByStatus = false): RouteMeter => {
+    const label = `${method} ${path}`;
+    const known = byLabel.get(label) ?? meter.route(method, path, answersByStatus);
+    byLabel.set(label, known);
+    return known;
+  };
+  const v1 = new Map(V1_METHODS.map((method) => [method, meterFor(method, "/v1/*")]));
+  for (const counted of v1.values()) counted.isOfClients = true;
+  const byRoute = new Map<Route | undefined, RouteMeter>();
+  for (const route of ROUTES) {
+    const { method, path, endless, answersByStatus } = route;
+    if (isV1(path) && endless !== true) continue;
+    const counted = meterFor(method, path.replace(/\{key\}.*/, "*"), answersByStatus);
+    counted.isOfClients = route.waits === true && endless !== true;
+    byRoute.set(route, counted);
+  }
+  return (route, method, path) => {
+    if (route?.waits === true) meter.asked[route.who === "reader" ? "reads" : "writes"]++;
+    return byRoute.get(route) ?? (isV1(path) ? v1.get(method) : undefined);
+  };
+}

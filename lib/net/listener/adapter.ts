@@ -1,0 +1,34 @@
+/** Connects a Hono app to Node's HTTP/1.1 and HTTP/2 servers through @hono/node-server. */
+import type { IncomingMessage } from "node:http";
+import { getRequestListener, RequestError } from "@hono/node-server";
+import type { Answer } from "../../api/http/exchange/answer.ts";
+import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
+import { errorAnswerAt } from "../../api/http/exchange/problem.ts";
+import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
+
+/** The listener is created per request because its error handler is not told which request failed. */
+export function handleRequest(app: FetchApp, env: Bindings): void {
+  const { incoming, outgoing } = env;
+  const listener = getRequestListener((request) => app.fetch(request, env), {
+    // The default replaces the global Request and Response of the program that runs the node.
+    overrideGlobalObjects: false,
+    // HTTP/1.0 needs no Host header.
+    hostname: "localhost",
+    // On HTTP/2 the adapter's cleanup can reset a stream before its response is flushed; see http2/messages.ts.
+    autoCleanupIncoming: incoming.httpVersionMajor !== 2,
+    errorHandler(error) {
+      const { status, headers, body } = describeError(error, incoming);
+      return new Response(body as string, { status, headers });
+    },
+  });
+  void listener(incoming, outgoing);
+}
+
+/** The adapter throws RequestError when it cannot build a URL from the request line and the Host header. */
+function describeError(error: unknown, { url = "/" }: IncomingMessage): Answer {
+  const path = pathOf(url);
+  if (!(error instanceof RequestError)) return errorAnswerAt(path, 500, "an internal error", {});
+  const target = checkUrl(url);
+  if (!target.ok) return errorAnswerAt(path, target.status, target.problem, {});
+  return errorAnswerAt(path, 400, "the request's Host header is not valid", {});
+}
