@@ -94,8 +94,6 @@ export interface Storage extends StorageReader {
    */
   count?(from: StorageKey, to: StorageKey, limit: number): StorageCount;
   write(batch: StorageBatch): Promise<void>;
-  /** Batches of at least so many rows cost it less than the same rows in smaller ones. Undefined where that makes no difference. */
-  readonly rowsWished?: number;
   /** Waits for writes under way, then releases the folder. Idempotent. */
   close(): Promise<void>;
 }

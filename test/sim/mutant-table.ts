@@ -20,31 +20,30 @@ const durability: readonly Mutant[] = [
   {
     name: "acknowledges before the batch is durable",
     file: "lib/cluster/node/node.ts",
-    find: "if (batch.length === 0) this.#finish(turn);",
-    replace: `if (batch.length === 0) return this.#finish(turn);
-    for (const [output] of turn.outputs) if (output.type === "answer-client") this.#waiting.answer(output.ticket, output.result);`,
+    find: "if (changes.length === 0) return onDurable(batch);",
+    replace: `if (changes.length === 0) return onDurable(batch);
+    for (const [output] of batch.outputs) if (output.type === "answer-client") this.#pending.answer(output.ticket, output.result);`,
   },
   {
     name: "sends before the batch is durable",
     file: "lib/cluster/node/node.ts",
-    find: "if (batch.length === 0) this.#finish(turn);",
-    replace: `if (batch.length === 0) return this.#finish(turn);
-    for (const [output] of turn.outputs) if (output.type === "send") this.#deps.transport.send(output.to, output.message);`,
+    find: "if (changes.length === 0) return onDurable(batch);",
+    replace: `if (changes.length === 0) return onDurable(batch);
+    for (const [output] of batch.outputs) if (output.type === "send") this.#deps.transport.send(output.to, output.message);`,
   },
   {
-    name: "what has gathered is acknowledged together with the batch before it",
+    name: "the open batch is acknowledged together with the batch before it",
     from: 2,
     file: "lib/cluster/node/node.ts",
-    find: "this.#durable = turn.outputs;",
-    replace: `this.#durable = turn.outputs;
-    for (const [output] of this.#open.outputs) if (output.type === "answer-client") this.#waiting.answer(output.ticket, output.result);`,
+    find: "for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);",
+    replace: `for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
+    for (const [output] of this.#open.outputs) if (output.type === "answer-client") this.#pending.answer(output.ticket, output.result);`,
   },
   {
-    name: "a batch that takes no more inputs waits for returning clients",
-    from: 772,
+    name: "inputs that were decided during a disk write wait for another input",
     file: "lib/cluster/node/node.ts",
-    find: "!this.#batchWaits && this.#waitsForReturning()",
-    replace: "this.#waitsForReturning()",
+    find: "if (this.#canCollect || this.#canPersist) {",
+    replace: "if (this.#canCollect) {",
   },
   {
     name: "goes on after a failed batch",
@@ -52,8 +51,7 @@ const durability: readonly Mutant[] = [
     find: "(error: unknown) => this.#fail(error),",
     replace: `() => {
         this.replica.store.markDurable();
-        this.#finish(turn);
-        this.#schedule();
+        onDurable(batch);
       },`,
   },
   {

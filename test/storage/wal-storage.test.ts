@@ -17,7 +17,6 @@ import { JournalHalf, type JournalLimits } from "../../lib/storage/wal/wal-segme
 import { openJournaled, type JournalMedium } from "../../lib/storage/wal/wal-storage.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { QuickDisk } from "../../lib/storage/wal/quick-disk.ts";
 import { RecentValues } from "../../lib/storage/lmdb/value-cache.ts";
 import { fill } from "../contract/full-disk.ts";
 import { bytes, put, rowsOf, type Row } from "../contract/storage-engine.ts";
@@ -182,40 +181,6 @@ test("what is kept of the tree is what the tree holds, or nothing", (t) => {
       }
     }),
   );
-});
-
-test("the main thread waits for a quick disk, leaves a slow one to another thread, and tries again ever more seldom", (t) => {
-  const disk = new QuickDisk();
-  /** Writes until this thread waited again, which took so long. */
-  const next = (ms: number): number => {
-    let others = 0;
-    while (!disk.isNextHere()) others++;
-    disk.waited(ms);
-    return others;
-  };
-  for (let i = 0; i < 200; i++) t.is(next(0.1), 0);
-  t.is(next(8), 0);
-  t.is(next(0.1), 0, "one slow write is no reason while the others are quick");
-  t.is(next(20), 0);
-  const pauses = Array.from({ length: 8 }, () => next(20));
-  t.true(pauses[0]! > 0);
-  t.deepEqual(
-    pauses,
-    pauses.toSorted((a, b) => a - b),
-    "the pauses grow",
-  );
-  t.is(next(0.1), pauses.at(-1)!, "up to a limit, so that a disk that has become quick is noticed");
-  for (let i = 0; i < 200; i++) t.is(next(0.1), 0);
-  next(20);
-  t.is(next(0.1), pauses[0]!, "a slow one after many quick ones is the first again");
-  const slow = new QuickDisk();
-  let waits = 0;
-  for (let i = 0; i < 1_000; i++) {
-    if (!slow.isNextHere()) continue;
-    slow.waited(4);
-    waits++;
-  }
-  t.true(waits < 100, "each of them is bearable, and all of them are not");
 });
 
 /** What a life writes: batches by their sizes, and how many are handed over together. */

@@ -34,7 +34,6 @@ export function createHeldStorage(below: MemoryStorage = createMemoryStorage()):
     await quiet();
   };
   return {
-    rowsWished: 4_000,
     batches,
     get waiting() {
       return held.length;

@@ -11,7 +11,7 @@ import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/
 import { ConcordError } from "../../core/errors.ts";
 import { validateJson } from "../../core/json/json.ts";
 import type { Changed, LocalWrite } from "../../core/store/change.ts";
-import type { Kv, KvEvent, KvOperation, KvReceipt, NodeStatus, PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
+import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
 import { ENTRY, entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
@@ -31,6 +31,7 @@ import { countKeys, listKeys, waitingIn, listConflicts } from "./kv-list.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, refusalOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
+import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import type { Member, Operation } from "../replica/replica.ts";
 
@@ -120,51 +121,9 @@ export function createKv(deps: KvDeps): NodeKv {
       return result.copies;
     },
 
-    async write(operations, options = {}): Promise<KvReceipt> {
-      const { wallMs } = clock.now();
-      const translated: Operation[] = [];
-      const keys: EntryKey[] = [];
-      let bytes = 0;
-      for (let at = 0; at < operations.length; at++) {
-        const operation = translate(operations[at]!, at, wallMs);
-        translated.push(operation);
-        keys.push(operation.key);
-        bytes += operation.write?.value.length ?? 0;
-      }
-      addWaiting(bytes);
-      try {
-        const result = await node.write(translated, options.copies ?? 1, options.local);
-        if (!result.ok) throw refusalOf(result, digestKey, keys);
-        return new WriteReceipt(digestKey, keys, result.dots, result.copies);
-      } finally {
-        waitingBytes -= bytes;
-      }
-    },
+    write,
 
-    async writeEach(operations) {
-      const { wallMs } = clock.now();
-      const translated: Operation[] = [];
-      let refusals: ConcordError[] | undefined;
-      let bytes = 0;
-      for (let at = 0; at < operations.length; at++) {
-        try {
-          const operation = translate(operations[at]!, at, wallMs);
-          translated.push(operation);
-          bytes += operation.write?.value.length ?? 0;
-        } catch (error) {
-          if (!(error instanceof ConcordError)) throw error;
-          (refusals ??= new Array<ConcordError>(operations.length))[at] = error;
-        }
-      }
-      addWaiting(bytes);
-      try {
-        const result = await node.writeEach(translated);
-        if (!result.ok) throw result.error;
-        return refusals === undefined ? result.refusals : inPlaces(refusals, result.refusals);
-      } finally {
-        waitingBytes -= bytes;
-      }
-    },
+    writeEach: (operations) => writeEach(write, operations),
 
     list: (options) =>
       refuseDamaged(node, () => {
@@ -244,10 +203,20 @@ export function createKv(deps: KvDeps): NodeKv {
     },
   };
 
-  /** Values of so many bytes begin to wait; whoever calls takes them off again. Throws `overloaded`. */
-  function addWaiting(bytes: number): void {
+  async function write(operations: readonly KvOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
+    const { wallMs } = clock.now();
+    const translated = operations.map((operation, at) => translate(operation, at, wallMs));
+    const keys = translated.map(({ key }) => key);
+    const bytes = translated.reduce((sum, operation) => sum + (operation.write?.value.length ?? 0), 0);
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", TOO_MUCH_WAITS);
     waitingBytes += bytes;
+    try {
+      const result = await node.write(translated, options.copies ?? 1, options.local);
+      if (!result.ok) throw refusalOf(result, digestKey, keys);
+      return new WriteReceipt(digestKey, keys, result.dots, result.copies);
+    } finally {
+      waitingBytes -= bytes;
+    }
   }
 
   function tellOf({ key, before, after }: Changed): void {
@@ -291,13 +260,21 @@ export function createKv(deps: KvDeps): NodeKv {
   }
 }
 
-/** `refused`: those that were not even asked for; the others follow one another in `asked`. */
-function inPlaces(
-  refused: readonly (ConcordError | undefined)[],
-  asked: readonly (ConcordError | undefined)[] = [],
-): (ConcordError | undefined)[] {
-  let next = 0;
-  return Array.from(refused, (error) => error ?? asked[next++]);
+/** Sends each operation as its own request, one batch at a time so that a long list cannot overflow the inbox. */
+async function writeEach(write: Kv["write"], operations: readonly KvOperation[]): ReturnType<SeparateWrites["writeEach"]> {
+  const errorOf = async (operation: KvOperation): Promise<ConcordError | undefined> => {
+    try {
+      await write([operation]);
+      return undefined;
+    } catch (error) {
+      if (error instanceof ConcordError) return error;
+      throw error;
+    }
+  };
+  const errors: (ConcordError | undefined)[] = [];
+  for (let at = 0; at < operations.length; at += BATCH_INPUTS_MAX)
+    errors.push(...(await Promise.all(operations.slice(at, at + BATCH_INPUTS_MAX).map(errorOf))));
+  return errors.some((error) => error !== undefined) ? errors : undefined;
 }
 
 /** If the record is damaged, the reader is refused, and everything that is stored is checked. */

@@ -20,8 +20,7 @@ export interface Operation {
 
 export type Input =
   /**
-   * A client writes. All its operations are stored together. It is answered when `copies` nodes hold them. `local`: not sent to the peers. `separate`: they are
-   * requests of their own, and each is stored or refused by itself; one copy is enough for them.
+   * A client writes. All its operations are stored together. It is answered when `copies` nodes hold them. `local`: not sent to the peers.
    */
   | {
       readonly type: "write";
@@ -29,7 +28,6 @@ export type Input =
       readonly operations: readonly Operation[];
       readonly copies: number;
       readonly local?: boolean;
-      readonly separate?: boolean;
     }
   /** A client wants to read what `copies` nodes hold, this one included, and at least all writes in `seen`. */
   | { readonly type: "read"; readonly ticket: number; readonly key: EntryKey; readonly copies: number; readonly seen: readonly Dot[] }

@@ -8,12 +8,12 @@
  * So the simulator can run thousands of replicas through any order of events, and repeat each run exactly.
  */
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
-import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Message, MessageName, MessageOf } from "../../core/wire/message.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import { everywhere, WHOLE, type Placement } from "../../core/data/placement.ts";
-import { EXPECTED_KEYS, type Now, type Random } from "../../core/ports.ts";
+import type { Now, Random } from "../../core/ports.ts";
 import type { RemovalLimits } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
@@ -223,8 +223,7 @@ export class Replica {
   #decide(input: Input, peer: string, now: Now): Output[] {
     switch (input.type) {
       case "write":
-        if (this.#leave.isFrozen) return refuseWhileLeaving(input.ticket);
-        return input.separate === true ? this.#onSeparateWrites(input, now) : this.#onWrite(input, now);
+        return this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#onWrite(input, now);
       case "read":
         return this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#reads.begin(input, now);
       case "holders":
@@ -343,30 +342,6 @@ export class Replica {
     }
     const clientAnswer = this.#pusher.answerOrWait(ticket, dots, copies, now);
     return clientAnswer === undefined ? outputs : [...outputs, clientAnswer];
-  }
-
-  #onSeparateWrites({ ticket, operations }: Extract<Input, { type: "write" }>, now: Now): Output[] {
-    const dots: (Applied["dots"] | undefined)[] = [];
-    const changes: Applied[] = [];
-    const outputs: Output[] = [{ type: "changed", changes }];
-    let refusals: ConcordError[] | undefined;
-    for (let at = 0; at < operations.length; at++) {
-      if (at % EXPECTED_KEYS === 0) this.store.expect(operations.slice(at, at + EXPECTED_KEYS).map(({ key }) => key));
-      const applied = carryOutAlone(this.store, operations[at]!, now.wallMs);
-      if (applied instanceof ConcordError) {
-        if (applied instanceof DamagedRecordError) outputs.push(damageFound(applied));
-        (refusals ??= new Array<ConcordError>(operations.length))[at] =
-          applied instanceof DamagedRecordError ? damagedNow(applied) : applied;
-        dots.push(undefined);
-        continue;
-      }
-      dots.push(applied?.dots);
-      if (applied === undefined) continue;
-      this.#pusher.add(applied.key, applied.gone, undefined, outputs);
-      changes.push(applied);
-    }
-    outputs.push({ type: "answer-client", ticket, result: { ok: true, dots, copies: 1, ...(refusals && { refusals }) } });
-    return outputs;
   }
 
   /** In a large cluster the writer does not send to all: who gets something new passes it on. */

@@ -246,12 +246,8 @@ export interface NodeStatus {
   readonly stopped: string | undefined;
 }
 
-/** Requests of several clients in one. */
 export interface SeparateWrites {
-  /**
-   * Operations that have nothing to do with each other: each is stored or refused by itself. Resolves when those that are stored are durable, with the reasons
-   * why the others are not, each in its place; undefined when there are none.
-   */
+  /** Calls `write` once per operation. Resolves with the errors by position, or with undefined if all operations were stored. */
   writeEach(operations: readonly KvOperation[]): Promise<readonly (ConcordError | undefined)[] | undefined>;
 }
 

@@ -158,9 +158,6 @@ export function withCopies(storage: Storage): CopiedStorage {
     ...(storage.rangeBack !== undefined && { rangeBack: storage.rangeBack.bind(storage) }),
     ...(storage.expect !== undefined && { expect: storage.expect.bind(storage) }),
     ...(storage.count !== undefined && { count: storage.count.bind(storage) }),
-    get rowsWished() {
-      return storage.rowsWished ?? 0;
-    },
     hasRoom: (valueBytes) => hasDiskRoom(storage, valueBytes),
     async write(batch) {
       const written = { batch };

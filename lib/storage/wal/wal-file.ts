@@ -5,10 +5,7 @@
  * journal as well, which has to note that the file has grown and where.
  *
  * A burst of writes makes it longer than programs of format 2 read. So the folder says format 3 before that, and 2 again when the file has been cut back.
- *
- * While the disk is quick, the main thread writes and waits itself (quick-disk.ts).
  */
-import { fdatasyncSync, writeSync } from "node:fs";
 import { constants, open, readFile, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { assert } from "../../core/errors.ts";
@@ -18,7 +15,6 @@ import { freeBytes } from "../lmdb/free-space.ts";
 import { JOURNAL_BYTES_MAX, JOURNAL_LIMITS, SHORT_JOURNAL_BYTES } from "./wal-segment.ts";
 import { blockAfter } from "./wal-record.ts";
 import type { JournalMedium } from "./wal-storage.ts";
-import { QuickDisk } from "./quick-disk.ts";
 
 export const JOURNAL_FILE = "concord-journal";
 
@@ -40,7 +36,6 @@ export function journalFile(path: string): JournalMedium {
 
 class JournalFile implements JournalMedium {
   readonly #path: string;
-  readonly #disk = new QuickDisk();
   #opened: FileHandle | undefined;
   #size = 0;
   #isLong = false;
@@ -71,11 +66,6 @@ class JournalFile implements JournalMedium {
     assert(file !== undefined, "the journal is opened before it is written");
     if (at + record.length > this.#size) await this.#grow(file, at + record.length);
     const bytes = this.#direct?.blocksOf(record) ?? record;
-    if (this.#disk.isNextHere()) {
-      const startedMs = performance.now();
-      writeHere(file.fd, bytes, at);
-      return this.#disk.waited(performance.now() - startedMs);
-    }
     await writeAll(file, bytes, at);
     if (SYNCHRONOUS === 0) await file.datasync();
   }
@@ -134,10 +124,4 @@ async function writeAll(file: FileHandle, bytes: Buffer, at: number): Promise<vo
     const { bytesWritten } = await file.write(bytes, written, bytes.length - written, at + written);
     written += bytesWritten;
   }
-}
-
-/** Returns when the bytes are durable. Throws what Node throws. */
-function writeHere(file: number, bytes: Buffer, at: number): void {
-  for (let written = 0; written < bytes.length;) written += writeSync(file, bytes, written, bytes.length - written, at + written);
-  if (SYNCHRONOUS === 0) fdatasyncSync(file);
 }

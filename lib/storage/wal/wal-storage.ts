@@ -46,9 +46,6 @@ export interface JournalMedium {
   close(): Promise<void>;
 }
 
-/** With usual values such a batch is too large for the journal, and goes straight to the tree. */
-const WISHED_ROWS = 4_000;
-
 export interface JournaledOptions extends Tree {
   readonly medium: JournalMedium;
   /** Never used before, and not to be guessed: a value that looks like a record must not become one. */
@@ -149,11 +146,6 @@ class JournaledStorage implements Journaled {
     this.#buffer = Buffer.allocUnsafeSlow(limits.recordBytesMax);
     this.#number = number;
     this.#half = new JournalHalf(limits);
-  }
-
-  /** None where room is short, with a wide margin: what goes straight to the tree cannot go in parts, and without room it ends the node. */
-  get rowsWished(): number {
-    return this.#tree.hasRoom?.(2 * WISHED_ROWS, this.#limits.halfBytes) === false ? 0 : WISHED_ROWS;
   }
 
   /** When there is none, the tree is given what waits, deletions too: whoever waits for the next write may ask once more. */

@@ -1,7 +1,4 @@
-/**
- * Long works and turns: a page made or merged is a turn of its own, what continues it does not wait for the disk, and no batch grows beyond
- * what can be handed over in a few milliseconds.
- */
+/** Long tasks run in slices: the driver yields after each slice, keeps deciding during a disk write, and limits the size of a batch. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -10,7 +7,7 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import { Node } from "../../../lib/cluster/node/node.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { at, createClock, createRandom, START_MS, type ManualClock } from "../../support/chance.ts";
-import { createHeldStorage, quiet, type HeldStorage } from "../../support/driven-nodes.ts";
+import { createHeldStorage, entriesOf, quiet, type HeldStorage } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { exchanged } from "../../support/world.ts";
 
@@ -22,12 +19,11 @@ interface Bench {
   readonly node: Node;
   readonly storage: HeldStorage;
   readonly sent: Message[];
-  /** Turns that were put off. */
   readonly deferred: (() => void)[];
   readonly clock: ManualClock;
 }
 
-/** A node whose turns and whose disk go on when the test says so. */
+/** A node whose loop and disk advance only when the test says so. */
 async function createBench(keys: number): Promise<Bench> {
   const storage = createHeldStorage();
   const { store, persist } = await openTestStore("a");
@@ -50,26 +46,26 @@ async function createBench(keys: number): Promise<Bench> {
   return { node, storage, sent, deferred, clock };
 }
 
-/** One look of the event loop at what was put off. */
-function turn({ deferred }: Bench): void {
+/** One iteration of the event loop. */
+function iterate({ deferred }: Bench): void {
   for (const one of deferred.splice(0)) one();
 }
 
-test("two peers that ask for a page each are answered in two turns, and who comes between waits for one of them only", async (t) => {
+test("two peers that ask for a page each are answered in separate iterations", async (t) => {
   const bench = await createBench(10);
   await bench.storage.letGo();
   const answered: string[] = [];
   for (const peer of ["b", "c"]) bench.node.receive(peer, REQUEST, () => void answered.push(peer));
-  const turns: string[][] = [];
+  const rounds: string[][] = [];
   while (bench.deferred.length > 0) {
-    turn(bench);
+    iterate(bench);
     await quiet();
-    turns.push(answered.splice(0));
+    rounds.push(answered.splice(0));
   }
-  t.deepEqual(turns.filter((names) => names.length > 0), [["b"], ["c"]]); // prettier-ignore
+  t.deepEqual(rounds.filter((names) => names.length > 0), [["b"], ["c"]]); // prettier-ignore
 });
 
-test("one look at the sockets brings many that ask for a page: one is answered before the sockets are looked at again, however ripe the turn is", async (t) => {
+test("page requests that arrive together are not answered synchronously", async (t) => {
   const bench = await createBench(10);
   await bench.storage.letGo();
   const answered: string[] = [];
@@ -80,40 +76,33 @@ test("one look at the sockets brings many that ask for a page: one is answered b
   await quiet();
   t.true(answered.length <= 1, answered.join());
   while (bench.deferred.length > 0) {
-    turn(bench);
+    iterate(bench);
     await quiet();
   }
   t.deepEqual(answered, ["b", "c", "d", "e"]);
 });
 
-test("a tick, by which scrubs go on, is a turn of its own", async (t) => {
+test("the driver yields after a tick, because a tick advances a scrub", async (t) => {
   const bench = await createBench(10);
   await bench.storage.letGo();
   const answered: string[] = [];
   bench.node.tick();
   bench.node.receive("b", REQUEST, () => void answered.push("b"));
   const before = bench.sent.length;
-  turn(bench);
-  await quiet();
-  t.deepEqual(
-    [bench.sent.length - before, answered],
-    [0, []],
-    "what the tick decided is carried out in the next turn, before the page is made",
-  );
-  turn(bench);
+  iterate(bench);
   await quiet();
   t.deepEqual([bench.sent.length - before, answered], [1, []]);
   while (bench.deferred.length > 0) {
-    turn(bench);
+    iterate(bench);
     await quiet();
   }
   t.deepEqual(answered, ["b"]);
 });
 
-test("a large page is made in several turns, between which others are served; after a stop it is not finished", async (t) => {
+test("a large page is built in slices with clients served in between, and is abandoned on stop", async (t) => {
   const bench = await createBench(5_000);
   await bench.storage.letGo();
-  turn(bench);
+  iterate(bench);
   await quiet();
   const said: string[] = [];
   const ask = (): void =>
@@ -121,24 +110,24 @@ test("a large page is made in several turns, between which others are served; af
       said.push(message === undefined ? "nothing" : `${(message as RepairAnswer).entries.length} entries`),
     );
   ask();
-  turn(bench);
+  iterate(bench);
   void bench.node.write([{ key: "k0", write: json("2") }], 1).then(() => said.push("written"));
-  for (let turns = 0; turns < 40; turns++) {
-    turn(bench);
+  for (let rounds = 0; rounds < 40; rounds++) {
+    iterate(bench);
     await quiet();
   }
   t.deepEqual(said, ["written", "5000 entries"]);
   ask();
-  turn(bench);
+  iterate(bench);
   const stopped = bench.node.stop();
-  turn(bench);
+  iterate(bench);
   await stopped;
   t.is(said.at(-1), "nothing");
 });
 
 /** Until it has something to say. */
 function sentBy(bench: Bench): Message {
-  while (bench.sent.length === 0 && bench.deferred.length > 0) turn(bench);
+  while (bench.sent.length === 0 && bench.deferred.length > 0) iterate(bench);
   return bench.sent.pop()!;
 }
 
@@ -154,57 +143,49 @@ async function beginRepair(bench: Bench, keys: number): Promise<RepairAnswer> {
   return { ...exchanged(sentBy(bench) as RepairRequest, store), entries, more: false, summary: store.summary() };
 }
 
-for (const copies of [1, 2])
-  test(`the slices of a page share a batch, until a client waits for ${copies} copies; merging goes on while the disk is at work`, async (t) => {
-    const bench = await createBench(0);
-    const answer = await beginRepair(bench, 1500);
-    const { store } = bench.node.replica;
-    bench.node.receive("b", answer);
-    turn(bench);
-    t.is(store.count, 256);
-    for (let turns = 0; turns < 2; turns++) turn(bench);
-    t.is(store.count, 512);
-    t.is(bench.storage.waiting, 0, "nobody waits for them");
-    void bench.node.write([{ key: "mine", write: json("1") }], copies);
-    for (let turns = 0; turns < 2; turns++) turn(bench);
-    t.is(bench.storage.waiting, 1, "a client does");
-    for (let slices = 0; slices < 10; slices++) turn(bench);
-    t.true(store.count > 1000);
-    t.is(bench.storage.batches.length, 1);
-    await bench.storage.release();
-    for (let turns = 0; turns < 2; turns++) turn(bench);
-    t.is(bench.storage.batches.length, 2, "what was merged meanwhile is one batch");
-  });
+test("a repair keeps merging during a disk write, and its slices share the next batch with a client's write", async (t) => {
+  const bench = await createBench(0);
+  const answer = await beginRepair(bench, 1500);
+  const { store } = bench.node.replica;
+  bench.node.receive("b", answer);
+  iterate(bench);
+  t.deepEqual([store.count, bench.storage.waiting], [256, 1]);
+  void bench.node.write([{ key: "mine", write: json("1") }], 1);
+  for (let slices = 0; slices < 20; slices++) iterate(bench);
+  t.deepEqual([store.count, bench.storage.batches.length], [1501, 1]);
+  await bench.storage.release();
+  iterate(bench);
+  t.deepEqual(bench.storage.batches.map((batch) => entriesOf(batch).length), [256, 1501 - 256]); // prettier-ignore
+});
 
-test("a node that ends as its batch becomes durable does nothing more, also when the next one was about to be handed over", async (t) => {
+test("a node that fails while it sends a batch schedules no more work", async (t) => {
   const bench = await createBench(10);
   const { replica } = bench.node;
   const step = replica.step.bind(replica);
   const ending: Output = { type: "event", event: { kind: "scrub-failed", problem: "the digests differ" } };
   replica.step = (input, now) => (input.type === "write" ? [...step(input, now), ending] : step(input, now));
   void bench.node.write([{ key: "k", write: json("1") }], 1);
-  turn(bench);
+  iterate(bench);
   t.is(bench.storage.waiting, 1);
   bench.clock.advance(10);
   bench.node.tick();
   bench.clock.advance(100);
   await bench.storage.release();
   t.truthy(bench.node.stopped);
-  for (let turns = 0; turns < 5; turns++) turn(bench);
+  for (let rounds = 0; rounds < 5; rounds++) iterate(bench);
   t.is(bench.deferred.length, 0);
 });
 
-test("a batch is large enough when it has as many rows as the storage wishes; while one is on its way, a repair waits when the next is as large", async (t) => {
+test("a repair pauses when the open batch is full, and resumes after the disk write", async (t) => {
   const bench = await createBench(0);
   const answer = await beginRepair(bench, 8000);
   bench.node.receive("b", answer);
-  for (let slices = 0; slices < 100; slices++) turn(bench);
+  for (let slices = 0; slices < 100; slices++) iterate(bench);
   const { store } = bench.node.replica;
-  t.deepEqual([bench.storage.batches.length, store.count], [1, 2048 + 4096], "two rows each");
-  t.true(bench.storage.batches[0]!.length >= 4096);
+  t.deepEqual([bench.storage.batches.length, store.count], [1, 256 + 4096], "two rows each");
   await bench.storage.letGo();
   for (let slices = 0; slices < 100; slices++) {
-    turn(bench);
+    iterate(bench);
     await quiet();
   }
   t.is(store.count, answer.entries.length);
@@ -214,11 +195,11 @@ test("a batch is large enough when it has as many rows as the storage wishes; wh
 test("stop in the middle of a page: what was merged is written, and nothing is merged any more", async (t) => {
   const bench = await createBench(0);
   bench.node.receive("b", await beginRepair(bench, 1500));
-  turn(bench);
+  iterate(bench);
   const stopped = bench.node.stop();
   await bench.storage.letGo();
-  for (let turns = 0; turns < 3; turns++) {
-    turn(bench);
+  for (let rounds = 0; rounds < 3; rounds++) {
+    iterate(bench);
     await quiet();
   }
   await stopped;

@@ -7,7 +7,7 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import { entryAt, META } from "../../../lib/core/data/layout.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { INBOX_MAX, type Node } from "../../../lib/cluster/node/node.ts";
-import { TURN_INPUTS_MAX } from "../../../lib/cluster/node/write-batch.ts";
+import { BATCH_INPUTS_MAX } from "../../../lib/cluster/node/write-batch.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
 import {
   createHeldStorage,
@@ -106,13 +106,13 @@ test("an answer that depends on what is not durable yet waits with it: a pong th
   t.is(replies.length, 1);
 });
 
-test("a turn takes so many inputs; the rest waits for the next", async (t) => {
+test("a batch holds a limited number of inputs; the rest wait for the next", async (t) => {
   const held = await createHeld();
   void held.node.write([put("first")], 1);
-  const results = Array.from({ length: TURN_INPUTS_MAX + 5 }, (_, n) => watched(held.node.write([put(`k${n}`)], 1)));
-  t.like(held.node.backlog, { inbox: 5, writes: TURN_INPUTS_MAX + 6 });
+  const results = Array.from({ length: BATCH_INPUTS_MAX + 5 }, (_, n) => watched(held.node.write([put(`k${n}`)], 1)));
+  t.like(held.node.backlog, { inbox: 5, writes: BATCH_INPUTS_MAX + 6 });
   await held.storage.release();
-  t.is(entriesOf(held.storage.batches[1]!).length, TURN_INPUTS_MAX);
+  t.is(entriesOf(held.storage.batches[1]!).length, BATCH_INPUTS_MAX);
   await held.storage.release();
   t.is(entriesOf(held.storage.batches[2]!).length, 5);
   await held.storage.release();
@@ -123,8 +123,8 @@ test("a turn takes so many inputs; the rest waits for the next", async (t) => {
 test("a full inbox refuses what comes, and takes again when it has emptied", async (t) => {
   const held = await createHeld();
   void held.node.write([put("first")], 1);
-  // While a batch is on its way the open turn takes its share, and the inbox the rest.
-  for (let n = 0; n < TURN_INPUTS_MAX + INBOX_MAX; n++) void held.node.write([put(`k${n % 100}`)], 1);
+  // While a batch is on its way the open batch takes its share, and the inbox the rest.
+  for (let n = 0; n < BATCH_INPUTS_MAX + INBOX_MAX; n++) void held.node.write([put(`k${n % 100}`)], 1);
   const refused = await held.node.write([put("late")], 1);
   t.true(!refused.ok && refused.error.code === "overloaded" && refused.copies === 0);
   const replies: (Message | undefined)[] = [];

@@ -1,0 +1,53 @@
+/**
+ * Rejects a client's write when the disk is full. The check runs before anything changes, so the node keeps running.
+ *
+ * Deletions that are still being written may free enough space. A write therefore waits for them once, and is rejected only if the disk is still full.
+ */
+import type { Storage, StorageReader } from "../../core/ports.ts";
+import { diskFull, hasDiskRoom } from "../../core/rows/disk-space.ts";
+import type { Operation } from "../replica/replica.ts";
+import type { DurableOutput, Queued } from "./write-batch.ts";
+
+/** Estimated overhead of one value: three copies of its key, and its metadata. */
+const OVERHEAD_BYTES = 512;
+
+export class SpaceCheck {
+  /** The number of writes that wait for a second check. */
+  waiting = 0;
+  readonly #reader: StorageReader;
+  readonly #storage: Storage;
+  readonly #retry: (queued: Queued) => void;
+
+  /** `reader` includes the changes that are not durable yet. */
+  constructor(reader: StorageReader, storage: Storage, retry: (queued: Queued) => void) {
+    this.#reader = reader;
+    this.#storage = storage;
+    this.#retry = retry;
+  }
+
+  /** Returns the outputs that replace a write that does not fit, or undefined if the input may proceed. */
+  intercept(queued: Queued): DurableOutput[] | undefined {
+    const { input } = queued;
+    if (input.type !== "write") return undefined;
+    const bytes = addedBytes(input.operations);
+    if (bytes === 0 || hasDiskRoom(this.#reader, bytes)) return undefined;
+    if (queued.hasWaited === true)
+      return [{ type: "answer-client", ticket: input.ticket, result: { ok: false, error: diskFull(), copies: 0 } }];
+    this.waiting++;
+    const retry = (): void => {
+      this.waiting--;
+      this.#retry({ ...queued, hasWaited: true });
+    };
+    // An error can be ignored here, because a failed storage also rejects the next batch.
+    this.#storage.write([]).then(retry, retry);
+    return [];
+  }
+}
+
+/** Deletions count as zero. */
+function addedBytes(operations: readonly Operation[]): number {
+  let bytes = 0;
+  for (const { write, touch } of operations)
+    if (write !== undefined || touch !== undefined) bytes += OVERHEAD_BYTES + (write?.value.length ?? 0);
+  return bytes;
+}
