@@ -65,19 +65,11 @@ export interface StorageCount {
   readonly next: StorageKey | undefined;
 }
 
-/** What is fetched for so many keys (`expect`) is still in the processor's cache when their turn comes. */
-export const EXPECTED_KEYS = 32;
-
 export interface StorageReader {
   /** The durable value, or undefined; not to be modified, valid for as long as it is held. Throws ConcordError `damaged` when its checksum does not match. */
   get(key: StorageKey): Uint8Array | undefined;
   /** Keys k with `from <= k < to`, in order, `limit` of them at most. Throws `damaged` as `get` does. */
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage;
-  /**
-   * These keys, each behind the prefix, are about to be read. Nothing but speed depends on it: the processor waits as long for one place of a large memory
-   * as for ten that it is asked for together.
-   */
-  expect?(prefix: string, keys: readonly string[]): void;
 }
 
 /**

@@ -93,8 +93,8 @@ const visibility: readonly Mutant[] = [
     name: "a reader is shown what is not yet durable",
     from: 3,
     file: "lib/cluster/node/kv.ts",
-    find: "return storage.get(entryToFind(key));",
-    replace: "return store.reader.get(entryToFind(key));",
+    find: "() => storage.get(entryAt(key))",
+    replace: "() => store.reader.get(entryAt(key))",
   },
 ];
 

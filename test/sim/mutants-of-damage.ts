@@ -32,8 +32,8 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a record that cannot be read is shown as one that is not there",
     file: "lib/cluster/node/kv.ts",
-    find: "      throw afterDamage(node, error);",
-    replace: "      afterDamage(node, error);",
+    find: "    throw damagedNow(error);",
+    replace: "    return undefined as never;",
     from: 28,
   },
 ];

@@ -5,7 +5,6 @@ import fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { Expected } from "../../lib/core/rows/row-table.ts";
 import { handOver } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
@@ -126,15 +125,6 @@ test("a value that is a byte longer or shorter each time takes no more room", (t
   const { bytes } = table;
   for (let i = 0; i < 100; i++) table.apply(RowPack.of([put("ek", "b".repeat(1 + (i % 3)))]));
   t.is(table.bytes, bytes);
-});
-
-test("of keys that are expected, a large table takes its own off the list", (t) => {
-  const table = tableOf(Array.from({ length: 5_000 }, (_, i) => put(`ek${i}`, "v")));
-  const expected = new Expected();
-  expected.setKeys("e", ["k1", "none", "k4999", "k5000", "k0"]);
-  table.fetch(expected);
-  t.is(expected.count, 2);
-  t.is(text(table.get("ek4999")!), "v");
 });
 
 test("rows are in order however many are added between two looks", (t) => {

@@ -4,15 +4,15 @@
  * It checks keys, tokens and values where they come in. Reads go straight to the storage and show what is durable; writes go to the node's
  * inbox.
  */
-import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, plainValueIn, siblingsIn } from "../../core/data/codec.ts";
+import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, siblingsIn } from "../../core/data/codec.ts";
 import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
 import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { validateJson } from "../../core/json/json.ts";
 import type { Changed, LocalWrite } from "../../core/store/change.ts";
-import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, PlainReads, SeparateWrites } from "../../core/interface/kv.ts";
-import { ENTRY, entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, SeparateWrites } from "../../core/interface/kv.ts";
+import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
 import { decimalOf, PLACES_MAX } from "../../core/policy/decimal.ts";
@@ -25,7 +25,6 @@ import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
 import { checkBytes } from "../../core/json/text.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import { decodeToken } from "../../core/data/token.ts";
-import { entryToFind } from "../../core/rows/row-table.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { countKeys, listKeys, waitingIn, listConflicts } from "./kv-list.ts";
 import { explain, holdersOf } from "./kv-why.ts";
@@ -52,7 +51,7 @@ export interface KvDeps {
 }
 
 /** The interface, and what the node has to tell it. */
-export interface NodeKv extends Kv, PlainReads, SeparateWrites {
+export interface NodeKv extends Kv, SeparateWrites {
   onChanges(changes: readonly Changed[]): void;
   onArrivals(keys: readonly EntryKey[]): void;
   onEvent(event: ReplicaEvent): void;
@@ -75,16 +74,8 @@ export function createKv(deps: KvDeps): NodeKv {
   let lastRepair: RepairReceipt | undefined;
   let lastAnswered: SentTotal | undefined;
 
-  const recordOf = (key: EntryKey): Uint8Array | undefined => {
-    try {
-      return storage.get(entryToFind(key));
-    } catch (error) {
-      throw afterDamage(node, error);
-    }
-  };
-
   const read = (key: EntryKey): Siblings => {
-    const record = recordOf(key);
+    const record = refuseDamaged(node, () => storage.get(entryAt(key)));
     if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);
     return record === undefined ? NO_SIBLINGS : decodeSiblings(record);
   };
@@ -99,14 +90,6 @@ export function createKv(deps: KvDeps): NodeKv {
       // Most values never expire, and to read the clock takes as long as to decode one.
       return show(siblings.some(expires) ? showing() : showingLasting, bytes, siblings);
     },
-
-    plain(key) {
-      const record = recordOf(checkKey(key));
-      if (record !== undefined) return plainValueIn(record);
-      return store.quarantine.isUsed ? undefined : null;
-    },
-
-    expect: (keys) => storage.expect?.(ENTRY, keys),
 
     siblings(key) {
       const bytes = checkKey(key);
@@ -277,20 +260,15 @@ async function writeEach(write: Kv["write"], operations: readonly KvOperation[])
   return errors.some((error) => error !== undefined) ? errors : undefined;
 }
 
-/** If the record is damaged, the reader is refused, and everything that is stored is checked. */
+/** If a read finds a damaged record, starts a scrub and rejects the read. */
 function refuseDamaged<T>(node: Node, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw afterDamage(node, error);
+    if (!(error instanceof DamagedRecordError)) throw error;
+    node.scrub("damage");
+    throw damagedNow(error);
   }
-}
-
-/** What is thrown then. */
-function afterDamage(node: Node, error: unknown): unknown {
-  if (!(error instanceof DamagedRecordError)) return error;
-  node.scrub("damage");
-  return damagedNow(error);
 }
 
 function expires(sibling: Sibling): boolean {

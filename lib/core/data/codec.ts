@@ -6,7 +6,6 @@
  *
  * Numbers have as many bytes as they need (LEB128) unless a fixed size is stated; texts and byte strings begin with their length.
  */
-import { partOf } from "./byte-views.ts";
 import { ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
 import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
@@ -147,18 +146,6 @@ export function singleSibling(record: Uint8Array): SingleSibling | undefined {
 }
 
 /**
- * The value of a record that holds just one, never expires, and is shown as it is stored: text, or JSON that is no string. Undefined for every other record,
- * which `decodeSiblings` reads. It passes over all that a reader who wants the bytes alone need not know: that is most of a record.
- */
-export function plainValueIn(record: Uint8Array): Uint8Array | undefined {
-  const typeAt = lastingTypeAt(record);
-  if (typeAt < 0) return undefined;
-  const valueAt = valueAfter(record, digestAfter(record, typeAt));
-  const isShown = record[typeAt] === 0 ? record[valueAt] !== QUOTE : record[typeAt + 1] === TEXT_BEGINS;
-  return isShown ? partOf(record, valueAt, record.length) : undefined;
-}
-
-/**
  * Where the media type stands, with its length first, in a stored record that holds one value, which never expires and has short names; -1 for any other.
  * It checks nothing: the record is one that this node has taken.
  */
@@ -193,10 +180,6 @@ function afterVarint(record: Uint8Array, at: number): number {
   while (record[at]! >= 0x80) at++;
   return at + 1;
 }
-
-/** The first letter of `text/plain`, and of no media type that says how a value merges. */
-const TEXT_BEGINS = 0x74;
-const QUOTE = 0x22;
 
 /** In a record with one value: behind the count and the dot stand the six bytes of the stamp's milliseconds, then its tick. */
 export const STAMP_AT = 1 + 12;

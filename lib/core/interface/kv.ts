@@ -251,16 +251,6 @@ export interface SeparateWrites {
   writeEach(operations: readonly KvOperation[]): Promise<readonly (ConcordError | undefined)[] | undefined>;
 }
 
-export interface PlainReads {
-  /**
-   * The bytes of a value for who wants nothing else of it, in half the time of `get`. Null when the key is not there. Undefined when it takes more to
-   * tell what the key shows: then `get` tells. Throws what `get` throws.
-   */
-  plain(key: string): Uint8Array | null | undefined;
-  /** These keys are about to be read. Nothing but speed depends on it. */
-  expect(keys: readonly string[]): void;
-}
-
 export interface Kv {
   /**
    * Undefined when the key is not there or has expired. Throws `invalid` for a key of the wrong length, `damaged` while what the disk has

@@ -38,8 +38,6 @@ export type WriteResult =
       readonly dots: readonly (Dot | readonly Dot[] | undefined)[];
       /** Nodes that are known to hold the write durably, this one included; for a read, those that have answered. */
       readonly copies: number;
-      /** Of operations that are refused each by itself: why, each in its place. */
-      readonly refusals?: readonly (ConcordError | undefined)[];
       /** If it was asked who holds the key: what those peers hold that answered in time. */
       readonly held?: readonly Held[];
     }

@@ -60,10 +60,6 @@ export class Overlay implements StorageReader {
     else this.#pending.setIndex(dot, key);
   }
 
-  expect(prefix: string, keys: readonly string[]): void {
-    this.#below.expect?.(prefix, keys);
-  }
-
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
     const changed = this.#changedWithin(from, to);
     if (changed.length === 0) return this.#below.range(from, to, limit);

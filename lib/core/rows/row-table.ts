@@ -7,10 +7,8 @@
  */
 import { randomFillSync } from "node:crypto";
 import { Memory } from "../data/byte-views.ts";
-import { putChars } from "../data/bytes.ts";
-import { ENTRY, entryAt, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
-import { EXPECTED_KEYS, type StorageKey } from "../ports.ts";
+import type { StorageKey } from "../ports.ts";
 import { KEY_LENGTH_MASK, ROW_HEAD_BYTES, RowPack, type RowValue } from "./row-pack.ts";
 
 /** Flags, in the second byte of a row: it does not count any more; an earlier row has the same key. */
@@ -21,32 +19,6 @@ const FIRST_SLOTS = 32;
 
 /** By so much a value that came as a row may grow in its place: a record is a byte or two longer when its time is. */
 const SPARE_BYTES = 2;
-
-/** A smaller table stays in the processor's cache anyway. Of a row so much is fetched as most of them have. */
-const FETCHED_FROM_SLOTS = 8_192;
-const FETCHED_BYTES = 192;
-
-/** Keys that are about to be looked up, by their hashes. More than it has room for are left out. */
-export class Expected {
-  readonly hashes = new Int32Array(EXPECTED_KEYS);
-  readonly places = new Int32Array(this.hashes.length);
-  count = 0;
-  /** Of what was fetched: what nobody uses the compiler would not read. */
-  sum = 0;
-
-  /** Begins anew, with each of these keys behind the prefix. */
-  setKeys(prefix: string, keys: readonly string[]): void {
-    const { bytes, words } = asked.memory;
-    asked.key = NO_KEY;
-    putChars(bytes, prefix, 0);
-    this.count = Math.min(keys.length, this.hashes.length);
-    for (let i = 0; i < this.count; i++) this.hashes[i] = hashOf(words, 0, putChars(bytes, keys[i]!, prefix.length));
-  }
-
-  addRow(source: RowPack, row: number): void {
-    if (this.count < this.hashes.length) this.hashes[this.count++] = hashOfRow(source, row);
-  }
-}
 
 /** The place of a row that is not there. */
 export const NO_ROW = -1;
@@ -102,32 +74,6 @@ export class RowTable {
   adopt(row: number): void {
     const hash = hashOfRow(this.rows, row);
     this.#enter(this.#slotOfRow(this.rows, row, hash), hash, row);
-  }
-
-  /**
-   * Brings the rows of keys that are expected into the processor's cache, and takes them off the list. The loops are short and do not depend on what they
-   * read, so that many of their reads are under way at once.
-   */
-  fetch(expected: Expected): void {
-    if (this.#slots.length < FETCHED_FROM_SLOTS) return;
-    const slots = this.#slots;
-    const mask = slots.length - 2;
-    const { hashes, places, count } = expected;
-    const { bytes } = this.rows.memory;
-    let sum = 0;
-    let found = 0;
-    for (let i = 0; i < count; i++) sum ^= slots[hashes[i]! & mask]!;
-    for (let i = 0; i < count; i++) {
-      const hash = hashes[i]!;
-      let slot = hash & mask;
-      while (slots[slot + 1] !== 0 && slots[slot] !== hash) slot = (slot + 2) & mask;
-      if (slots[slot + 1] === 0) hashes[i - found] = hash;
-      else places[found++] = Math.min(slots[slot + 1]! - 1, bytes.length - FETCHED_BYTES);
-    }
-    for (let i = 0; i < found; i++)
-      sum ^= bytes[places[i]!]! ^ bytes[places[i]! + 64]! ^ bytes[places[i]! + 128]! ^ bytes[places[i]! + 191]!;
-    expected.count -= found;
-    expected.sum = sum;
   }
 
   /** Sets what a row of a pack says. `held`: what `findRow` says of it. Returns its place here. */
@@ -304,31 +250,16 @@ const NO_KEY: StorageKey = " ".repeat(KEY_LENGTH_MASK + 1);
 const asked = { key: NO_KEY, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
 
 function ask(key: StorageKey): void {
-  if (key !== asked.key) putAsked(key, key, 0);
-}
-
-/**
- * As `entryAt`, for a key that is about to be looked up. The engine joins two strings only when somebody reads the result, and that takes longer than
- * the look-up: so the tables are given the bytes of its two parts.
- */
-export function entryToFind(key: EntryKey): StorageKey {
-  const at = entryAt(key);
-  asked.memory.bytes[0] = ENTRY.charCodeAt(0);
-  putAsked(at, key, ENTRY.length);
-  return at;
-}
-
-/** `rest`: the characters of the key from `from` on. */
-function putAsked(key: StorageKey, rest: string, from: number): void {
+  if (key === asked.key) return;
   const { bytes, words } = asked.memory;
   let seen = 0;
-  for (let i = 0; i < rest.length; i++) {
-    const code = rest.charCodeAt(i);
+  for (let i = 0; i < key.length; i++) {
+    const code = key.charCodeAt(i);
     seen |= code;
-    bytes[from + i] = code;
+    bytes[i] = code;
   }
-  const isSound = seen <= 255 && key.length <= KEY_LENGTH_MASK;
-  asked.key = isSound ? key : NO_KEY;
-  assert(isSound, "a storage key is short, and one character a byte");
+  const isValid = seen <= 255 && key.length <= KEY_LENGTH_MASK;
+  asked.key = isValid ? key : NO_KEY;
+  assert(isValid, "a storage key is short, and one character a byte");
   asked.hash = hashOf(words, 0, key.length);
 }

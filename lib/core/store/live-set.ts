@@ -8,11 +8,10 @@ import type { Hash128 } from "../data/digest.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
-import { ENTRY, entryAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { entryAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { NewKeys } from "./new-keys.ts";
 import type { EncodedValue, StoredValue } from "./plain-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { entryToFind } from "../rows/row-table.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
 
@@ -40,13 +39,9 @@ export class LiveSet {
 
   /** The stored record of a key; undefined if it holds nothing. */
   recordOf(key: EntryKey): Uint8Array | undefined {
-    const record = !this.#wasHeld && this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryToFind(key));
+    const record = !this.#wasHeld && this.#newKeys?.isNew(key) === true ? undefined : this.#overlay.get(entryAt(key));
     this.#wasHeld = record !== undefined;
     return record;
-  }
-
-  expect(keys: readonly EntryKey[]): void {
-    this.#overlay.expect(ENTRY, keys);
   }
 
   listen(listener: DotListener): () => void {

@@ -131,11 +131,6 @@ export class Store {
     return siblingsIn(this.#live.recordOf(key));
   }
 
-  /** These keys are about to be read or written. Nothing but speed depends on it (ports.ts). */
-  expect(keys: readonly EntryKey[]): void {
-    this.#live.expect(keys);
-  }
-
   /** What the key holds, in the form in which it is sent to peers. */
   wireEntry(key: EntryKey, gone: readonly Dot[]): WireEntry {
     return { key, record: this.#overlay.get(entryAt(key)) ?? NO_RECORD, gone };

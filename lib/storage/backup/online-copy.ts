@@ -156,7 +156,6 @@ export function withCopies(storage: Storage): CopiedStorage {
     get: (key) => storage.get(key),
     range: (from, to, limit) => storage.range(from, to, limit),
     ...(storage.rangeBack !== undefined && { rangeBack: storage.rangeBack.bind(storage) }),
-    ...(storage.expect !== undefined && { expect: storage.expect.bind(storage) }),
     ...(storage.count !== undefined && { count: storage.count.bind(storage) }),
     hasRoom: (valueBytes) => hasDiskRoom(storage, valueBytes),
     async write(batch) {

@@ -9,7 +9,7 @@
  */
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
-import { NO_ROW, RowTable, type Expected } from "../../core/rows/row-table.ts";
+import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
 
 /** Of each half; a row counts with what the table takes to find it. */
 const HALF_BYTES = 32 * 1024 * 1024;
@@ -36,10 +36,6 @@ export class RecentValues {
     const old = this.#old.get(key);
     if (old !== undefined) this.keep(key, old ?? undefined);
     return old;
-  }
-
-  fetch(expected: Expected): void {
-    this.#young.fetch(expected);
   }
 
   /** What the storage holds: it has been read just now. */

@@ -10,7 +10,7 @@ import { INDEX, INDEX_KEY_BYTES } from "../../core/data/layout.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
-import { NO_ROW, RowTable, type Expected } from "../../core/rows/row-table.ts";
+import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
 import { RowOrder } from "./row-order.ts";
 
 /** Rows of a block. Its key is that of the first. */
@@ -37,11 +37,6 @@ export function isIndexRow(source: RowPack, row: number): boolean {
   return source.kindOf(row) === KIND && source.keyBytes(row) === INDEX_KEY_BYTES;
 }
 
-export function expectBlock(expected: Expected, source: RowPack, row: number): void {
-  wantBlockOf(source, row);
-  expected.addRow(wanted, 0);
-}
-
 export class IndexRows {
   /** How many rows it holds or removes. */
   size = 0;
@@ -62,10 +57,6 @@ export class IndexRows {
 
   knows(key: StorageKey): boolean {
     return this.#saidOf(key) !== UNKNOWN;
-  }
-
-  fetch(blocks: Expected): void {
-    this.#blocks.fetch(blocks);
   }
 
   /** Sets what a row of a pack says. */

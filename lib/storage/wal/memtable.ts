@@ -5,18 +5,16 @@
  * begin with the same character are of one kind; a range of a kind that is not here costs nothing.
  */
 import { INDEX } from "../../core/data/layout.ts";
-import { EXPECTED_KEYS, type Storage, type StorageKey } from "../../core/ports.ts";
+import type { Storage, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
-import { Expected, NO_ROW, RowTable } from "../../core/rows/row-table.ts";
-import { expectBlock, IndexRows, isIndexKey, isIndexRow } from "./index-rows.ts";
+import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
+import { IndexRows, isIndexKey, isIndexRow } from "./index-rows.ts";
 import { RowOrder } from "./row-order.ts";
 
 const KINDS = 256;
 
 /** A part for the tree ends with so many bytes, however few rows it has. */
 const PART_BYTES = 2 * 1024 * 1024;
-
-const [expectedRows, expectedBlocks] = [new Expected(), new Expected()];
 
 export interface KeysWanted {
   /** The last one first. */
@@ -58,8 +56,7 @@ export class Memtable {
 
   apply(batch: RowPack): void {
     const table = this.#table;
-    for (let row = 0, fetched = 0; row < batch.end; row = batch.after(row)) {
-      if (row === fetched) fetched = this.#fetchFor(batch, row);
+    for (let row = 0; row < batch.end; row = batch.after(row)) {
       this.#kinds[batch.kindOf(row)] = 1;
       if (isIndexRow(batch, row)) {
         this.#index.set(batch, row);
@@ -77,24 +74,6 @@ export class Memtable {
     for (const part of [this.#table, this.#order, this.#index]) part.clear();
     this.#kinds.fill(0);
     this.removals = 0;
-  }
-
-  /** As `RowTable.fetch`. */
-  fetch(expected: Expected): void {
-    this.#table.fetch(expected);
-  }
-
-  /** Fetches what some rows from this one on will change. Returns the first row after them. */
-  #fetchFor(batch: RowPack, from: number): number {
-    expectedRows.count = expectedBlocks.count = 0;
-    let row = from;
-    for (; row < batch.end && expectedRows.count < EXPECTED_KEYS && expectedBlocks.count < EXPECTED_KEYS; row = batch.after(row)) {
-      if (!isIndexRow(batch, row)) expectedRows.addRow(batch, row);
-      else if (batch.valueBytes(row) < 0) expectBlock(expectedBlocks, batch, row);
-    }
-    this.#table.fetch(expectedRows);
-    this.#index.fetch(expectedBlocks);
-    return row;
   }
 
   /** False when it certainly knows of no key from `from` to before `to`. */

@@ -20,7 +20,6 @@ import { ConcordError } from "../../core/errors.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { packedBytes, RowPack } from "../../core/rows/row-pack.ts";
-import { Expected } from "../../core/rows/row-table.ts";
 import { handOver, type Tree } from "./checkpoint.ts";
 import { JOURNAL_LIMITS, JournalHalf, type JournalLimits } from "./wal-segment.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
@@ -124,7 +123,6 @@ class JournaledStorage implements Journaled {
   #older = new Memtable();
   #handedOver: Promise<void> = Promise.resolve();
   readonly #recent = new RecentValues();
-  readonly #expected = new Expected();
   /** What the records of the other half take, for as long as the tree does not have all of it. */
   #olderBytes = 0;
   /** What the batches take that are not durable yet. */
@@ -168,11 +166,6 @@ class JournaledStorage implements Journaled {
     const value = this.#tree.below.get(key);
     this.#recent.keep(key, value);
     return value;
-  }
-
-  expect(prefix: string, keys: readonly string[]): void {
-    this.#expected.setKeys(prefix, keys);
-    for (const rows of [this.#fresh, this.#older, this.#recent]) rows.fetch(this.#expected);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number, isBack = false): StoragePage {

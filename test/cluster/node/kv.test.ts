@@ -1,6 +1,7 @@
 /** What the faces of a node call: keys and tokens at the border, values that have expired, listings page by page, and watchers. */
 import assert from "node:assert/strict";
 import test from "ava";
+import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
@@ -34,7 +35,7 @@ test("a value comes back as it was written, with who wrote it, when, and as what
   t.deepEqual([kv.get("other"), kv.siblings("other")], [undefined, []]);
 });
 
-test("requests that are handed over together are stored or refused each by itself", async (t) => {
+test("writeEach stores or rejects each operation separately", async (t) => {
   const { kv } = await createTestNode("a");
   t.is(await kv.writeEach([put("a", "1"), put("a", "2"), put("b", "3")]), undefined);
   const taken = { condition: { kind: "absent" } } as const;
@@ -46,32 +47,10 @@ test("requests that are handed over together are stored or refused each by itsel
   t.deepEqual(["a", "b", "c"].map((key) => textOf(kv.get(key))), ["2", "6", "5"]); // prettier-ignore
 });
 
-test("the bytes alone are those of the value, and of what is shown otherwise than it is stored there are none", async (t) => {
+test("writeEach accepts more operations than the inbox holds", async (t) => {
   const { kv } = await createTestNode("a");
-  const text = { contentType: "text/plain; charset=utf-8" };
-  const plain = [
-    put("text", "it's", text),
-    put("empty", "", text),
-    put("long", "x".repeat(20_000), text),
-    put("number", "-7"),
-    put("object", '{"a":1}'),
-  ];
-  await kv.write(plain);
-  for (const { key, value } of plain) t.deepEqual([kv.plain(key), kv.get(key)?.value], [value, value], key);
-  await kv.write([
-    put("letters", "abc"),
-    put("bytes", "abc", { contentType: "application/octet-stream" }),
-    put("expires", "1", { ttlMs: 10 }),
-  ]);
-  await kv.write([{ key: "count", value: undefined, increment: 3 }, put("parts", '{"a":1}', { parts: "fields" })]);
-  await kv.write([put("two", "1")]);
-  await kv.write([put("two", "2", { beside: true })]);
-  for (const key of ["letters", "bytes", "expires", "count", "parts", "two"]) {
-    t.not(kv.get(key), undefined, key);
-    t.is(kv.plain(key), undefined, key);
-  }
-  t.is(kv.plain("missing"), null);
-  t.throws(() => kv.plain(""), { code: "invalid" });
+  t.is(await kv.writeEach(Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"))), undefined);
+  t.is(kv.status().keys, INBOX_MAX + 2_000);
 });
 
 test("keys have 1 to 1,024 bytes of UTF-8", async (t) => {
