@@ -99,6 +99,8 @@ export const libraries: Readonly<Record<string, string>> = {
   consola: "lib/runtime/log.ts",
   hono: "lib/api/http/",
   lmdb: "lib/storage/lmdb/lmdb.ts",
+  "lua-redis-wasm": "lib/api/commands/scripting/worker.ts",
+  luaparse: "lib/api/commands/scripting/source.ts",
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
   undici: "lib/net/transport/",
@@ -113,7 +115,6 @@ export const libraries: Readonly<Record<string, string>> = {
 /** They do not come with the package: who wants what they are for installs them, and they are loaded only then. */
 export const optionalLibraries: Readonly<Record<string, string>> = {
   aedes: "lib/net/mqtt/packages.ts",
-  fengari: "lib/api/commands/scripting/lua.ts",
   mqtt: "lib/net/mqtt/packages.ts",
   redis: "cmd/commands/files/redis.ts",
 };

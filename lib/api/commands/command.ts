@@ -9,7 +9,7 @@ import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
 import type { KeyEvents } from "../redis/key-events.ts";
 import { Refused, type Reply } from "./reply.ts";
-import type { Scripts } from "./scripting/lua.ts";
+import type { Scripts } from "./scripting/scripts.ts";
 import type { Values } from "./values.ts";
 
 /**

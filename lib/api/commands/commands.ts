@@ -5,7 +5,7 @@ import { FIELD_TIME_COMMANDS } from "./field-expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
 import { HASH_COMMANDS, SET_COMMANDS } from "./collections.ts";
-import { scriptCommands } from "./scripting/scripts.ts";
+import { scriptCommands } from "./scripting/commands.ts";
 import { SEVERAL_COMMANDS } from "./multi-key.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 

@@ -98,7 +98,8 @@ function write(reply: Reply, protocol: Protocol): void {
   if (reply === OK) return writeOk();
   if (reply === null) return writeLine(protocol === 3 ? "_" : "$-1");
   if (reply === NULL_ARRAY) return writeLine(protocol === 3 ? "_" : "*-1");
-  if (typeof reply === "number") return writeLine(`:${reply}`);
+  // A script can return integers beyond 2^53, which JavaScript would print rounded.
+  if (typeof reply === "number") return writeLine(`:${Math.abs(reply) > Number.MAX_SAFE_INTEGER ? BigInt(reply) : reply}`);
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
   // A line end in it would begin another answer.

@@ -14,6 +14,7 @@ import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "../redis/key-events.ts";
 import { whyUnknown } from "./unsupported.ts";
 import { Refused, refusedBy, type Reply } from "./reply.ts";
+import { Scripts } from "./scripting/scripts.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
@@ -41,7 +42,7 @@ export function createCommandRunner({ kv, policies, nowMs, toPeers }: RunnerDeps
   const channels = createChannels(toPeers);
   const store: Store = {
     ...{ values, changes: createChanges(values), counters: createCounters(kv), cursors: createCursors() },
-    ...{ channels, keyEvents: createKeyEvents(values, channels), scripts: new Map(), nowMs },
+    ...{ channels, keyEvents: createKeyEvents(values, channels), scripts: new Scripts(kv), nowMs },
   };
   return {
     store,

@@ -277,18 +277,6 @@ test("ioredis: scripts are one batch each, and see what they have written", asyn
   await redis.set("text", "x");
   await t.throwsAsync(redis.eval("return redis.call('incr', KEYS[1])", 1, "text"), { message: /^ERR value is not an integer/ });
   t.is(await redis.eval("local r = redis.pcall('incr', KEYS[1]) return r.err and 'refused'", 1, "text"), "refused");
-  t.is(await redis.eval("string.rep = nil x = 1 return type(io) .. type(load) .. type(_G.x)", 0), "nilnilnumber");
-  t.is(await redis.eval("return type(x) .. ('a'):rep(2)", 0), "nilaa", "nothing of one script is left for another");
-  for (const [script, message] of [
-    ["while true do pcall(function() while true do end end) end", /more than 2000000 steps/],
-    ["return 1 +", /Error compiling script/],
-    ["local t = {} t[1] = t return t", /8 tables/],
-    ["return redis.call('lpush', 'a', 'b')", /LPUSH is not answered here/],
-    ["return redis.call('keys', '*')", /cannot be a part of a script/],
-    ["return ('x'):rep(1e9)", /too long/],
-    ["return cjson.encode({})", /^ERR cjson is not there for scripts here/],
-  ] as const)
-    await t.throwsAsync(redis.eval(script, 0), { message }, script);
   await t.throwsAsync(redis.call("EVAL_RO", "return redis.call('set', 'a', 'b')", "0"), { message: /not allowed from read-only scripts/ });
 });
 

@@ -1,111 +1,102 @@
-/**
- * EVAL and its kin: a script in Lua is one batch on the node that is asked, as a transaction is. When somebody else writes to one of its keys meanwhile, it
- * is run anew on what is there now, so it can have no effect but by its commands.
- */
-import { createHash } from "node:crypto";
-import { checkCount, MANY, NO_KEYS, syntaxError, wholeNumber, wordOf, type Command, type Store } from "../command.ts";
-import { loadLua, type Script } from "./lua.ts";
-import { whyUnknown } from "../unsupported.ts";
-import { OK, Refused, refusedBy, type Reply } from "../reply.ts";
-import { runTogether } from "../transactions/atomic.ts";
+/** A node's scripting state: the script cache and the two Lua threads. */
+import { hash } from "node:crypto";
+import type { Kv } from "../../../core/interface/kv.ts";
+import { Refused } from "../reply.ts";
+import { LuaThread, TIME_MS_MAX, type Budget } from "./lua-thread.ts";
+import { MESSAGE_BYTES_MAX } from "./messages.ts";
 
-/** The oldest is forgotten then; clients send it again. */
-const SCRIPTS_MAX = 1_000;
+export interface Script {
+  readonly sha1: string;
+  readonly code: string;
+  /** What the `#!lua` line declares; undefined without one. */
+  readonly writes: boolean | undefined;
+}
 
-/** `commands`: those that a script may call. */
-export function scriptCommands(commands: () => ReadonlyMap<string, Command>): readonly Command[] {
-  const evaluating = (name: string, what: "script" | "sha1", effect: Command["effect"]): Command => ({
-    name,
-    takes: `${what} count [key ...] [argument ...]`,
-    count: [2, MANY],
-    effect,
-    keys: NO_KEYS,
-    about: what === "script" ? "Runs a script in Lua" : "Runs a script that the node knows",
-    async run(store, [given, ...rest]) {
-      const script = what === "script" ? await learn(store, given!) : knownAs(store, given!);
-      return runScript(store, script, rest, commands(), effect === "read");
-    },
+export const HELD_BYTES_MAX = 32 * 1024 * 1024;
+
+/** Beyond either, the oldest scripts are evicted. Clients send a script again after NOSCRIPT. */
+const CACHE_SCRIPTS_MAX = 1_000;
+const CACHE_BYTES_MAX = 32 * 1024 * 1024;
+
+/** Only `no-writes` has a meaning here. */
+const FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+
+export class Scripts {
+  /** Separate, so that a read-only token can neither delay the scripts of writers nor share Lua state with them. */
+  readonly threads = { ro: new LuaThread(), rw: new LuaThread() } as const;
+  readonly #kv: Kv;
+  readonly #timeMs: number;
+  readonly #cache = new Map<string, Script>();
+  readonly #budgets = new WeakMap<Kv, Budget>();
+  #cacheBytes = 0;
+
+  constructor(kv: Kv, timeMs = TIME_MS_MAX) {
+    this.#kv = kv;
+    this.#timeMs = timeMs;
+  }
+
+  /** `kv` is the node's own, or the draft of a transaction, whose scripts share one budget. */
+  budgetFor(kv: Kv): Budget {
+    const budget = this.#budgets.get(kv) ?? { timeMs: this.#timeMs, bytes: HELD_BYTES_MAX };
+    if (kv !== this.#kv) this.#budgets.set(kv, budget);
+    return budget;
+  }
+
+  find(sha1: Buffer): Script | undefined {
+    return this.#cache.get(sha1.toString("latin1").toLowerCase());
+  }
+
+  /** Rejects with Refused if the script does not compile. */
+  async load(bytes: Buffer, thread: LuaThread, budget: Budget): Promise<Script> {
+    const sha1 = hash("sha1", bytes);
+    const known = this.#cache.get(sha1);
+    if (known !== undefined) return known;
+    if (bytes.length > MESSAGE_BYTES_MAX) throw new Refused(`ERR a script has ${MESSAGE_BYTES_MAX} bytes at most`);
+    const { source, writes } = readShebang(bytes.toString("latin1"));
+    const code = (await thread.run({ kind: "compile", source }, budget)) as string | { readonly err: string };
+    if (typeof code !== "string") throw new Refused(code.err);
+    const script = { sha1, code, writes };
+    if (!this.#cache.has(sha1)) this.#add(script);
+    return script;
+  }
+
+  flush(): void {
+    this.#cache.clear();
+    this.#cacheBytes = 0;
+  }
+
+  /** Stops the script that has run longest. Returns false if none is running. */
+  kill(): boolean {
+    const { ro, rw } = this.threads;
+    const thread = (ro.busySinceMs ?? Infinity) < (rw.busySinceMs ?? Infinity) ? ro : rw;
+    if (thread.busySinceMs === undefined) return false;
+    thread.kill();
+    return true;
+  }
+
+  #add(script: Script): void {
+    this.#cache.set(script.sha1, script);
+    this.#cacheBytes += script.code.length;
+    for (const { sha1, code } of this.#cache.values()) {
+      if (this.#cache.size <= CACHE_SCRIPTS_MAX && this.#cacheBytes <= CACHE_BYTES_MAX) return;
+      this.#cache.delete(sha1);
+      this.#cacheBytes -= code.length;
+    }
+  }
+}
+
+/** Splits off a first line such as `#!lua flags=no-writes`. Its line break stays, and so do the line numbers. */
+function readShebang(text: string): { readonly source: string; readonly writes: boolean | undefined } {
+  if (!text.startsWith("#!")) return { source: text, writes: undefined };
+  const end = text.indexOf("\n");
+  if (end < 0 || end > 1_000) throw new Refused("ERR Invalid script shebang");
+  const [engine, ...options] = text.slice(0, end).trim().split(/\s+/);
+  if (engine !== "#!lua") throw new Refused(`ERR Unexpected engine in script shebang: ${engine}`);
+  const flags = options.flatMap((option) => {
+    if (!option.startsWith("flags=")) throw new Refused(`ERR Unknown lua shebang option: ${option}`);
+    return option === "flags=" ? [] : option.slice("flags=".length).split(",");
   });
-
-  return [
-    evaluating("EVAL", "script", "change"),
-    evaluating("EVALSHA", "sha1", "change"),
-    evaluating("EVAL_RO", "script", "read"),
-    evaluating("EVALSHA_RO", "sha1", "read"),
-    {
-      name: "SCRIPT",
-      takes: "LOAD script | EXISTS sha1 ... | FLUSH",
-      count: [1, MANY],
-      effect: "change",
-      keys: NO_KEYS,
-      about: "Lets the node know a script, or forget all",
-      run: manage,
-    },
-  ];
-}
-
-async function manage(store: Store, [what, ...given]: readonly Buffer[]): Promise<Reply> {
-  const word = wordOf(what);
-  if (word === "EXISTS") return given.map((name) => Number(store.scripts.has(name.toString("latin1").toLowerCase())));
-  if (word === "LOAD" && given.length === 1) {
-    await learn(store, given[0]!);
-    return nameOf(given[0]!);
-  }
-  if (word !== "FLUSH") throw syntaxError("SCRIPT takes LOAD, EXISTS and FLUSH");
-  for (const script of store.scripts.values()) script.forget();
-  store.scripts.clear();
-  return OK;
-}
-
-function nameOf(source: Buffer): string {
-  return createHash("sha1").update(source).digest("hex");
-}
-
-async function learn({ scripts }: Store, source: Buffer): Promise<Script> {
-  const name = nameOf(source);
-  const known = scripts.get(name);
-  if (known !== undefined) return known;
-  const script = (await loadLua()).compile(source);
-  scripts.set(name, script);
-  const [oldest] = scripts.keys();
-  if (scripts.size > SCRIPTS_MAX) {
-    scripts.get(oldest!)?.forget();
-    scripts.delete(oldest!);
-  }
-  return script;
-}
-
-function knownAs({ scripts }: Store, name: Buffer): Script {
-  const script = scripts.get(name.toString("latin1").toLowerCase());
-  if (script === undefined) throw new Refused("NOSCRIPT No matching script. Please use EVAL.");
-  return script;
-}
-
-function runScript(
-  store: Store,
-  script: Script,
-  [count, ...given]: readonly Buffer[],
-  commands: ReadonlyMap<string, Command>,
-  isReading: boolean,
-): Promise<Reply> {
-  const keys = wholeNumber(count!);
-  if (keys < 0 || keys > given.length) throw new Refused("ERR Number of keys can't be greater than number of args");
-  return runTogether(store, (draft) =>
-    script.run(given.slice(0, keys), given.slice(keys), async ([name, ...rest]) => {
-      try {
-        const word = wordOf(name);
-        const command = commands.get(word);
-        if (command === undefined) throw new Refused(whyUnknown(word));
-        if (command.looksAtAll === true || command.name.startsWith("EVAL") || command.name === "SCRIPT")
-          throw new Refused(`ERR ${word} cannot be a part of a script`);
-        if (isReading && command.effect !== "read") throw new Refused("ERR Write commands are not allowed from read-only scripts.");
-        checkCount(command, rest);
-        return await command.run(draft, rest);
-      } catch (error) {
-        const refused = refusedBy(error);
-        if (refused === undefined) throw error;
-        return refused;
-      }
-    }),
-  );
+  const unknown = flags.find((flag) => !FLAGS.includes(flag));
+  if (unknown !== undefined) throw new Refused(`ERR Unexpected flag in script shebang: ${unknown}`);
+  return { source: text.slice(end), writes: !flags.includes("no-writes") };
 }

@@ -28,3 +28,8 @@ export async function runTogether(store: Store, body: (draft: Store) => Promise<
   for (const publication of committed.published) store.channels.publish(publication);
   return committed.reply;
 }
+
+/** Transactions on the result hold up nobody else, not even when they are repeated. They are validated like any other. */
+export function withOwnQueues(store: Store): Store {
+  return { ...store, changes: createChanges(store.values) };
+}

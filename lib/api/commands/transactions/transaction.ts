@@ -4,11 +4,11 @@
  */
 import { keysOf, type Command, type Store } from "../command.ts";
 import { NULL_ARRAY, OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
-import { runTogether } from "./atomic.ts";
+import { runTogether, withOwnQueues } from "./atomic.ts";
 import { keyOf } from "../values.ts";
 
 interface Queued {
-  readonly command: Pick<Command, "run">;
+  readonly command: Pick<Command, "name" | "run">;
   readonly given: readonly Buffer[];
   readonly keys: readonly Buffer[];
 }
@@ -81,7 +81,9 @@ export class Transaction {
     // Watched keys are read through the draft, so that the commit validates them too.
     const body = async (draft: Store): Promise<Reply> =>
       watched.some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag) ? NULL_ARRAY : runAll(queue, draft);
-    return runTogether(this.#store, body, keys);
+    // A read-only token can send a slow script. Writers must not queue behind it.
+    const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
+    return runTogether(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
   }
 
   #tagOf(key: string): string | undefined {

@@ -1,0 +1,134 @@
+/** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
+import { ConcordError } from "../../../core/errors.ts";
+import { checkCount, MANY, NO_KEYS, syntaxError, wholeNumber, wordOf, type Command, type Store } from "../command.ts";
+import { OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
+import { runTogether, withOwnQueues } from "../transactions/atomic.ts";
+import { whyUnknown } from "../unsupported.ts";
+import { aborted, type Budget } from "./lua-thread.ts";
+import { MESSAGE_BYTES_MAX, sizeOf, type Value } from "./messages.ts";
+import { toReply, toValue } from "./replies.ts";
+import { HELD_BYTES_MAX } from "./scripts.ts";
+
+type CommandTable = ReadonlyMap<string, Command>;
+
+/** Connection commands that Redis allows in scripts. They are not in the shared table. */
+const CONNECTION_COMMANDS: CommandTable = new Map(
+  [
+    connectionCommand("PING", "[message]", 0, (_, [message]) => message ?? new Status("PONG")),
+    connectionCommand("ECHO", "message", 1, (_, [message]) => message!),
+  ].map((command) => [command.name, command]),
+);
+
+function connectionCommand(name: string, takes: string, least: number, run: Command["run"]): Command {
+  return { name, takes, count: [least, 1], effect: "read", keys: NO_KEYS, about: "", run };
+}
+
+/** `commands`: those that a script may call. */
+export function scriptCommands(commands: () => CommandTable): readonly Command[] {
+  const evaluating = (name: string, by: "script" | "sha1", role: "ro" | "rw"): Command => ({
+    name,
+    takes: `${by} count [key ...] [argument ...]`,
+    count: [2, MANY],
+    effect: role === "ro" ? "read" : "change",
+    keys: NO_KEYS,
+    about: by === "script" ? "Runs a script in Lua" : "Runs a script that the node knows",
+    run: (store, given) => evaluate(store, commands(), by, role, given),
+  });
+
+  return [
+    evaluating("EVAL", "script", "rw"),
+    evaluating("EVALSHA", "sha1", "rw"),
+    evaluating("EVAL_RO", "script", "ro"),
+    evaluating("EVALSHA_RO", "sha1", "ro"),
+    {
+      name: "SCRIPT",
+      takes: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
+      count: [1, MANY],
+      effect: "change",
+      keys: NO_KEYS,
+      about: "Manages the script cache, or stops the running script",
+      run: manage,
+    },
+  ];
+}
+
+async function manage({ scripts, values }: Store, [subcommand, ...given]: readonly Buffer[]): Promise<Reply> {
+  const word = wordOf(subcommand);
+  if (word === "EXISTS") return given.map((sha1) => Number(scripts.find(sha1) !== undefined));
+  if (word === "LOAD" && given.length === 1) return (await scripts.load(given[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
+  if (word === "FLUSH") scripts.flush();
+  else if (word !== "KILL" || given.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
+  else if (!scripts.kill()) throw new Refused("NOTBUSY No scripts in execution right now.");
+  return OK;
+}
+
+async function evaluate(
+  store: Store,
+  commands: CommandTable,
+  by: "script" | "sha1",
+  role: "ro" | "rw",
+  [first, count, ...given]: readonly Buffer[],
+): Promise<Reply> {
+  const keyCount = wholeNumber(count!);
+  if (keyCount < 0) throw new Refused("ERR Number of keys can't be negative");
+  if (keyCount > given.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  const words = given.map((word) => word.toString("latin1"));
+  if (sizeOf(words) > MESSAGE_BYTES_MAX)
+    throw new Refused(`ERR the keys and arguments of a script have ${MESSAGE_BYTES_MAX} bytes at most`);
+
+  const thread = store.scripts.threads[role];
+  const budget = store.scripts.budgetFor(store.values.kv);
+  const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
+  if (script === undefined) throw new Refused("NOSCRIPT No matching script. Please use EVAL.");
+  if (role === "ro" && script.writes === true) throw new Refused("ERR Can not execute a script with write flag using *_ro command.");
+
+  const mayWrite = role === "rw" && script.writes !== false;
+  const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
+  const { bytes } = budget;
+  const body = async (draft: Store): Promise<Reply> => {
+    // What an earlier attempt held has been dropped. Its time stays spent.
+    budget.bytes = bytes;
+    const value = await thread.run(job, budget, (call) => runCall({ draft, commands, mayWrite, budget }, call));
+    charge(budget, value);
+    return toReply(value);
+  };
+  const reply = await runTogether(mayWrite ? store : withOwnQueues(store), body, given.slice(0, keyCount));
+  if (reply instanceof Refused) throw reply;
+  return reply;
+}
+
+interface CallContext {
+  readonly draft: Store;
+  readonly commands: CommandTable;
+  readonly mayWrite: boolean;
+  readonly budget: Budget;
+}
+
+/** One `redis.call`. A command that fails gives an error value, which the script may handle. */
+async function runCall({ draft, commands, mayWrite, budget }: CallContext, words: readonly string[]): Promise<Value> {
+  const [first, ...given] = words.map((word) => Buffer.from(word, "latin1"));
+  const name = wordOf(first);
+  const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name);
+  const isWrite = command !== undefined && command.effect !== "read";
+  if (isWrite && mayWrite) charge(budget, words);
+  try {
+    if (first === undefined) throw new Refused("ERR Please specify at least one argument for this redis lib call");
+    if (command === undefined) throw new Refused(whyUnknown(name));
+    if (command.looksAtAll === true || name.startsWith("EVAL") || name === "SCRIPT")
+      throw new Refused(`ERR ${name} cannot be a part of a script`);
+    if (isWrite && !mayWrite) throw new Refused("ERR Write commands are not allowed from read-only scripts.");
+    checkCount(command, given);
+    return toValue(await command.run(draft, given));
+  } catch (error) {
+    // The draft is full.
+    if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
+    const refused = refusedBy(error);
+    if (refused === undefined) throw error;
+    return toValue(refused);
+  }
+}
+
+function charge(budget: Budget, value: Value): void {
+  budget.bytes -= sizeOf(value);
+  if (budget.bytes < 0) throw aborted(`the script's writes and reply are larger than ${HELD_BYTES_MAX} bytes`);
+}

@@ -1,0 +1,145 @@
+/** The main thread's handle on one Lua worker (worker.ts): starts it on demand, queues jobs for it, and terminates it when a job has to stop. */
+import { setImmediate } from "node:timers/promises";
+import { MessageChannel, Worker, type MessagePort } from "node:worker_threads";
+import { Refused } from "../reply.ts";
+import type { Job, Value, WorkerData, WorkerMessage } from "./messages.ts";
+
+/** What a script may still use. The scripts of one transaction share a budget. */
+export interface Budget {
+  timeMs: number;
+  /** For writes, published messages and replies, which the main thread holds until the commit. */
+  bytes: number;
+}
+
+/** Runs a `redis.call`. Rejecting aborts the script. */
+export type CallHandler = (words: readonly string[]) => Promise<Value>;
+
+export const TIME_MS_MAX = 5_000;
+
+const QUEUE_MS_MAX = 2 * TIME_MS_MAX;
+
+/** An unused worker is stopped to free its memory. */
+const IDLE_MS = 60_000;
+
+/** For the worker's JavaScript: parsing, and the copies of messages. */
+const HEAP_MB_MAX = 256;
+
+export class LuaThread {
+  #instance: Instance | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  #idleTimer: NodeJS.Timeout | undefined;
+  /** When the current job began; undefined when there is none. */
+  busySinceMs: number | undefined;
+
+  /** Rejects with Refused if the job is killed, exceeds a limit, or has waited too long. */
+  run(job: Job, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
+    const queuedMs = performance.now();
+    const result = this.#last.then(() => {
+      if (performance.now() - queuedMs > QUEUE_MS_MAX) throw new Refused("BUSY other scripts keep this node busy; try again");
+      if (budget.timeMs <= 0) throw timedOut();
+      return this.#execute(job, budget, onCall);
+    });
+    // Without its value, which would otherwise be held until the next job.
+    this.#last = result.then(ignore, ignore);
+    return result;
+  }
+
+  kill(): void {
+    this.#instance?.stop(aborted("Script killed by user with SCRIPT KILL"));
+  }
+
+  async #execute(job: Job, budget: Budget, onCall: CallHandler): Promise<Value> {
+    clearTimeout(this.#idleTimer);
+    const isNew = this.#instance?.isRunning !== true;
+    const instance = isNew ? (this.#instance = new Instance()) : this.#instance!;
+    // The start of the worker is not charged to the script.
+    if (isNew) await instance.receive();
+    const startMs = (this.busySinceMs = performance.now());
+    // This timer also keeps the process alive while the job runs.
+    const timer = setTimeout(() => instance.stop(timedOut()), budget.timeMs);
+    try {
+      instance.send(job);
+      for (;;) {
+        const message = await instance.receive();
+        if (message.kind === "done") return message.value;
+        if (message.kind === "aborted") throw aborted(message.reason);
+        // Node delivers a run of messages without polling for I/O in between.
+        await setImmediate();
+        if (message.kind === "call") instance.reply(await onCall(message.words));
+      }
+    } catch (error) {
+      instance.stop(error as Error);
+      throw error;
+    } finally {
+      clearTimeout(timer);
+      budget.timeMs -= performance.now() - startMs;
+      this.busySinceMs = undefined;
+      this.#idleTimer = setTimeout(() => instance.stop(new Error("idle")), IDLE_MS).unref();
+    }
+  }
+}
+
+export function aborted(reason: string): Refused {
+  return new Refused(`ERR ${reason}; it has written nothing`);
+}
+
+function timedOut(): Refused {
+  return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`);
+}
+
+function ignore(): void {}
+
+/** One worker, from its start to its termination. It sends exactly one message after each that it gets, so there is no inbox. */
+class Instance {
+  readonly #worker: Worker;
+  readonly #replies: MessagePort;
+  readonly #signal = new Int32Array(new SharedArrayBuffer(4));
+  #receiver: { resolve(message: WorkerMessage): void; reject(error: Error): void } | undefined;
+  #stoppedBy: Error | undefined;
+
+  constructor() {
+    const { port1, port2 } = new MessageChannel();
+    this.#replies = port1;
+    this.#worker = startWorker({ replies: port2, signal: this.#signal });
+    this.#worker.once("message", () => this.#worker.unref());
+    this.#worker.on("message", (message: WorkerMessage) => this.#receiver?.resolve(message));
+    this.#worker.on("error", (error: NodeJS.ErrnoException) =>
+      this.stop(error.code === "ERR_WORKER_OUT_OF_MEMORY" ? aborted("the script needs too much memory") : error),
+    );
+  }
+
+  get isRunning(): boolean {
+    return this.#stoppedBy === undefined;
+  }
+
+  send(job: Job): void {
+    this.#worker.postMessage(job);
+  }
+
+  reply(value: Value): void {
+    this.#replies.postMessage(value);
+    Atomics.store(this.#signal, 0, 1);
+    Atomics.notify(this.#signal, 0);
+  }
+
+  receive(): Promise<WorkerMessage> {
+    if (this.#stoppedBy !== undefined) return Promise.reject(this.#stoppedBy);
+    return new Promise((resolve, reject) => (this.#receiver = { resolve, reject }));
+  }
+
+  /** Interrupts the worker wherever it is, also inside a library function. */
+  stop(error: Error): void {
+    this.#stoppedBy ??= error;
+    this.#receiver?.reject(error);
+    void this.#worker.terminate();
+  }
+}
+
+function startWorker(workerData: WorkerData): Worker {
+  // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
+  const options = { workerData, transferList: [workerData.replies], execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
+  if (import.meta.url.endsWith(".js")) return new Worker(new URL("./worker.js", import.meta.url), options);
+  // Run from the sources: tsx does not register itself in worker threads on Node 20.
+  const [loader, source] = [import.meta.resolve("tsx/esm/api"), new URL("./worker.ts", import.meta.url)].map((url) => JSON.stringify(url));
+  return new Worker(`import(${loader}).then((tsx) => (tsx.register(), import(${source})))`, { ...options, eval: true });
+}

@@ -1,0 +1,197 @@
+/**
+ * The Lua code that runs around every script. It closes the gaps between the engine and a 64-bit Redis.
+ *
+ * The engine's globals are read-only, so the replacements reach the script as local variables.
+ */
+import { ELEMENT_BYTES, MESSAGE_BYTES_MAX } from "./messages.ts";
+
+/** The locals that the prelude passes to a script, in order. */
+export const LOCALS = "redis, string, struct, tonumber, pcall, __receiver";
+
+const DEPTH_MAX = 32;
+
+/** A C `long` has 32 bits in WebAssembly. These functions would otherwise saturate at 2^31 or 2^32 without an error. */
+const WIDE_INTEGERS = `
+local floor, format = math.floor, string.format
+
+local function toInt64(n)
+  if not (n > -2^63 and n < 2^63) then return -2^63 end
+  return n < 0 and math.ceil(n) or floor(n)
+end
+
+-- The digits of n as an unsigned 64-bit integer.
+local function digitsOf(n, base)
+  local high, low, digits = floor(n / 2^32) % 2^32, n % 2^32, ""
+  repeat
+    local rest = high % base * 2^32 + low
+    high, low, digits = floor(high / base), floor(rest / base), format("%x", rest % base) .. digits
+  until high == 0 and low == 0
+  return digits
+end
+
+local function formatInteger(n, flags, width, precision, letter)
+  local prefix, digits = ""
+  if letter == "d" or letter == "i" then
+    n = toInt64(n)
+    prefix, digits = n < 0 and "-" or flags:match("+") or flags:match(" ") or "", digitsOf(math.abs(n), 10)
+  else
+    digits = digitsOf(n > 0 and floor(n) or toInt64(n), letter == "u" and 10 or letter == "o" and 8 or 16)
+    if flags:find("#") and letter == "o" then digits = "0" .. digits end
+    if flags:find("#") and letter:find("[xX]") then prefix = "0x" end
+  end
+  local least = tonumber(precision:sub(2)) or flags:find("0") and not flags:find("%-") and (tonumber(width) or 0) - #prefix or 0
+  local text = prefix .. ("0"):rep(least - #digits) .. digits
+  return format("%" .. (flags:match("%-") or "") .. width .. "s", letter == "X" and text:upper() or text)
+end
+
+local function wideFormat(pattern, ...)
+  if type(pattern) ~= "string" then return format(pattern, ...) end
+  local args, at = { ... }, 0
+  pattern = pattern:gsub("%%([-+ #0]*)(%d*)(%.?%d*)(.)", function(flags, width, precision, letter)
+    if letter == "%" then return end
+    at = at + 1
+    local n = letter:find("[diouxX]") and tonumber(args[at])
+    if not n or n < 2^31 and n > (letter:find("[di]") and -2^31 or -1) then return end
+    args[at] = formatInteger(n, flags, width, precision, letter)
+    return "%s"
+  end)
+  return format(pattern, unpack(args, 1, select("#", ...)))
+end
+
+local function wideTonumber(...)
+  local n, text, base = tonumber(...), ...
+  if not n or base == nil or tonumber(base) == 10 then return n end
+  local sign, digits = tostring(text):match("(%-?)(%w+)")
+  local high, low = 0, 0
+  for digit in (tonumber(base) == 16 and digits:gsub("^0[xX]", "") or digits):gmatch(".") do
+    low = low * base + tonumber(digit, 36)
+    high, low = high * base + floor(low / 2^32), low % 2^32
+  end
+  n = math.min(high * 2^32 + low, 2^64)
+  return sign == "-" and n > 0 and n < 2^64 and 2^64 - n or n
+end
+
+-- Stands before each ":format" (source.ts), because the methods of strings cannot be replaced.
+local function receiver(value)
+  if type(value) ~= "string" then return value end
+  return { format = function(_, ...) return wideFormat(value, ...) end }
+end
+
+local function narrowOnly(run)
+  return function(layout, ...)
+    for letter, size in tostring(layout):gmatch("([iIlLT])(%d*)") do
+      if letter:find("[lLT]") or (tonumber(size) or 4) > 4 then error("struct supports integers of up to 4 bytes; use 'd' for larger numbers", 2) end
+    end
+    return run(layout, ...)
+  end
+end
+`;
+
+const REDIS_API = `
+local function extend(base, overrides)
+  for name, value in pairs(base) do overrides[name] = overrides[name] or value end
+  return overrides
+end
+
+-- Lua's own conversion keeps only 14 digits.
+local function numberText(n)
+  if n == floor(n) and math.abs(n) < 1e21 then return format("%.0f", n) end
+  for digits = 15, 16 do
+    local text = format("%." .. digits .. "g", n)
+    if tonumber(text) == n then return text end
+  end
+  return format("%.17g", n)
+end
+
+local function errorIn(value)
+  local err = type(value) == "table" and rawget(value, "err")
+  return type(err) == "string" and err
+end
+
+local function tryCall(...)
+  local words = { ... }
+  for i = 1, select("#", ...) do
+    if type(words[i]) == "number" then words[i] = numberText(words[i]) end
+    if type(words[i]) ~= "string" then return { err = "ERR Lua redis lib command arguments must be strings or integers" } end
+  end
+  return redis.pcall(unpack(words))
+end
+
+local api = extend(redis, {
+  pcall = tryCall,
+  call = function(...)
+    local reply = tryCall(...)
+    if errorIn(reply) then error(reply) end
+    return reply
+  end,
+  error_reply = function(text)
+    if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
+    text = text:gsub("^%-", "")
+    return { err = text:find(" ") and text or "ERR " .. text }
+  end,
+  setresp = function(version)
+    if version ~= 2 then error("scripts receive replies in RESP2 only", 2) end
+  end,
+  replicate_commands = function() return true end,
+  set_repl = function() end,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+})
+
+-- As in Redis 7, pcall gives the message of a failed command and not its table.
+local function unwrapError(ok, ...)
+  if not ok and errorIn((...)) then return false, errorIn((...)) end
+  return ok, ...
+end
+`;
+
+/** The engine converts replies by unbounded recursion in C, so it only gets a checked copy. */
+const REPLIES = `
+local bytes = 0
+
+local function toReply(value, depth)
+  local kind = type(value)
+  bytes = bytes + ${ELEMENT_BYTES} + (kind == "string" and #value or 0)
+  if bytes > ${MESSAGE_BYTES_MAX} then error("the script's reply is larger than ${MESSAGE_BYTES_MAX} bytes", 0) end
+  if kind == "number" then return toInt64(value) end
+  if kind ~= "table" then return (kind == "string" or kind == "boolean") and value end
+  if depth > ${DEPTH_MAX} then error("the script's reply nests more than ${DEPTH_MAX} tables", 0) end
+  if errorIn(value) then return { err = toReply(value.err) } end
+  if type(rawget(value, "ok")) == "string" then return { ok = toReply(value.ok) } end
+  if type(rawget(value, "double")) == "number" then return format("%.17g", value.double) end
+  local map, set, list = rawget(value, "map"), rawget(value, "set"), {}
+  local function add(element) list[#list + 1] = toReply(element, depth + 1) end
+  if type(map) == "table" then
+    for name, element in pairs(map) do add(name) add(element) end
+  elseif type(set) == "table" then
+    for member in pairs(set) do add(member) end
+  else
+    for _, element in ipairs(value) do add(element) end
+  end
+  return list
+end
+`;
+
+/**
+ * Takes the script and a random seed from the end of ARGV. Returns `{reply}`, or a string that names the limit that the reply exceeds, or raises the script's error.
+ */
+export const PRELUDE = `${WIDE_INTEGERS}${REDIS_API}${REPLIES}
+math.randomseed(table.remove(ARGV))
+local ok, result = pcall(
+  assert(loadstring(table.remove(ARGV), "@user_script")),
+  api,
+  extend(string, { format = wideFormat }),
+  { pack = narrowOnly(struct.pack), unpack = narrowOnly(struct.unpack), size = narrowOnly(struct.size) },
+  wideTonumber,
+  function(...) return unwrapError(pcall(...)) end,
+  receiver
+)
+
+-- Lua 5.1 does not collect when memory runs out, so the next script must not inherit garbage or a stopped collector.
+collectgarbage("setpause", 200)
+collectgarbage("setstepmul", 200)
+collectgarbage(collectgarbage("count") > 4096 and "collect" or "restart")
+
+if not ok and not errorIn(result) then error("ERR " .. tostring(result), 0) end
+local fits, reply = pcall(toReply, result, 1)
+return fits and { reply } or reply
+`;

@@ -1,0 +1,36 @@
+/** Converts between the replies of commands and the values that are exchanged with a Lua worker. */
+import { Pairs, Refused, Status, type Reply } from "../reply.ts";
+import { ELEMENT_BYTES, MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
+
+/** The RESP2 form of a reply. Throws Refused before it copies more than the limit: MGET can name one large value thousands of times. */
+export function toValue(whole: Reply): Value {
+  let bytes = 0;
+  const convert = (reply: Reply): Value => {
+    bytes += ELEMENT_BYTES + (typeof reply === "string" || reply instanceof Uint8Array ? reply.length : 0);
+    if (bytes > MESSAGE_BYTES_MAX) throw new Refused(`ERR a reply to a script has ${MESSAGE_BYTES_MAX} bytes at most`);
+    if (reply === null || typeof reply === "number") return reply;
+    if (typeof reply === "string") return binary(reply);
+    if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("latin1");
+    if (reply instanceof Status) return { ok: binary(reply.text) };
+    if (reply instanceof Refused) return { err: binary(reply.message) };
+    if (reply instanceof Pairs) return reply.pairs.flat().map(convert);
+    if (reply instanceof Map) return [...(reply as ReadonlyMap<string, Reply>)].flatMap((pair) => pair.map(convert));
+    return Array.from(reply as Iterable<Reply>, convert);
+  };
+  return convert(whole);
+}
+
+export function toReply(value: Value): Reply {
+  if (typeof value === "string") return Buffer.from(value, "latin1");
+  if (typeof value !== "object" || value === null) return value;
+  if ("ok" in value) return new Status(decoded(value.ok).replace(/[\r\n]/g, " "));
+  return "err" in value ? new Refused(decoded(value.err)) : value.map(toReply);
+}
+
+function binary(text: string): string {
+  return Buffer.from(text, "utf8").toString("latin1");
+}
+
+function decoded(text: string): string {
+  return Buffer.from(text, "latin1").toString("utf8");
+}
