@@ -2,7 +2,7 @@
 import test from "ava";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
-import { askAll } from "./answers.ts";
+import { askAll, hasClusterId } from "./answers.ts";
 import { unmeant } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 import { losses } from "./seen.ts";
@@ -12,6 +12,7 @@ test("what a client was answered, it is answered today", async (t) => {
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [paired, peer] = await startCluster(t, 2);
   await until(t, "both are up", () => paired!.kv.status().peers.every((other) => other.inSync), [paired!, peer!]);
+  await until(t, "a cluster id", () => hasClusterId(paired!.url), [paired!, peer!]);
   const seen = await askAll({ alone: alone.url, guarded: guarded.url, paired: paired!.url, peer: peer!.address });
   const lost = releases.flatMap((release) => losses(readRecorded(release, "answers.json"), seen));
   t.deepEqual(unmeant(lost, "."), []);

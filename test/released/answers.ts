@@ -53,7 +53,13 @@ export async function askAll({ alone, guarded, paired, peer }: Asked): Promise<R
   await askAbout(ask);
   await askGuarded(asking(guarded, "with tokens:"));
   await askPaired(asking(paired, "with a peer:"), peer);
+  await askSecondRelease(ask, asking(paired, "with a peer:"));
   return seen;
+}
+
+/** A cluster draws its id a tick or two after its nodes have met. */
+export async function hasClusterId(url: string): Promise<boolean> {
+  return (await send(url, "GET", "/v1/members")).json.cluster.id !== undefined;
 }
 
 /** The base protocol. */
@@ -228,4 +234,26 @@ async function askPaired(ask: Ask, peer: string): Promise<void> {
   await ask("POST", `/repair?peer=${peer}&dryRun=true`);
   await ask("POST", `/repair?peer=${peer}`);
   await ask("GET", "/status");
+}
+
+/** Routes and parameters added in 0.2.0. They come last, so that the recorded answers of 0.1.0 see the data they saw then. */
+async function askSecondRelease(ask: Ask, askWithPeer: Ask): Promise<void> {
+  const post = (path: string, body: object) => ask("POST", path, { body: JSON.stringify(body), headers: JSON_TYPE });
+  await post("/v1/batch", { operations: ["n/a/1", "n/a/2", "n/b"].map((key) => ({ op: "put", key, value: { key } })) });
+  await ask("GET", "/v1/count?prefix=n/");
+  await ask("GET", "/v1/kv?prefix=n/&separator=/");
+  await ask("GET", "/v1/kv?start=n/a/2&end=n/c&reverse&values");
+  await post("/v1/read", { keys: ["n/b", "n/nothing"] });
+  await post("/v1/read", { keys: "n/b" });
+  await ask("POST", "/v1/kv/n/count/increment?ttl=1000");
+  await ask("GET", "/v1/export?prefix=n/a/");
+  const lines = '{"key":"n/b","value":2}\n{"key":"n/new","value":3}\n{"value":4}\n';
+  for (const query of ["?dryRun", "?onlyNew", ""]) await ask("POST", `/v1/import${query}`, { body: lines });
+  await ask("DELETE", "/v1/kv?prefix=n/");
+  await ask("DELETE", "/v1/kv");
+  await ask("POST", "/compact");
+  await ask("POST", "/v1/members/leave");
+  await ask("POST", "/v1/members/forget?name=nobody");
+  await askWithPeer("GET", "/v1/members");
+  await askWithPeer("GET", "/v1/cluster");
 }

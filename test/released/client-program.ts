@@ -28,6 +28,7 @@ import {
   type WatchOptions,
   type WriteOptions,
 } from "../../lib/client/sdk/connect.ts";
+import type * as Sdk from "../../lib/client/sdk/connect.ts";
 
 interface Schema {
   readonly config: { readonly dark: boolean };
@@ -110,4 +111,49 @@ export async function useAdapters(): Promise<void> {
   const storage = createStorage({ driver: concordDriver(driverOptions) });
   await createStorage({ driver: concordDriver({ store: connect("http://localhost:8001") }) }).setItem("k", "v", { ttl: 1 });
   await storage.getItem("k");
+}
+
+/** Added in 0.2.0. */
+export async function useSecondRelease(
+  store: Connection,
+  live: Sdk.LiveWatch<number>,
+  mirror: Sdk.Mirror<number>,
+  node: Sdk.NodeState,
+): Promise<unknown[]> {
+  const copies: Sdk.CopiesOptions = { ...call, copies: 2 };
+  const condition: Sdk.ConditionOptions = { ...copies, ifMatch: "t", ifAbsent: false };
+  const incrementing: Sdk.IncrementOptions = { ...condition, ttlMs: 5 };
+  const increment: Sdk.IncrementOperation = { op: "increment", key: "k", by: 2, ttlMs: 5 };
+  const range: Sdk.RangeOptions = { ...listing, start: "a", end: "b", reverse: true, limit: 5, separator: "/" };
+  const results: unknown[] = [await store.increment("k", 1, incrementing), await store.batch([increment]), store.list(range)];
+
+  const many: Sdk.ManyCalls = store;
+  const entries: Sdk.PutEntry[] = [{ key: "k", value: 1 }];
+  const folder: Sdk.FolderOptions = { prefix: "a/", separator: "/" };
+  const folders: string[] = await many.folders(folder);
+  const deleted: number = (await many.deleteMany(["k"], copies)) + (await many.deleteMany({ prefix: "a/" }));
+  results.push(await many.getMany(["k"], call), await many.putMany(entries, copies), folders, deleted);
+
+  const parts: Sdk.PartCalls<Record<string, unknown>> = store;
+  const part: Sdk.PartOptions = { ...copies, ttlMs: 5 };
+  const changed: boolean[] = [await parts.add("k", [1], part), await parts.remove("k", [1], part), await parts.patch("k", { a: 1 }, part)];
+
+  const conflicts: Sdk.ConflictCalls<Record<string, unknown>> = store;
+  for await (const conflict of conflicts.conflicts({ prefix: "a/" })) {
+    const { key, siblings, rule, token }: Sdk.Conflict = conflict;
+    const all: readonly Sdk.Sibling<number>[] = await conflicts.siblings<number>(key);
+    const fields = all.map((one) => [one.value, one.contentType, one.dot, one.writtenAt, one.time, one.expiresInMs]);
+    results.push(siblings, rule, token, fields, await conflicts.resolve(key, (values) => values[0]));
+  }
+
+  const states: Sdk.WatchState[] = ["connecting", "live", "behind", "reconnecting", "closed", live.state, mirror.state];
+  const liveOptions: Sdk.LiveWatchOptions = { ...watching, onState: (state) => void states.push(state) };
+  const mirrorOptions: Sdk.MirrorOptions = { ...watching, keysMax: 10 };
+  await mirror.ready;
+  mirror.subscribe(() => results.push(mirror.get("k"), mirror.failure, live.node))();
+  mirror.close();
+  const peers = node.peers.map(({ name, address, status, inSync }: Sdk.PeerState) => [name, address, status, inSync]);
+  const about = [node.node, node.name, node.version, node.ready, node.keys, node.hash, node.attention, node.merge];
+  const text: Sdk.TextOrBytes | undefined = await connect({ ...connectOptions, json: "text" }).get("k");
+  return [...results, changed, store.watch(liveOptions), store.mirror(mirrorOptions), peers, about, text];
 }

@@ -81,7 +81,7 @@ export async function readData(url: string): Promise<DataSeen> {
   };
 }
 
-/** The first release told no expiry here, which depends on the time anyway, and showed text of a media type as base64, as meant.ts says. */
+/** The first release told no expiry here, which depends on the time anyway, and showed text of a media type as base64, as intended-changes.ts says. */
 function asFirstReleased(line: string): string {
   return line
     .replace(/,"ttl":[\d.]+(?=\}[,\]]?$)/, "")

@@ -1,5 +1,5 @@
 /** Command lines that released versions took are taken today, and mean the same. */
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
 import type { Command, Terminal } from "../../cmd/cli/command.ts";
@@ -40,10 +40,14 @@ test("flags: what is gone, means something else, or is asked for anew; not what 
   t.deepEqual(flagsLost(then, {}), ["concord x is gone"]);
 });
 
-/** All that the files of cmd export; main.ts is the program itself, and runs when it is loaded. */
+/** The help of every command that a file in cmd/commands exports. */
 async function commandsOfToday(): Promise<Commands> {
-  const files = readdirSync(join(ROOT, "cmd")).filter((name) => name.endsWith(".ts") && name !== "main.ts");
-  const modules = await Promise.all(files.map((file) => import(`../../cmd/${file.slice(0, -3)}.ts`) as Promise<Record<string, unknown>>));
+  const files = readdirSync(join(ROOT, "cmd/commands"), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".ts") && readFileSync(join(ROOT, "cmd/commands", name), "utf8").includes("createCommand({"),
+  );
+  const modules = await Promise.all(
+    files.map((file) => import(`../../cmd/commands/${file.slice(0, -3)}.ts`) as Promise<Record<string, unknown>>),
+  );
   const commands = modules.flatMap((module) => Object.values(module)).filter(isCommand);
   const helps = await Promise.all(commands.map(helpOf));
   return Object.fromEntries(helps.map((help) => [/^concord (\S+):/.exec(help)?.[1], takenBy(help)]));

@@ -30,6 +30,8 @@ export function unmeant(losses: readonly string[], begin: string): string[] {
   const places = Object.keys(MEANT).filter((place) => place.startsWith(begin));
   return [
     ...new Set(losses.filter((loss) => !places.some((place) => isMeant(loss, place)))),
-    ...places.filter((place) => !losses.some((loss) => isMeant(loss, place))).map((place) => `${place} is in meant.ts and does not differ`),
+    ...places
+      .filter((place) => !losses.some((loss) => isMeant(loss, place)))
+      .map((place) => `${place} is in intended-changes.ts and does not differ`),
   ];
 }

@@ -219,3 +219,13 @@ export function refused(error: unknown): boolean {
   const { code, operation = 0, message }: { code: ErrorCode; operation?: number | undefined; message: string } = error;
   return codes.includes(code) && operation === 0 && message !== "";
 }
+
+/** Added in 0.2.0. */
+export async function runSecondRelease(): Promise<string> {
+  const membership = { join: ["http://localhost:8002"], cluster: "shop", gossipPeers: 4, mqtt: "mqtt://localhost", mqttCaFile: "ca.crt" };
+  const node = await startNode({ ...serveOptions, ...membership, peerPort: 9001, peerHostname: "127.0.0.1", idleMs: 1_000 });
+  const hasLeft: boolean = await node.leave();
+  if (hasLeft) await node.left;
+  const embedded = await createNode({ ...embedOptions, ...membership });
+  return (await node.command("PING")) + (await embedded.command("PING")) + typeof embedded.listener;
+}

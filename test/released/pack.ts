@@ -8,7 +8,9 @@ export type Files = ReadonlyMap<string, Uint8Array>;
 export function pack(files: Files): Buffer {
   const head = JSON.stringify([...files].map(([name, bytes]) => [name, bytes.length]));
   const whole = Buffer.concat([Buffer.from(`${head}\n`), ...files.values()]);
-  return brotliCompressSync(whole, { params: { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS } });
+  return brotliCompressSync(whole, {
+    params: { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS, [constants.BROTLI_PARAM_QUALITY]: 9 },
+  });
 }
 
 export function unpack(packed: Uint8Array): Files {

@@ -5,20 +5,27 @@
  * The program is built from the commit and not from the files that lie here, and everything else is asked of that program.
  */
 import { execFileSync } from "node:child_process";
-import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { format } from "oxfmt";
-import { allUp, freePorts, plainEnvironment, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
+import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { SHORT_JOURNAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
+import { allUp, freePorts, pairs, plainEnvironment, putAll, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
-import { askAll } from "./answers.ts";
+import { askAll, hasClusterId } from "./answers.ts";
+import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { takenBy, type Commands } from "./flags.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
 import { common, type Seen } from "./seen.ts";
+
+/** A node decides by `performance.now()` whether writes are a burst. Slowed down, it sees one on a busy machine too. */
+const SLOW_TIMER = "--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / 100;";
 
 /** In the order of their making; undone backwards. */
 const undo: (() => unknown)[] = [];
@@ -37,9 +44,10 @@ async function record(commit: string): Promise<void> {
   const program = await asProgram(unpacked);
   await writeJson(join(folder, "flags.json"), commandsOf(program));
   await writeJson(join(folder, "data.json"), {
-    stopped: await recordFolder(program, "SIGTERM", join(folder, "stopped.br")),
-    killed: await recordFolder(program, "SIGKILL", join(folder, "killed.br")),
+    stopped: await recordFolder(program, "stopped", folder),
+    killed: await recordFolder(program, "killed", folder),
   });
+  await recordBurst(program, folder);
   await writeJson(join(folder, "answers.json"), common(await answersOf(program, "one"), await answersOf(program, "two")));
 }
 
@@ -55,7 +63,7 @@ async function checkOut(commit: string): Promise<string> {
 async function checkPrograms(source: string): Promise<void> {
   const programs = await Promise.all(["node-program.ts", "client-program.ts"].map((name) => readFile(join(RELEASED, name), "utf8")));
   const words = new Set(programs.join("\n").match(/\w+/g));
-  const entries = (await readFile(join(source, "package.json"), "utf8")).matchAll(/"default": "\.\/dist\/(.*)\.js"/g);
+  const entries = (await readFile(join(source, "package.json"), "utf8")).matchAll(/"default": "\.\/dist\/(lib\/.*)\.js"/g);
   const texts = await Promise.all(Array.from(entries, ([, entry]) => readFile(join(source, `${entry}.ts`), "utf8")));
   const exported = texts.flatMap((text) => [
     ...Array.from(text.matchAll(/^export (?:type )?\{([^}]*)\}/gm), ([, names = ""]) => names.match(/\w+/g) ?? []).flat(),
@@ -79,21 +87,57 @@ async function bundle(source: string): Promise<Files> {
   ]);
 }
 
-/** What the node answers before it ends this way, while its folder goes into a file. */
-async function recordFolder(program: readonly string[], signal: NodeJS.Signals, to: string): Promise<unknown> {
+async function startOnNewFolder(program: readonly string[]): Promise<{ node: TestNode; folder: string }> {
   const folder = join(await temporary(), "data");
   const [port = 0] = await freePorts(1);
   const node = new TestNode(t, port, { name: "released", folder, program });
   await node.start({ extra: [`--merge=${MERGE}`] });
-  await writeData(node.url, "old");
-  const answers = await readData(node.url);
-  const { keys } = (await node.status())!;
-  await fetch(`${node.url}/v1/kv/old/short?ttl=0.5`, { method: "PUT", body: "gone soon" });
-  if (signal === "SIGTERM") await waitFor("the short value to be swept", async () => (await node.status())?.keys === keys);
-  await node.end(signal);
+  return { node, folder };
+}
+
+async function packFolder(folder: string, to: string): Promise<void> {
   const names = await readdir(folder);
   await writeFile(to, pack(new Map(await Promise.all(names.map(async (name) => [name, await readFile(join(folder, name))] as const)))));
+}
+
+/** Records a data folder, and returns what the node answered about it before it ended. */
+async function recordFolder(program: readonly string[], end: "stopped" | "killed", into: string): Promise<unknown> {
+  const { node, folder } = await startOnNewFolder(program);
+  await writeData(node.url, "old");
+  const written = await writeCollections(node.url, "old");
+  const answers = await readData(node.url);
+  if (end === "stopped") {
+    await writeJson(join(into, "collections.json"), { written, read: await readCollections(node.url, "old") });
+    const files = await temporary();
+    run(program, "backup", join(files, "backup"), `--node=${node.url}`);
+    run(program, "export", `--out=${join(files, "export.jsonl")}`, `--node=${node.url}`);
+    await packFolder(files, join(into, "files.br"));
+  }
+  const { keys } = (await node.status())!;
+  await fetch(`${node.url}/v1/kv/old/short?ttl=0.5`, { method: "PUT", body: "gone soon" });
+  if (end === "stopped") await waitFor("the short value to be swept", async () => (await node.status())?.keys === keys);
+  await node.end(end === "stopped" ? "SIGTERM" : "SIGKILL");
+  await packFolder(folder, join(into, `${end}.br`));
   return answers;
+}
+
+/** Writes until the write-ahead log is longer than format 2 allows, and kills the node. */
+async function recordBurst(program: readonly string[], into: string): Promise<void> {
+  const { node, folder } = await startOnNewFolder([SLOW_TIMER, ...program]);
+  // Many small rows start a burst; a few large ones then fill the log and compress well.
+  const formatOf = async () => (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format;
+  for (let batch = 0; batch < 100 && (await formatOf()) < 3; batch++) await putAll(node, pairs(`${batch}/`, 1_000));
+  for (const pair of pairs("large/", 5, () => "x".repeat(1_000_000))) await putAll(node, [pair]);
+  const { size } = await stat(join(folder, JOURNAL_FILE));
+  if (size <= SHORT_JOURNAL_BYTES) throw new Error("the writes did not start a burst");
+  const { keys, hash } = await node.client.status();
+  await node.end("SIGKILL");
+  await packFolder(folder, join(into, "burst.br"));
+  await writeJson(join(into, "burst.json"), { keys, hash });
+}
+
+function run(program: readonly string[], ...argv: string[]): string {
+  return execFileSync(process.execPath, [...program, ...argv], { cwd: ROOT, env: plainEnvironment(), encoding: "utf8" });
 }
 
 async function answersOf(program: readonly string[], name: string): Promise<Record<string, Seen>> {
@@ -112,16 +156,14 @@ async function answersOf(program: readonly string[], name: string): Promise<Reco
   const peerUrl = `http://localhost:${peer.port}`;
   const paired = await start({ peers: [peerUrl] });
   await allUp([paired]);
+  await waitFor("a cluster id", () => hasClusterId(paired.url));
   return askAll({ alone: alone.url, guarded: guarded.url, paired: paired.url, peer: peerUrl });
 }
 
 function commandsOf(program: readonly string[]): Commands {
-  const ask = (...argv: string[]): string => {
-    return execFileSync(process.execPath, [...program, ...argv], { cwd: ROOT, env: plainEnvironment(), encoding: "utf8" });
-  };
-  const [, list = ""] = /^Commands\n([^]*?)\n\n/m.exec(ask("--help")) ?? [];
+  const [, list = ""] = /^Commands\n([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
   const names = Array.from(list.matchAll(/^ {2}(\w+)/gm), ([, name = ""]) => name);
-  return Object.fromEntries(names.map((name) => [name, takenBy(ask(name, "--help"))]));
+  return Object.fromEntries(names.map((name) => [name, takenBy(run(program, name, "--help"))]));
 }
 
 async function writeJson(path: string, value: unknown): Promise<void> {

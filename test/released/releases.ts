@@ -1,13 +1,20 @@
 /**
- * What is kept of each released version, in a folder named after its commit, made by `npm run release:record` (record.ts):
+ * What is recorded of each release, in a folder named after its commit, by `npm run release:record` (record.ts):
  *
- *   program.br   the program itself in one file, so that it can run beside today's
- *   answers.json what it answered to each kind of request (answers.ts)
- *   data.json    what it answered about its data, of which these are the folders:
- *   stopped.br     after an orderly end
- *   killed.br      after SIGKILL
+ *   program.br        the program in one file, so that it can run beside today's
+ *   flags.json        its commands and flags (flags.ts)
+ *   answers.json      its answer to each kind of HTTP request (answers.ts)
+ *   data.json         what it answered about the data in these two folders (data.ts):
+ *   stopped.br          after a clean stop
+ *   killed.br           after SIGKILL
+ *
+ * Since 0.2.0 also:
+ *
+ *   collections.json  its replies to Redis commands on hashes, sets and counters (collections.ts); the folders hold those keys too
+ *   files.br          a backup and an export of the data in stopped.br
+ *   burst.br          a folder in storage format 3, left by SIGKILL during a burst of writes; burst.json has its key count and hash
  */
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
 import { temporaryFolder, type Teardown } from "../e2e/support.ts";
@@ -21,6 +28,11 @@ export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes
   .filter((entry) => entry.isDirectory())
   .map((entry) => entry.name)
   .sort();
+
+/** The releases for which this file was recorded. */
+export function releasesWith(name: string): readonly string[] {
+  return releases.filter((commit) => existsSync(join(RELEASED, commit, name)));
+}
 
 export function readRecorded<T>(commit: string, name: string): T {
   return JSON.parse(readFileSync(join(RELEASED, commit, name), "utf8")) as T;

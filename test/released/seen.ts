@@ -34,7 +34,7 @@ export function bodyOf(path: string, body: unknown, isWorded = true): unknown {
   if (path === "/openapi.json") return operationsIn(body);
   if (path === "/docs") return "<string>";
   // Counts and states of one moment.
-  if (path === "/status") return typesIn(body);
+  if (["/status", "/v1/members", "/v1/cluster"].includes(path)) return typesIn(body);
   return typedMembers(body, isWorded && WORDED_PATHS.test(path));
 }
 

@@ -1,0 +1,76 @@
+/** What releases since 0.2.0 left behind still works: hashes and sets, a folder in storage format 3, backups and exports. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { readMerge } from "../../cmd/cli/settings.ts";
+import { importCommand } from "../../cmd/commands/files/import.ts";
+import { restore } from "../../cmd/commands/restore.ts";
+import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { startTestNode } from "../support/nodes.ts";
+import { readCollections, writeCollections, type Replies } from "./collections.ts";
+import { MERGE, readData, type DataSeen } from "./data.ts";
+import { unmeant } from "./intended-changes.ts";
+import { readRecorded, releasesWith, unpacked } from "./releases.ts";
+import { losses } from "./seen.ts";
+
+async function start(t: ExecutionContext, folder?: string) {
+  const node = await startTestNode(t, { folder, merge: readMerge("merge", MERGE), name: "released" });
+  await node.ready;
+  return node;
+}
+
+const collectionsOf = (release: string) => readRecorded<{ written: Replies; read: Replies }>(release, "collections.json");
+const dataOf = (release: string) => readRecorded<{ stopped: DataSeen }>(release, "data.json").stopped;
+
+test("Redis commands on hashes, sets and counters get the replies that they got from each release", async (t) => {
+  const { url } = await start(t);
+  const today = { written: await writeCollections(url, "old"), read: await readCollections(url, "old") };
+  const lost = releasesWith("collections.json").flatMap((release) => losses(collectionsOf(release), today, "redis"));
+  t.deepEqual(unmeant(lost, "redis"), []);
+});
+
+for (const release of releasesWith("collections.json")) {
+  for (const end of ["stopped", "killed"]) {
+    test(`${release}, ${end}: its hashes, sets and counters read the same, and change like new ones`, async (t) => {
+      const [old, fresh] = [await start(t, await unpacked(t, release, `${end}.br`)), await start(t)];
+      t.deepEqual(await readCollections(old.url, "old"), collectionsOf(release).read);
+      await writeCollections(fresh.url, "old");
+      t.deepEqual(await writeCollections(old.url, "new", "old"), await writeCollections(fresh.url, "new", "old"));
+      t.deepEqual(await readCollections(old.url, "old"), await readCollections(fresh.url, "old"));
+    });
+  }
+}
+
+for (const release of releasesWith("burst.br")) {
+  test(`${release}: a folder in storage format 3 opens with every acknowledged write`, async (t) => {
+    const folder = await unpacked(t, release, "burst.br");
+    t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 3 });
+    const { keys, hash } = (await start(t, folder)).kv.status();
+    t.deepEqual({ keys, hash }, readRecorded(release, "burst.json"));
+  });
+}
+
+for (const release of releasesWith("files.br")) {
+  test(`${release}: its backup restores into a folder with the same data`, async (t) => {
+    const folder = join(await temporaryFolder(t), "data");
+    const backup = join(await unpacked(t, release, "files.br"), "backup");
+    t.like(await runCommand(restore, [backup, `--data=${folder}`]), { exitCode: 0 });
+    const { url } = await start(t, folder);
+    t.deepEqual(await readData(url), dataOf(release));
+    t.deepEqual(await readCollections(url, "old"), collectionsOf(release).read);
+  });
+
+  test(`${release}: its export imports with the same keys and values`, async (t) => {
+    const { url } = await start(t);
+    const file = join(await unpacked(t, release, "files.br"), "export.jsonl");
+    t.like(await runCommand(importCommand, [file, `--node=${url}`]), { exitCode: 0 });
+    // An import makes new writes, so dots, times and the hash differ.
+    const [today, recorded] = [await readData(url), dataOf(release)];
+    // Expiring fields have no fixed order; `readCollections` compares them.
+    const linesOf = ({ store }: DataSeen) => store.filter((line) => !line.includes('"old:fields"'));
+    t.deepEqual([today.keys, linesOf(today)], [recorded.keys, linesOf(recorded)]);
+    t.deepEqual(await readCollections(url, "old"), collectionsOf(release).read);
+  });
+}

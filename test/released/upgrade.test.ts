@@ -1,0 +1,86 @@
+/** A cluster that a release formed is upgraded one node at a time, under writes, and stays one cluster. */
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { NodeHere } from "../e2e/in-process-node.ts";
+import { freePorts, putAll, sameData, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { readCollections, writeCollections } from "./collections.ts";
+import { releasedProgram, releases, releasesWith } from "./releases.ts";
+
+/** The flags of each node, from the addresses of all. */
+type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
+
+const LISTED: Layout = (urls) => urls.map(() => ({ peers: urls }));
+const SEEDED: Layout = ([seed]) => [{}, { peers: [seed!] }, { peers: [seed!] }];
+const JOINED: Layout = ([seed]) => [{}, { extra: [`--join=${seed}`] }, { extra: [`--join=${seed}`] }];
+const PARTLY_NAMED: Layout = ([seed]) => [
+  { extra: ["--cluster=shop"] },
+  { extra: [`--join=${seed}`, "--cluster=shop"] },
+  { extra: [`--join=${seed}`] },
+];
+
+const allMet = (nodes: readonly TestNode[]) =>
+  waitFor(
+    "every node to see the two others",
+    async () => {
+      const statuses = await Promise.all(nodes.map((node) => node.status()));
+      return statuses.every((status) => status?.peers.filter((peer) => peer.status === "alive").length === nodes.length - 1);
+    },
+    { nodes },
+  );
+
+async function formCluster(t: ExecutionContext, release: string, layout: Layout) {
+  const [program, home, ports] = await Promise.all([releasedProgram(t, release), temporaryFolder(t), freePorts(3)]);
+  const flags = layout(ports.map((port) => `http://localhost:${port}`));
+  const optionsOf = (i: number) => ({ name: `node${i}`, folder: join(home, `node${i}`), peers: flags[i]!.peers ?? [] });
+  const nodes = ports.map((port, i) => new TestNode(t, port, { ...optionsOf(i), program }));
+  await Promise.all(nodes.map((node, i) => node.start(flags[i])));
+  await putAll(nodes[0]!, [{ key: "before", value: 1 }]);
+  await sameData(nodes, 1);
+  const upgrade = async (i: number): Promise<void> => {
+    await nodes[i]!.end("SIGTERM");
+    nodes[i] = await new NodeHere(t, ports[i]!, optionsOf(i)).start(flags[i]);
+  };
+  return { nodes, upgrade, home };
+}
+
+/** Releases with `--join`, cluster ids and the Redis protocol. */
+const sinceSecond = releasesWith("collections.json");
+
+for (const release of releases) {
+  const layouts = sinceSecond.includes(release) ? { LISTED, JOINED, PARTLY_NAMED } : { LISTED, SEEDED };
+  for (const [name, layout] of Object.entries(layouts)) {
+    test.serial(`${release}: a rolling upgrade keeps the cluster together (${name})`, async (t) => {
+      const { nodes, upgrade } = await formCluster(t, release, layout);
+      let keys = 1;
+      for (const i of [1, 0, 2]) {
+        await upgrade(i);
+        for (const node of nodes) await putAll(node, [{ key: `key${keys++}`, value: node.name }]);
+        await sameData(nodes, keys);
+      }
+      await allMet(nodes);
+      t.deepEqual(
+        nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("exchange nothing"))),
+        [],
+      );
+    });
+  }
+}
+
+for (const release of sinceSecond) {
+  test.serial(`${release} and today: both change each other's hashes, sets and counters`, async (t) => {
+    const { nodes, upgrade } = await formCluster(t, release, LISTED);
+    await upgrade(1);
+    const [old, today] = nodes as [TestNode, TestNode];
+    const alone = await new NodeHere(t, (await freePorts(1))[0]!, {}).start();
+    for (const [node, mark, before] of [
+      [old, "a", undefined],
+      [today, "b", "a"],
+      [old, "c", "b"],
+    ] as const) {
+      t.deepEqual(await writeCollections(node.url, mark, before), await writeCollections(alone.url, mark, before));
+      await sameHash(nodes);
+    }
+    for (const node of [old, today])
+      for (const mark of ["a", "b", "c"]) t.deepEqual(await readCollections(node.url, mark), await readCollections(alone.url, mark));
+  });
+}
