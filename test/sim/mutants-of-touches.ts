@@ -5,7 +5,7 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
     name: "a touch that crossed a deletion brings the value back",
     file: "lib/core/store/touches.ts",
-    find: "return touches === undefined ? outcome : resolve(outcome, touches, here, nowMs);",
+    find: "return resolve(outcome, touches ?? { copies: [], outlived: [] }, here, nowMs);",
     replace: "return outcome;",
     from: 169,
   },

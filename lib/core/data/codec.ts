@@ -11,6 +11,7 @@ import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { NO_SIBLINGS, type Sibling, type Siblings } from "./entry.ts";
 import { nameWithTouch, touchIn } from "./touched.ts";
+import { nameWithTtlVersion, ttlVersionIn } from "./ttl-version.ts";
 
 export { ByteReader, ByteWriter, malformed };
 
@@ -100,12 +101,18 @@ export function encodeSiblings(siblings: Siblings): Buffer {
     recordWriter.uint48(sibling.stamp.ms);
     recordWriter.varint(sibling.stamp.tick);
     recordWriter.varint(sibling.expiresAtMs);
-    recordWriter.text(sibling.touched === undefined ? sibling.writer : nameWithTouch(sibling.writer, sibling.touched));
+    recordWriter.text(storedName(sibling));
     recordWriter.text(sibling.contentType);
     recordWriter.fixedChars(sibling.digest);
     recordWriter.bytes(sibling.value);
   }
   return recordWriter.copy();
+}
+
+/** The writer's name, followed by the metadata that older versions preserve as a part of it. */
+export function storedName({ writer, ttlVersion, touched }: Sibling): string {
+  const name = nameWithTtlVersion(writer, ttlVersion);
+  return touched === undefined ? name : nameWithTouch(name, touched);
 }
 
 /** The siblings' values are views of `record`. Throws `malformed`. */
@@ -146,14 +153,14 @@ export function singleSibling(record: Uint8Array): SingleSibling | undefined {
 }
 
 /**
- * Where the media type stands, with its length first, in a stored record that holds one value, which never expires and has short names; -1 for any other.
+ * Where the media type stands, with its length first, in a stored record that holds one value, which never expires and has short names without metadata; -1 for any other.
  * It checks nothing: the record is one that this node has taken.
  */
 export function lastingTypeAt(record: Uint8Array): number {
   const expiryAt = afterVarint(record, TICK_AT);
   if (record[0] !== 1 || record[expiryAt] !== 0 || record[expiryAt + 1]! >= 0x80) return -1;
   const typeAt = expiryAt + 2 + record[expiryAt + 1]!;
-  return record[typeAt]! < 0x80 ? typeAt : -1;
+  return record[typeAt]! < 0x80 && record[typeAt - 1] !== CLOSING_BRACKET ? typeAt : -1;
 }
 
 /** Where the hash of such a record begins. */
@@ -181,6 +188,8 @@ function afterVarint(record: Uint8Array, at: number): number {
   return at + 1;
 }
 
+const CLOSING_BRACKET = 0x29;
+
 /** In a record with one value: behind the count and the dot stand the six bytes of the stamp's milliseconds, then its tick. */
 export const STAMP_AT = 1 + 12;
 export const TICK_AT = STAMP_AT + 6;
@@ -189,7 +198,7 @@ export const DIGEST_BYTES = 16;
 type Head = Omit<Sibling, "digest" | "value">;
 
 function readSibling(reader: ByteReader): Sibling {
-  const { dot, stamp, expiresAtMs, writer, contentType, touched } = readHead(reader);
+  const { dot, stamp, expiresAtMs, writer, contentType, touched, ttlVersion } = readHead(reader);
   const sibling = {
     dot,
     stamp,
@@ -199,7 +208,8 @@ function readSibling(reader: ByteReader): Sibling {
     digest: reader.fixedChars(DIGEST_BYTES),
     value: reader.bytes(reader.left),
   };
-  return touched === undefined ? sibling : { ...sibling, touched };
+  if (touched === undefined && ttlVersion === undefined) return sibling;
+  return { ...sibling, ...(touched && { touched }), ...(ttlVersion !== undefined && { ttlVersion }) };
 }
 
 function readHead(reader: ByteReader): Head {
@@ -209,7 +219,9 @@ function readHead(reader: ByteReader): Head {
   const name = reader.text(NAME_BYTES_MAX);
   const contentType = reader.text(NAME_BYTES_MAX);
   const touch = touchIn(name);
-  return { dot, stamp, expiresAtMs, writer: touch?.writer ?? name, contentType, touched: touch?.touched };
+  const versioned = ttlVersionIn(touch?.writer ?? name);
+  const writer = versioned?.writer ?? touch?.writer ?? name;
+  return { dot, stamp, expiresAtMs, writer, contentType, touched: touch?.touched, ttlVersion: versioned?.ttlVersion };
 }
 
 const recordWriter = new ByteWriter();

@@ -30,6 +30,8 @@ export interface Sibling {
   readonly digest: string;
   /** Set if the value was touched. */
   readonly touched?: Touched | undefined;
+  /** Set if the version of its TTL does not follow from the other fields (ttl-version.ts). */
+  readonly ttlVersion?: number | undefined;
 }
 
 /** Sorted by dot, each dot once. */

@@ -5,11 +5,11 @@
  * Its media type tells the form. So every node shows it in the same way, even one that was started with other policies.
  */
 import { includesDot, type Dot } from "../data/dot.ts";
-import { dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
+import { dotsOf, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { parsedLately } from "../data/parse-cache.ts";
 import type { Stamp } from "../data/time.ts";
-import { addShare, decodeShares, encodeShares, foundNumber, integerOf, joinShares, totalOf, type Shares } from "./counter.ts";
-import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
+import { addToCounter, counterFrom, decodeCounter, EMPTY_COUNTER, encodeCounter, integerOf, joinCounters, setCounter, totalOf, writesIn, type Counter } from "./counter.ts";
+import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { heldDots, saysMoreThanHeld, seenList } from "../data/token.ts";
 import {
@@ -79,38 +79,47 @@ const UNION = storedParts("union", "a JSON array", {
   write: (parts) => `[${parts.map(({ value }) => value).join(",")}]`,
 });
 
-const COUNTER_TYPE = CONTENT_TYPE_PREFIX + "counter";
+export const COUNTER_TYPE = CONTENT_TYPE_PREFIX + "counter";
 
-/** A number to which increments add up. To write a number is to add its difference from what is there. */
+/** A number to which increments add up (counter.ts). */
 const COUNTER: StoredForm = {
   contentType: COUNTER_TYPE,
   needs: "a whole number",
   takes: (json) => integerOf(json) !== undefined,
   show(siblings) {
-    const shares = sharesOf(siblings);
-    const total = shares && totalOf(shares);
+    const counter = counterOf(siblings);
+    const total = counter && totalOf(counter);
     return total && (isCountable(total) ? textOfDecimal(total) : "null");
   },
   convert(sibling) {
-    const shares = readShares(sibling);
-    return shares && { contentType: COUNTER_TYPE, value: bytesOf(encodeShares(shares)) };
+    const counter = readCounter(sibling);
+    return counter && storeCounter(counter);
   },
   write(write) {
-    const total = totalOf(sharesOf(write.held) ?? NO_SHARES);
-    const lacking = addDecimals(decimalOf(String(integerOf(textOf(write).trim())))!, negative(total));
-    return increment(write.held, write.dot, textOfDecimal(lacking));
+    const value = fractionIn(write) ?? decimalOf(String(integerOf(textOf(write).trim())))!;
+    return storeCounter(setCounter(joinCounters(write.held.flatMap((sibling) => readCounter(sibling) ?? [])), write.stamp, value));
   },
 };
 
+function storeCounter(counter: Counter): Stored {
+  return { contentType: COUNTER_TYPE, value: bytesOf(encodeCounter(counter)) };
+}
+
+/** A number with a fraction that a counter would show with the same digits; undefined for any other value. */
+export function fractionIn(value: Stored): Decimal | undefined {
+  const number = plainNumberIn(value);
+  return number !== undefined && number.places > 0 && isCountable(number) && textOfDecimal(number) === textOf(value) ? number : undefined;
+}
+
 /** What is stored when a client adds to what is held. `by`: a safe integer, or a decimal as its text. */
 export function increment(held: Siblings, dot: Dot, by: number | string): Stored {
-  return { contentType: COUNTER_TYPE, value: bytesOf(encodeShares(addShare(sharesOf(held) ?? NO_SHARES, dot, decimalOf(String(by))!))) };
+  return storeCounter(addToCounter(counterOf(held) ?? EMPTY_COUNTER, dot, decimalOf(String(by))!));
 }
 
 /** Why what is held cannot be incremented by this much; undefined when it can. A whole number is added to whole ones alone. */
 export function incrementProblem(held: Siblings, by: number | string): string | undefined {
-  const shares = sharesOf(held);
-  const total = shares && totalOf(shares);
+  const counter = counterOf(held);
+  const total = counter && totalOf(counter);
   const isWhole = typeof by === "number";
   if (total === undefined || (isWhole && total.places > 0))
     return `the key holds something else than ${isWhole ? "a whole number" : "a number"}`;
@@ -173,24 +182,30 @@ export function textOf({ value }: Pick<Stored, "value">): string {
   return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8");
 }
 
-const NO_SHARES: Shares = new Map();
-
 const NUMBER_BYTES_MAX = 100;
 
-function sharesOf(siblings: Siblings): Shares | undefined {
-  const all = siblings.map(readShares);
-  return all.includes(undefined) ? undefined : joinShares(all as Shares[]);
+/** Undefined if one of the siblings is not a number. */
+function counterOf(siblings: Siblings): Counter | undefined {
+  const counters = siblings.map(readCounter);
+  if (counters.includes(undefined)) return undefined;
+  // Of several plain numbers, counting starts from the one that readers were shown, also when their timestamps are equal.
+  const shown = latestOf(siblings.filter((sibling) => !isStored(sibling)), 0);
+  const isHidden = (sibling: Sibling): boolean => sibling !== shown && !isStored(sibling);
+  return joinCounters((counters as Counter[]).map((counter, i) => (isHidden(siblings[i]!) ? { ...counter, base: undefined } : counter)));
 }
 
-function readShares(sibling: Sibling): Shares | undefined {
-  if (sibling.contentType === COUNTER_TYPE) return decodeShares(textOf(sibling));
-  if (sibling.value.length > NUMBER_BYTES_MAX) return undefined;
-  const text = textOf(sibling);
-  // What clients of Redis have written with a fraction is a text, which has no space around it.
-  const isText = sibling.contentType.startsWith("text/plain");
-  const number = sibling.contentType === "" ? decimalOf(text.trim()) : isText ? decimalOf(text) : undefined;
+function readCounter(sibling: Sibling): Counter | undefined {
+  if (sibling.contentType === COUNTER_TYPE) return decodeCounter(textOf(sibling));
+  const number = plainNumberIn(sibling);
   // Two nodes may have touched it: it is one number all the same.
-  return number === undefined ? undefined : foundNumber(sibling.touched?.original ?? sibling.dot, number);
+  return number && counterFrom(sibling.touched?.original ?? sibling.dot, sibling.stamp, number);
+}
+
+export function plainNumberIn(value: Stored): Decimal | undefined {
+  if (value.value.length > NUMBER_BYTES_MAX) return undefined;
+  if (value.contentType === "") return decimalOf(textOf(value).trim());
+  // Redis clients write a number with a fraction as text.
+  return value.contentType.startsWith("text/plain") ? decimalOf(textOf(value)) : undefined;
 }
 
 interface StoredPartsForm extends StoredForm {
@@ -265,14 +280,14 @@ export const FORMS: { readonly [name in PolicyName]?: StoredForm } = { fields: F
 
 const STORED_NAMES = ["fields", "union", "counter"] as const satisfies readonly PolicyName[];
 
-export function isStored(sibling: Sibling): boolean {
+export function isStored(sibling: Pick<Sibling, "contentType">): boolean {
   return policyOf(sibling) !== undefined;
 }
 
 /** Asked several times for each read and each write. */
 const NAME_BY_TYPE: ReadonlyMap<string, PolicyName> = new Map(STORED_NAMES.map((name) => [FORMS[name]!.contentType, name]));
 
-export function policyOf({ contentType }: Sibling): PolicyName | undefined {
+export function policyOf({ contentType }: Pick<Sibling, "contentType">): PolicyName | undefined {
   return contentType === "" ? undefined : NAME_BY_TYPE.get(contentType);
 }
 
@@ -291,11 +306,11 @@ export function policyHeld(siblings: Siblings): PolicyName | undefined {
  */
 export function seenOf(sibling: Sibling): string[] | undefined {
   if (policyOf(sibling) === undefined) return undefined;
+  if (sibling.contentType === COUNTER_TYPE) return writesIn(readCounter(sibling) ?? EMPTY_COUNTER).sort();
   const checked = validateJson(textOf(sibling));
   const members = checked.ok ? membersOf(checked.text) : undefined;
-  const counters = membersOf(members?.get("seen") ?? members?.get("shares") ?? "{}") ?? [];
-  // A share that is named by a dot says by its name what it is of.
-  return [...counters].map(([name, counter]) => (name.includes(":") ? name : `${name}:${/\d+/.exec(counter)?.[0] ?? "?"}`)).sort();
+  const counters = membersOf(members?.get("seen") ?? "{}") ?? [];
+  return [...counters].map(([name, counter]) => `${name}:${counter}`).sort();
 }
 
 /** What a reader of these values has seen (token.ts): of one that was touched also its original, of one that merges by its parts whose parts it holds. */

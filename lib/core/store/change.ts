@@ -14,6 +14,10 @@ export interface LocalWrite {
   readonly value: Uint8Array;
   /** 0 when it never expires. */
   readonly expiresAtMs: number;
+  /** The expiry that the client read and wants to leave alone. If the key has it, the key's TTL is kept and `expiresAtMs` is ignored. */
+  readonly keptExpiryMs?: number | undefined;
+  /** For a touch that aligns concurrent values: the version of the TTL that has won (data/ttl-version.ts). */
+  readonly ttlVersion?: number | undefined;
   /** The writes that the client has seen (from its token). Without it: what the key holds now. */
   readonly observed?: readonly Dot[] | undefined;
   /** Instead of a value: this is added to the number that the key holds. A decimal as its text. */

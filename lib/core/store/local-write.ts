@@ -21,7 +21,9 @@ import {
   takesUpAll,
   type Stored,
 } from "../policy/policy.ts";
-import { policyHeld } from "../policy/stored.ts";
+import { NAME_BYTES_MAX, storedName } from "../data/codec.ts";
+import { ttlFrom, ttlOf, winningTtl } from "../data/ttl-version.ts";
+import { fractionIn, isStored, plainNumberIn, policyHeld } from "../policy/stored.ts";
 import type { Policies, PolicyName } from "../policy/names.ts";
 import { checkMergingRoom, checkRoom } from "./capacity.ts";
 import { allSeenDots } from "../data/token.ts";
@@ -53,26 +55,49 @@ function expiryOf({ before, input }: PlannedWrite, replaced: readonly Dot[]): nu
   const { observed, expiresAtMs } = input;
   if (observed === undefined || expiresAtMs === 0 || input.isStored === true) return expiresAtMs;
   const unseen = before.filter(({ dot }) => !includesDot(observed, dot));
-  const holding = unseen.filter(({ dot, touched }) => touched !== undefined || includesDot(replaced, dot));
+  // TTL version 0 means that no client has asked for the value to last.
+  const holding = unseen.filter((one) => (one.touched !== undefined || includesDot(replaced, one.dot)) && ttlOf(one).version > 0);
   return holding.reduce((latest, sibling) => laterExpiry(latest, sibling.expiresAtMs), expiresAtMs);
 }
 
-/**
- * For an increment that sets no time: the number expires when it would have anyway. A counter for "five attempts a minute" must not live longer with
- * each attempt.
- */
-function heldExpiry({ before, nowMs }: PlannedWrite): number {
-  const [first, ...others] = unexpired(before, nowMs).map(({ expiresAtMs }) => expiresAtMs);
-  return first === undefined ? 0 : others.reduce(laterExpiry, first);
+/** The new value with its expiry and the version of that (data/ttl-version.ts). */
+export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], written: Sibling): Sibling {
+  const { input } = planned;
+  const held = unexpired(planned.before, planned.nowMs);
+  const current = winningTtl(held);
+  if (keepsTtl(input, held)) {
+    const kept = { ...written, expiresAtMs: current.expiresAtMs };
+    // On a plain value the version also marks that the TTL was copied, so that a concurrent change of it applies (touches.ts).
+    return isStored(kept) ? withTtlVersion(kept, current.version) : markTtlVersion(kept, current.version);
+  }
+  if (input.touches !== undefined) {
+    const copy = asCopy(written, input.touches);
+    const { version } = ttlFrom(input.ttlVersion ?? Math.max(current.version, 1), written.expiresAtMs);
+    return input.touches.some(({ ttlVersion }) => ttlVersion !== undefined) ? markTtlVersion(copy, version) : withTtlVersion(copy, version);
+  }
+  const expiresAtMs = expiryOf(planned, replaced);
+  const sibling = expiresAtMs === written.expiresAtMs ? written : asTouched({ ...written, expiresAtMs });
+  // A plain value replaces its predecessors whole. Only a number can still be merged, with a concurrent increment.
+  const needsVersion = isStored(sibling) ? held.length > 0 : current.version > 0 && plainNumberIn(sibling) !== undefined;
+  // A write without a TTL outranks a concurrent EXPIRE, so it skips the version which that would take.
+  return needsVersion ? withTtlVersion(sibling, ttlFrom(current.version + (expiresAtMs === 0 ? 1 : 0), expiresAtMs).version) : sibling;
 }
 
-/** The new value, with the time at which it expires. */
-export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], written: Sibling): Sibling {
-  const { touches, observed } = planned.input;
-  if (touches !== undefined) return asCopy(written, touches);
-  if (isIncrement(planned.input) && written.expiresAtMs === 0) return { ...written, expiresAtMs: heldExpiry(planned) };
-  const expiresAtMs = observed === undefined ? written.expiresAtMs : expiryOf(planned, replaced);
-  return expiresAtMs === written.expiresAtMs ? written : asTouched({ ...written, expiresAtMs });
+/** An increment without a TTL keeps the deadline: a limit of five attempts a minute must not last longer with each attempt. */
+function keepsTtl(input: LocalWrite, held: Siblings): boolean {
+  if (isIncrement(input)) return input.expiresAtMs === 0;
+  const { keptExpiryMs } = input;
+  return keptExpiryMs !== undefined && (held.length === 0 ? keptExpiryMs === 0 : held.some((one) => one.expiresAtMs === keptExpiryMs));
+}
+
+/** Stores the version only if it does not follow from the value. */
+function withTtlVersion(sibling: Sibling, version: number): Sibling {
+  return ttlOf(sibling).version === version ? sibling : markTtlVersion(sibling, version);
+}
+
+function markTtlVersion(sibling: Sibling, ttlVersion: number): Sibling {
+  const marked = { ...sibling, ttlVersion };
+  return Buffer.byteLength(storedName(marked)) > NAME_BYTES_MAX ? sibling : marked;
 }
 
 /** What is stored for the write. `dot` and `stamp` are its name and time. */
@@ -117,6 +142,7 @@ function mergingPolicy({ policies, key, before, input, nowMs }: PlannedWrite): P
   const held = unexpired(before, nowMs);
   // A counter stays one, whatever policies this node was started with, and so do values that merge by their parts.
   const policy = takesUpAll(configured) ? configured : (input.parts ?? policyHeld(held));
+  if (policy === "counter" && fractionIn(input) !== undefined) return policy;
   return policy === undefined || policyProblem(policy, input) !== undefined ? undefined : policy;
 }
 

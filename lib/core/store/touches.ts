@@ -8,6 +8,9 @@
  *   it was replaced    the new value stays, and gets the longer of the two times; the copy goes
  *   it has expired     the copy stays: it was touched in time, at another node
  *
+ * Concurrent values that are shown merged, or whose writes left the TTL alone, must expire together. When a merge leaves them with
+ * different deadlines, each is touched to the one that wins (data/ttl-version.ts).
+ *
  * These changes are made as ordinary writes and deletions, so that all nodes end with the same, also those of the first release. If the
  * key holds something newer, only the node that made the newer write or the deletion does this; otherwise each node would make a copy of
  * its own.
@@ -18,8 +21,9 @@ import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, deletedAt, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { show, takesUpAll } from "../policy/policy.ts";
-import { mergesByParts, policyOf } from "../policy/stored.ts";
+import { canMerge, show, takesUpAll } from "../policy/policy.ts";
+import { mergesByParts, policyHeld, policyOf } from "../policy/stored.ts";
+import { winningTtl } from "../data/ttl-version.ts";
 import type { Policies } from "../policy/names.ts";
 import type { RecentRemovals, Written } from "./removals.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
@@ -71,14 +75,19 @@ function isOutlived(key: EntryKey, copy: Sibling, before: Siblings, here: Touche
   if (!here.context.has(original) || before.some((sibling) => sameDot(originalOf(sibling), original))) return false;
   if (expiringSince === undefined || !here.context.has(expiringSince)) return true;
   if (here.touches.earlyDeletions.has(key, copy.stamp)) return true;
-  // Something newer has replaced the original, and may be gone as well.
-  const isLater = (written: Written | undefined): boolean => written !== undefined && compareStamps(written.stamp, copy.stamp) > 0;
+  // A value that merges with the copy, such as an increment, has not replaced it. Nor has another copy of the same write.
+  const replaces = (written: Written | undefined): boolean => {
+    const policy = written && policyOf(written);
+    return !isSameWrite(written, copy) && (policy === undefined || !canMerge(policy, copy));
+  };
   const removals = here.recentRemovals.of(key);
-  if (before.some(isLater) || removals.some(({ written }) => isLater(written))) return true;
+  const values = [...before.map((written) => ({ dot: written.dot, written })), ...removals].filter(({ written }) => replaces(written));
+  // Something newer has replaced the original, and may be gone as well.
+  if (values.some(({ written }) => written !== undefined && compareStamps(written.stamp, copy.stamp) > 0)) return true;
   // If a clock was wrong, the newer value need not look newer. It was replaced, and has not just expired, if one of the writes that removed it was a
   // value.
-  const values = [...before, ...removals].map(({ dot }) => dot);
-  return removals.some(({ written, by }) => isSameWrite(written, copy) && by.some((dot) => includesDot(values, dot)));
+  const dots = values.map(({ dot }) => dot);
+  return removals.some(({ written, by }) => isSameWrite(written, copy) && by.some((dot) => includesDot(dots, dot)));
 }
 
 /** A copy keeps the time and the writer of its write. */
@@ -95,24 +104,31 @@ export function resolveTouches(
 ): MergeOutcome {
   const { key, before, after } = outcome;
   if (after.length === 0) here.touches.earlyDeletions.onDeleted(key, before, nowMs);
-  return touches === undefined ? outcome : resolve(outcome, touches, here, nowMs);
+  if (touches === undefined && after.every(({ expiresAtMs }) => expiresAtMs === after[0]!.expiresAtMs)) return outcome;
+  return resolve(outcome, touches ?? { copies: [], outlived: [] }, here, nowMs);
 }
 
 function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, here: TouchedStore, nowMs: number): MergeOutcome {
   const { key, before, after } = outcome;
-  const gone = outlived.map(({ dot }) => dot);
-  const others = after.filter((sibling) => !includesDot(gone, sibling.dot) && !isExpired(sibling, nowMs));
-  if (isLeftToWriter(key, others, outlived, here)) return outcome;
-  if (others.length > 0 && outlived.length > 0 && addsParts(key, others, outlived, here.policies)) return outcome;
+  const live = after.filter((sibling) => !isExpired(sibling, nowMs));
+  const others = live.filter((sibling) => !outlived.includes(sibling));
+  const keepsCopies = others.length > 0 && outlived.length > 0 && addsParts(key, others, outlived, here.policies);
+  const resolvesCopies = copies.length > 0 && !keepsCopies && !isLeftToWriter(key, others, outlived, here);
+  const touchedMs = copies.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
+  const winner = winningTtl(live);
+  // Only the nodes that wrote these values align their deadlines: every node that did so would add a copy of its own.
+  const isParty = resolvesCopies || live.some(({ writer, touched }) => (touched?.by ?? writer) === here.options.name);
   const changes: Change[] = [];
-  const expiresAtMs = copies.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
-  let left = gone;
-  for (const touches of byOriginal(others)) {
+  let left = resolvesCopies ? dotsOf(outlived) : [];
+  for (const touches of byOriginal(keepsCopies ? live : others)) {
     const heldMs = touches.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
-    if (laterExpiry(heldMs, expiresAtMs) === heldMs) continue;
+    const isShared = touches.some((sibling) => sharesTtl(sibling, live));
+    const expiresAtMs = isShared ? winner.expiresAtMs : laterExpiry(heldMs, touchedMs);
+    if (expiresAtMs === heldMs || !(isShared ? isParty : resolvesCopies)) continue;
     const [{ contentType, value }] = touches as readonly [Sibling];
-    const observed = [...touches.map(({ dot }) => dot), ...left];
-    changes.push(here.put(key, { contentType, value, expiresAtMs, observed, isStored: true, touches }, nowMs));
+    const observed = [...dotsOf(touches), ...left];
+    const ttlVersion = isShared ? winner.version : undefined;
+    changes.push(here.put(key, { contentType, value, expiresAtMs, ttlVersion, observed, isStored: true, touches }, nowMs));
     left = [];
   }
   const removed = left.length === 0 ? undefined : here.remove(key, left, nowMs);
@@ -120,6 +136,12 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
   here.touches.unsent.push(...changes);
   const now = changes.at(-1)?.after ?? after;
   return { ...outcome, after: sameSiblings(before, now) ? before : now };
+}
+
+/** Whether the value follows the key's TTL instead of having one of its own. */
+function sharesTtl(sibling: Sibling, live: Siblings): boolean {
+  const policy = policyHeld(live);
+  return sibling.ttlVersion !== undefined || policyOf(sibling) !== undefined || (policy !== undefined && canMerge(policy, sibling));
 }
 
 /** Whether another node is to do it: the one that wrote what the key holds besides. */
