@@ -234,12 +234,12 @@ export function createKv(deps: KvDeps): NodeKv {
       throw new ConcordError("invalid", `a content type has ${NAME_BYTES_MAX} bytes at most`);
     // What a peer of the base protocol holds is taken as it is; a client is told.
     const policy = operation.beside === true ? "latest" : policies.of(key);
-    const { value, parts, writtenMs } = operation;
+    const { value, parts, writtenMs, keptExpiryMs } = operation;
     const problem = policyProblem(policy, { contentType, value }) ?? (parts && policyProblem(parts, { contentType, value }));
     if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
     const expiries = operation.partTtlsMs && new Map([...operation.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
     const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
-    return { key, write: { contentType, value, expiresAtMs, observed, parts, expiries, writtenMs }, condition };
+    return { key, write: { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, expiries, writtenMs }, condition };
   }
 }
 

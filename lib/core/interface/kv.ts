@@ -53,6 +53,11 @@ export interface KvOperation {
   readonly beside?: boolean | undefined;
   /** Milliseconds from now until the value is gone. */
   readonly ttlMs?: number | undefined;
+  /**
+   * With a value: the `expiresAtMs` that was read and is to be left alone. If the key still has it, `ttlMs` is ignored, and a concurrent
+   * change of the TTL on another node applies to this value too.
+   */
+  readonly keptExpiryMs?: number | undefined;
   /** When the value was written, if that was elsewhere and earlier. It decides which one is shown of values that did not know of each other. */
   readonly writtenMs?: number | undefined;
   /** Instead of a value or a deletion: what the key holds stays, and expires after `ttlMs`, or never without. */

@@ -58,7 +58,29 @@ export function joinParts(states: readonly Parts[]): Part[] {
       if (states.every((state, i) => holding[i]!.has(id) || !hasSeen(state, part.dot))) joined.set(id, part);
     }
   }
-  return [...joined.values()];
+  const parts = [...joined.values()];
+  return [...parts, ...sharesBehindValues(states, holding, parts)];
+}
+
+/**
+ * A number that was set is stored as its difference from the shares. If a concurrent write removed those shares without having seen the
+ * number, they must stay: the difference alone is a number that nobody wrote.
+ */
+function sharesBehindValues(states: readonly Parts[], holding: readonly ReadonlySet<string>[], joined: readonly Part[]): Part[] {
+  if (states.every(({ parts }) => parts.every(({ isShare }) => isShare !== true))) return [];
+  const values = latestValues(joined);
+  const slotOf = ({ dot, name }: Part): string => dot.incarnation + name;
+  const filled = new Set(joined.filter(({ isShare }) => isShare === true).map(slotOf));
+  const kept = new Map<string, Part>();
+  states.forEach(({ parts }, i) => {
+    for (const share of parts) {
+      const value = share.isShare === true && !filled.has(slotOf(share)) ? values.get(share.name) : undefined;
+      if (value === undefined || !holding[i]!.has(identity(value)) || comparePlaced(share, value) > 0) continue;
+      const stays = states.every((state, j) => holding[j]!.has(identity(share)) || !hasSeen(state, value.dot));
+      if (stays && share.dot.counter > (kept.get(slotOf(share))?.dot.counter ?? 0)) kept.set(slotOf(share), share);
+    }
+  });
+  return [...kept.values()];
 }
 
 /** Without properties whose time has come. What was added to one since then counts from nothing. */
