@@ -16,4 +16,18 @@ export const PARTS_MUTANTS: readonly Mutant[] = [
     find: "part.isShare === true && part.dot.incarnation === dot.incarnation && increments.has(part.name)",
     replace: "part.isShare === true && increments.has(part.name)",
   },
+  {
+    name: "a reset of a counter does not subtract the increments that it has seen",
+    from: 4,
+    file: "lib/core/policy/counter.ts",
+    find: "offset: subtract(value, sumOf(counter.shares)),",
+    replace: "offset: value,",
+  },
+  {
+    name: "an overwritten reset of a counter wins",
+    from: 4,
+    file: "lib/core/policy/counter.ts",
+    find: "const latest = bases.toSorted(compareBases).at(-1);",
+    replace: "const latest = bases.toSorted(compareBases).at(0);",
+  },
 ];

@@ -112,7 +112,8 @@ export function timeToLive(unit: string, given: Buffer | undefined, nowMs: numbe
   throw new Refused(`ERR invalid expire time in '${command.toLowerCase()}' command: a hundred years are the most`);
 }
 
-/** What is left of it, for a write that is not to prolong it. */
-export function keepTime(held: KvValue | undefined): { readonly ttlMs?: number } {
-  return held?.expiresInMs === undefined ? {} : { ttlMs: Math.max(1, held.expiresInMs) };
+/** For a write that leaves the key's TTL alone. */
+export function keepTime(held: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
+  const keptExpiryMs = held?.expiresAtMs ?? 0;
+  return held?.expiresInMs === undefined ? { keptExpiryMs } : { keptExpiryMs, ttlMs: Math.max(1, held.expiresInMs) };
 }

@@ -8,7 +8,19 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { parsedLately } from "../data/parse-cache.ts";
 import type { Stamp } from "../data/time.ts";
-import { addToCounter, counterFrom, decodeCounter, EMPTY_COUNTER, encodeCounter, integerOf, joinCounters, setCounter, totalOf, writesIn, type Counter } from "./counter.ts";
+import {
+  addToCounter,
+  counterFrom,
+  decodeCounter,
+  EMPTY_COUNTER,
+  encodeCounter,
+  integerOf,
+  joinCounters,
+  setCounter,
+  totalOf,
+  writesIn,
+  type Counter,
+} from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { heldDots, saysMoreThanHeld, seenList } from "../data/token.ts";
@@ -189,7 +201,10 @@ function counterOf(siblings: Siblings): Counter | undefined {
   const counters = siblings.map(readCounter);
   if (counters.includes(undefined)) return undefined;
   // Of several plain numbers, counting starts from the one that readers were shown, also when their timestamps are equal.
-  const shown = latestOf(siblings.filter((sibling) => !isStored(sibling)), 0);
+  const shown = latestOf(
+    siblings.filter((sibling) => !isStored(sibling)),
+    0,
+  );
   const isHidden = (sibling: Sibling): boolean => sibling !== shown && !isStored(sibling);
   return joinCounters((counters as Counter[]).map((counter, i) => (isHidden(siblings[i]!) ? { ...counter, base: undefined } : counter)));
 }

@@ -19,7 +19,8 @@ const VALUE_BYTES_MAX = 2_048;
 
 /** Whether the write says nothing but its value. */
 export function isPlain(input: LocalWrite): boolean {
-  const more = input.observed ?? input.increment ?? input.increments ?? input.parts ?? input.writtenMs ?? input.touches ?? input.keptExpiryMs;
+  const more =
+    input.observed ?? input.increment ?? input.increments ?? input.parts ?? input.writtenMs ?? input.touches ?? input.keptExpiryMs;
   return more === undefined && input.expiresAtMs === 0 && input.value.length <= VALUE_BYTES_MAX;
 }
 

@@ -67,27 +67,36 @@ export interface ArrivedTouches {
 export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here: TouchedStore): ArrivedTouches | undefined {
   if (after.every(({ touched }) => touched === undefined)) return undefined;
   const copies = after.filter((sibling) => sibling.touched !== undefined && !here.context.has(sibling.dot));
-  return copies.length === 0 ? undefined : { copies, outlived: copies.filter((copy) => isOutlived(key, copy, before, here)) };
+  if (copies.length === 0) return undefined;
+  const isOrphan = (copy: Sibling): boolean =>
+    here.context.has(originalOf(copy)) && !before.some((sibling) => sameDot(originalOf(sibling), originalOf(copy)));
+  const orphans = copies.filter(isOrphan);
+  const expired = orphans.filter((copy) => mayHaveExpired(key, copy, here));
+  return { copies, outlived: orphans.filter((copy) => !expired.includes(copy) || wasReplaced(key, copy, expired, before, here)) };
 }
 
-function isOutlived(key: EntryKey, copy: Sibling, before: Siblings, here: TouchedStore): boolean {
-  const { original, expiringSince } = copy.touched!;
-  if (!here.context.has(original) || before.some((sibling) => sameDot(originalOf(sibling), original))) return false;
-  if (expiringSince === undefined || !here.context.has(expiringSince)) return true;
-  if (here.touches.earlyDeletions.has(key, copy.stamp)) return true;
-  // A value that merges with the copy, such as an increment, has not replaced it. Nor has another copy of the same write.
-  const replaces = (written: Written | undefined): boolean => {
+function mayHaveExpired(key: EntryKey, copy: Sibling, here: TouchedStore): boolean {
+  const { expiringSince } = copy.touched!;
+  return expiringSince !== undefined && here.context.has(expiringSince) && !here.touches.earlyDeletions.has(key, copy.stamp);
+}
+
+/** Whether another value took the place of the original. `together`: the values that were touched along with it, and so are concurrent. */
+function wasReplaced(key: EntryKey, copy: Sibling, together: Siblings, before: Siblings, here: TouchedStore): boolean {
+  // A value that merges with the copy, such as an increment, does not replace it.
+  const isRival = (written: Written | undefined): boolean => {
     const policy = written && policyOf(written);
-    return !isSameWrite(written, copy) && (policy === undefined || !canMerge(policy, copy));
+    return policy === undefined || !canMerge(policy, copy);
   };
   const removals = here.recentRemovals.of(key);
-  const values = [...before.map((written) => ({ dot: written.dot, written })), ...removals].filter(({ written }) => replaces(written));
+  const rivalsFrom = (at: number): { readonly dot: Dot; readonly written: Written | undefined }[] => [
+    ...removals.slice(at).filter(({ written }) => isRival(written) && !together.some((one) => isSameWrite(written, one))),
+    ...before.filter(isRival).map((written) => ({ dot: written.dot, written })),
+  ];
   // Something newer has replaced the original, and may be gone as well.
-  if (values.some(({ written }) => written !== undefined && compareStamps(written.stamp, copy.stamp) > 0)) return true;
-  // If a clock was wrong, the newer value need not look newer. It was replaced, and has not just expired, if one of the writes that removed it was a
-  // value.
-  const dots = values.map(({ dot }) => dot);
-  return removals.some(({ written, by }) => isSameWrite(written, copy) && by.some((dot) => includesDot(dots, dot)));
+  if (rivalsFrom(0).some(({ written }) => written !== undefined && compareStamps(written.stamp, copy.stamp) > 0)) return true;
+  // If a clock was wrong, the newer value need not look newer. Then it is among the writes that removed the last copy of the original.
+  const at = removals.findLastIndex(({ written }) => isSameWrite(written, copy));
+  return at >= 0 && rivalsFrom(at).some(({ dot }) => includesDot(removals[at]!.by, dot));
 }
 
 /** A copy keeps the time and the writer of its write. */

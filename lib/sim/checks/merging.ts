@@ -4,6 +4,8 @@
  *   a counter   what was acknowledged ≤ what it shows ≤ what was attempted
  *   an object   the same of a property that is counted with
  *   a set       each element that was acknowledged is there: nobody here takes one out that they had read
+ *   a reset     the counter shows a value that was set and not overwritten, plus the increments which that write had not seen
+ *   a TTL       once a counter was given one, no increment takes it away
  *
  * How shares add up is written here once more, on purpose. When a disk was lost only the first and the last of these promises hold of what
  * remains, and neither is judged.
@@ -13,7 +15,8 @@ import type { Sibling } from "../../core/data/entry.ts";
 import { Policies, type PartsPolicy } from "../../core/policy/names.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { Coverage } from "../coverage.ts";
-import type { PlannedPart } from "../plan.ts";
+import type { Plan, PlannedPart } from "../plan.ts";
+import type { Ledger, WriteRecord } from "./ledger.ts";
 
 export const SIM_POLICIES = new Policies([
   { prefix: "count/", policy: "counter" },
@@ -31,6 +34,12 @@ export const MERGING_KEYS = ["count/a", "count/a", "count/b", "set/a", "set/a", 
 export const COUNTED_OBJECT = "object/a";
 const COUNTED = "n";
 
+/** Is set as well as incremented. */
+export const RESET_COUNTER = "count/reset";
+
+/** Is given a TTL while it is incremented. */
+export const LIMITED_COUNTER = "count/limited";
+
 export function isMerging(key: string): boolean {
   return key.startsWith("count/") || key.startsWith("set/") || key === COUNTED_OBJECT;
 }
@@ -45,6 +54,8 @@ interface Reading {
 interface Judge {
   readonly coverage: Coverage;
   readonly lastLossMs: number;
+  readonly ledger: Ledger;
+  readonly plan: Plan;
   fail(check: string, detail: string): void;
 }
 
@@ -65,9 +76,19 @@ export class Merging {
   readonly #elements = new Map<string, number[]>();
   /** What some client last read of a set. */
   readonly #seen = new Map<string, Seen>();
+  /** The operations on the reset counter, with the writes that came of them. */
+  readonly #counting: { readonly isReset: boolean; readonly amount: number; readonly records: readonly WriteRecord[] }[] = [];
+
+  /** What an operation does to a number; undefined if nothing. `records` is filled when the node executes the operation. */
+  count({ key, kind }: PlannedPart, id: number, records: readonly WriteRecord[]): Partial<KvOperation> | undefined {
+    const isReset = key === RESET_COUNTER && kind === "put";
+    if (key === RESET_COUNTER) this.#counting.push({ isReset, amount: isReset ? 1_000 * id : 1 + (id % 7), records });
+    if (isReset) return { value: Buffer.from(String(1_000 * id)) };
+    return kind === "increment" ? this.#attempt(key, id) : undefined;
+  }
 
   /** How much the operation adds: told by its number, so that what is missing shows whose it is. */
-  attempt(key: string, id: number): Pick<KvOperation, "increment" | "increments"> {
+  #attempt(key: string, id: number): Pick<KvOperation, "increment" | "increments"> {
     const by = 1 + (id % 7);
     this.#attempted.set(key, (this.#attempted.get(key) ?? 0) + by);
     return key === COUNTED_OBJECT ? { increments: new Map([[COUNTED, by]]) } : { increment: by };
@@ -104,6 +125,21 @@ export class Merging {
       else if (key === COUNTED_OBJECT) this.#checkCount(world, key, countedIn(texts[0]));
       else this.#checkSet(world, key, JSON.parse(texts[0] ?? "[]") as number[]);
     }
+    if (world.lastLossMs !== -Infinity) return;
+    for (const text of textsOf(RESET_COUNTER)) this.#checkReset(world, Number(text ?? 0));
+    checkLimited(world);
+  }
+
+  #checkReset(world: Judge, total: number): void {
+    const done = this.#counting.flatMap(({ records, ...operation }) =>
+      records.filter(({ state }) => state === "durable").map((record) => ({ ...operation, record, past: pastOf(world.ledger, record) })),
+    );
+    const resets = done.filter(({ isReset }) => isReset);
+    const standing = resets.filter(({ record }) => resets.every(({ past }) => !past.has(record)));
+    const allowed = (standing.length > 0 ? standing : [{ amount: 0, past: new Set<WriteRecord>() }]).map(({ amount, past }) =>
+      done.reduce((sum, one) => (one.isReset || past.has(one.record) ? sum : sum + one.amount), amount),
+    );
+    if (!allowed.includes(total)) world.fail("miscounted", `${RESET_COUNTER} shows ${total}, not ${allowed.join(" or ")}`);
   }
 
   #checkCount(world: Judge, key: string, total: number): void {
@@ -120,16 +156,45 @@ export class Merging {
   }
 }
 
+/** The writes that this one had seen, directly or through others. */
+function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
+  const past = new Set([record]);
+  for (const { observed } of past) for (const dot of observed) past.add(ledger.find(dot) ?? record);
+  past.delete(record);
+  return past;
+}
+
+function checkLimited(world: Judge): void {
+  // Only the writers of concurrent values align their deadlines.
+  if (world.plan.faults.some(({ kind }) => kind === "left" || kind === "forgotten")) return;
+  const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");
+  if (writes.every(({ sibling }) => sibling?.touched === undefined)) return;
+  const lasting = writes.find(({ fate, sibling }) => fate === "live" && sibling?.expiresAtMs === 0);
+  if (lasting !== undefined) world.fail("ttl-removed", `${world.ledger.label(lasting.dot)} of ${LIMITED_COUNTER} never expires`);
+}
+
 function countedIn(text = "{}"): number {
   return (JSON.parse(text) as { readonly [COUNTED]?: number })[COUNTED] ?? 0;
 }
 
-/** Of each incarnation's shares the one with the highest number; all of them added up. */
+/** The two shares that hold the value of a reset. The first is its timestamp. */
+const RESET_SHARES = ["0000000000000000", "0000000000000001"];
+
+/** The newest version of each share, plus the latest reset. */
 function countOf(alive: readonly Sibling[]): string | undefined {
-  const latest = new Map<string, readonly [number, number]>();
+  const latest = new Map<string, readonly [number, bigint]>();
+  let [resetAt, reset] = [-1n, 0n];
   for (const { value } of alive) {
-    const { shares = {} } = JSON.parse(Buffer.from(value).toString("utf8")) as { shares?: Record<string, [number, number]> };
-    for (const [name, share] of Object.entries(shares)) if (share[0] > (latest.get(name)?.[0] ?? 0)) latest.set(name, share);
+    const found = [
+      ...Buffer.from(value)
+        .toString("utf8")
+        .matchAll(/"([0-9a-f:]+)":\[(\d+),(-?\d+)\]/g),
+    ];
+    const shares = new Map(found.map(([, name, counter, sum]) => [name!, [Number(counter), BigInt(sum!)] as const]));
+    const [at = -1n, rest = 1n] = RESET_SHARES.map((name) => shares.get(name)?.[1]);
+    if (at > resetAt || (at === resetAt && at + rest > reset)) [resetAt, reset] = [at, at + rest];
+    for (const [name, share] of shares)
+      if (!RESET_SHARES.includes(name) && share[0] > (latest.get(name)?.[0] ?? 0)) latest.set(name, share);
   }
-  return alive.length === 0 ? undefined : String([...latest.values()].reduce((sum, [, part]) => sum + part, 0));
+  return alive.length === 0 ? undefined : String([...latest.values()].reduce((sum, [, part]) => sum + part, reset));
 }

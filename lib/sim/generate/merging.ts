@@ -1,5 +1,5 @@
 /** In some seeds clients touch what others delete and replace, or count, and put elements into sets: writes that every node takes and none may lose, whatever they knew of each other. */
-import { COUNTED_OBJECT, MERGING_KEYS } from "../checks/merging.ts";
+import { COUNTED_OBJECT, LIMITED_COUNTER, MERGING_KEYS, RESET_COUNTER } from "../checks/merging.ts";
 import type { PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
@@ -33,6 +33,25 @@ function generateTouching(prng: Prng, names: readonly string[], endMs: number): 
   return operations;
 }
 
+const COUNTING_IDS = 50_000;
+
+/** Longer than any run, so that the limited counter never expires. */
+const LIMIT_TTL_MS = 365 * 86_400_000;
+
+/** Increments that race with resets of one counter, and with TTLs given to another. */
+function generateCounting(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
+  const count = prng.chance(0.1) ? prng.between(6, 30) : 0;
+  let atMs = 0;
+  return Array.from({ length: count }, (_, i): PlannedOperation => {
+    atMs = prng.chance(0.25) ? prng.between(0, endMs - 1_000) : Math.min(endMs - 1, atMs + prng.between(0, 20));
+    const key = prng.pick([RESET_COUNTER, LIMITED_COUNTER]);
+    const kind = prng.chance(0.65) ? "increment" : key === RESET_COUNTER ? "put" : "touch";
+    const plain = { demand: "none", tokenNode: "", rewrite: false, valueBytes: 0, token: "none" } as const;
+    const part = { ...plain, key, kind, ttlMs: kind === "touch" ? LIMIT_TTL_MS : 0 } as const;
+    return { id: COUNTING_IDS + i, atMs, node: prng.pick(names), parts: [part], copies: 1 };
+  });
+}
+
 export function generateMerging(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
   const count = prng.chance(0.4) ? prng.between(5, 40) : 0;
   const countsInObject = prng.fork("object").chance(0.25);
@@ -50,5 +69,5 @@ export function generateMerging(prng: Prng, names: readonly string[], endMs: num
     const copies = names.length > 1 && prng.chance(0.2) ? 2 : 1;
     return { id: MERGING_IDS + i, atMs, node: prng.pick(names), parts: [{ ...plain, key, kind, token, ttlMs }], copies };
   });
-  return [...merging, ...generateTouching(prng, names, endMs)];
+  return [...merging, ...generateTouching(prng, names, endMs), ...generateCounting(prng.fork("counting"), names, endMs)];
 }

@@ -46,14 +46,15 @@ export class Clients {
       const set = part.kind === "add" ? this.#world.merging.addTo(part, operation.id, () => this.#elementsAt(key, machine)) : undefined;
       const reading = part.kind === "add" ? set?.reading : this.#tokenFor(part, machine);
       const value = part.kind === "put" ? this.#valueFor(part, `${operation.id}.${i}`) : set?.value;
-      const added = part.kind === "increment" ? this.#world.merging.attempt(key, operation.id) : undefined;
+      const records: WriteRecord[] = [];
+      const added = this.#world.merging.count(part, operation.id, records);
       const { condition, demand } = this.#demandOf(part, machine);
       const touch = part.kind === "touch";
       // Who has read nothing takes nothing out of a set either.
       const beside = set !== undefined && reading === undefined;
       const more = { condition, touch, ...added, beside, parts: partsOf(key) };
       operations.push({ key, value, token: reading?.token, ttlMs: ttlMs === 0 ? undefined : ttlMs, ...more });
-      submitted.push({ key: keyToBytes(key), observed: reading?.dots, demand, isTouch: touch, records: [] });
+      submitted.push({ key: keyToBytes(key), observed: reading?.dots, demand, isTouch: touch, records });
     });
     life.view.submit(submitted);
     this.#world.hasPromisesToRun = true;

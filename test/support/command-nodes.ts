@@ -1,0 +1,75 @@
+/** Nodes that take Redis commands and exchange the state of one key only when a test says so. No sockets and no real time. */
+import { createCommandRunner, type CommandRunner } from "../../lib/api/commands/runner.ts";
+import { dotsOf, type Siblings } from "../../lib/core/data/entry.ts";
+import { includesDot } from "../../lib/core/data/dot.ts";
+import type { KvValue } from "../../lib/core/interface/kv.ts";
+import { createClock, type ManualClock } from "./chance.ts";
+import { createTestNode, policiesOf, quiet, type TestNode } from "./driven-nodes.ts";
+
+const KEY = "k";
+
+export class CommandNodes {
+  readonly clock: ManualClock;
+  readonly nodes: readonly TestNode[];
+  readonly #runners: readonly CommandRunner[];
+
+  private constructor(nodes: readonly TestNode[], clock: ManualClock) {
+    this.nodes = nodes;
+    this.clock = clock;
+    const nowMs = (): number => clock.now().wallMs;
+    this.#runners = nodes.map(({ kv }) => createCommandRunner({ kv, policies: policiesOf([]), nowMs, toPeers: () => undefined }));
+  }
+
+  static async create(count: number): Promise<CommandNodes> {
+    const clock = createClock();
+    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock })));
+    return new CommandNodes(nodes, clock);
+  }
+
+  /** Runs a command such as `INCRBY k 5`, one millisecond after the previous one. */
+  run(at: number, line: string): Promise<unknown> {
+    this.clock.advance(1);
+    const [name = "", ...given] = line.split(" ");
+    return this.#runners[at]!.run(name, given);
+  }
+
+  /** Pushes all that one node knows of the key to another. */
+  async send(from: number, to: number): Promise<void> {
+    if (from === to) return;
+    const { store } = this.nodes[from]!.node.replica;
+    const live = dotsOf(store.read(KEY));
+    const gone = [...store.context.dots()].filter((dot) => !includesDot(live, dot));
+    const push = { kind: "push", exchange: 1, entries: [store.wireEntry(KEY, gone)], context: store.context.clone() } as const;
+    this.nodes[to]!.node.receive(`n${from}`, push, () => undefined);
+    await quiet();
+  }
+
+  /** Exchanges state until all nodes have seen the same writes. */
+  async converge(): Promise<void> {
+    const contexts = this.nodes.map(({ node }) => node.replica.store.context);
+    for (let round = 0; contexts.some((context) => !context.equals(contexts[0]!)); round++) {
+      if (round > 5) throw new Error("the nodes keep writing in response to each other");
+      for (const from of this.nodes.keys()) for (const to of this.nodes.keys()) await this.send(from, to);
+    }
+  }
+
+  /** Lets time pass. Each node then removes what has expired. */
+  async wait(ms: number): Promise<void> {
+    this.clock.advance(ms);
+    for (const { node } of this.nodes) node.tick();
+    await quiet();
+  }
+
+  siblings(at: number): Siblings {
+    return this.nodes[at]!.node.replica.store.read(KEY);
+  }
+
+  value(at: number): KvValue | undefined {
+    return this.nodes[at]!.kv.get(KEY);
+  }
+
+  /** What each node shows. */
+  texts(): (string | undefined)[] {
+    return this.nodes.map((_, at) => this.value(at)).map((found) => found && Buffer.from(found.value).toString());
+  }
+}
