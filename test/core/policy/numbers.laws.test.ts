@@ -61,7 +61,7 @@ for (const { name, set, add, get, unit } of NUMBERS)
     const schedules = anySchedule(["set", "add", "add", "touch"], fc.integer({ min: -99, max: 99 }));
     const property = fc.asyncProperty(schedules, async (steps) => {
       const nodes = await CommandNodes.create(NODES);
-      const read = async (at: number): Promise<number> => Number(String((await nodes.run(at, get)) ?? "NaN"));
+      const read = async (at: number): Promise<number> => Number(((await nodes.run(at, get)) as Buffer | string | null)?.toString());
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
         // HSET of the value that a field already has writes nothing.
         if (kind === "set" && set.startsWith("H") && (await read(at)) === amount * unit) return false;
