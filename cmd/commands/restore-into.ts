@@ -8,9 +8,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Client } from "../../lib/client/sdk/client.ts";
-import { decoded } from "../../lib/client/formats/encoding.ts";
+import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
-import { foundInLine } from "../../lib/client/formats/pairs.ts";
+import { parseLine } from "../../lib/client/formats/pairs.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
@@ -46,13 +46,13 @@ export async function restoreInto(client: Client, { file, prefix, overwrites, st
       await node.ready;
       const answer = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(prefix)}`));
       if (answer.status !== 200) throw new Error(`the restored node does not export: ${await answer.text()}`);
-      const loader = createLoader({ client, hasOthers: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
+      const loader = createLoader({ client, hasFailover: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
       let number = 0;
-      for await (const { lines } of linesOf(decoded(answer.body!, "utf-8"))) {
+      for await (const { lines } of linesOf(decode(answer.body!, "utf-8"))) {
         stopping.throwIfAborted();
         // What the disk of that node had lost when the backup was made.
         const whole = lines.filter((line) => !WAITING.test(line));
-        await loader.add(whole.map((line) => foundInLine(line, ++number)));
+        await loader.add(whole.map((line) => parseLine(line, ++number)));
       }
       return await loader.end();
     } finally {

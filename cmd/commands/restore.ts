@@ -45,10 +45,13 @@ export const restore = createCommand({
       const tally = await untilInterrupted("the same call again goes on where this one was", (stopping) =>
         withClient({ node, ...asking }, (client) => restoreInto(client, { file, prefix, overwrites: overwrite, stopping, onWait })),
       );
-      const { new: added, changed, equal, kept, refused, bad } = tally;
+      const { new: added, changed, equal, kept, refused, rejections } = tally;
       stdout.write(json ? `${JSON.stringify({ new: added, changed, equal, kept, refused })}\n` : writtenText(tally));
       if (refused === 0) return EXIT.done;
-      throw new Failure(EXIT.refused, `${counted(refused, "key")} refused, such as ${JSON.stringify(bad[0]?.key)}: ${bad[0]?.why}`);
+      throw new Failure(
+        EXIT.refused,
+        `${counted(refused, "key")} refused, such as ${JSON.stringify(rejections[0]?.key)}: ${rejections[0]?.why}`,
+      );
     }
     if (data === "") throw usageFailure("--data is the name of a folder");
     const { restoreBackup } = await import("../../lib/storage/backup/restore.ts");

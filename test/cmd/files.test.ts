@@ -1,5 +1,7 @@
 /** `concord export` and `concord import` against nodes in this process. */
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { connect, createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +16,7 @@ import { runApart, type RunOptions, type Written } from "./terminal.ts";
 
 type Run = (argv: readonly string[], options?: RunOptions) => Promise<Written>;
 
-interface Asked {
+interface Fixture {
   readonly node: TestNode;
   readonly run: Run;
   readonly folder: string;
@@ -28,7 +30,7 @@ function runAt(urls: string): Run {
   return ([name = "", ...argv], options = {}) => runApart(commands[name as keyof typeof commands], [...argv, `--node=${urls}`], options);
 }
 
-async function start(t: ExecutionContext, merge: readonly PolicyRule[] = []): Promise<Asked> {
+async function start(t: ExecutionContext, merge: readonly PolicyRule[] = []): Promise<Fixture> {
   const node = await startTestNode(t, { merge });
   const folder = mkdtempSync(join(tmpdir(), "concord-files-"));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -40,7 +42,7 @@ async function start(t: ExecutionContext, merge: readonly PolicyRule[] = []): Pr
 const lines = (count: number, from = 0): string =>
   Array.from({ length: count }, (_, i) => `{"key":"k/${String(from + i).padStart(6, "0")}","value":${from + i}}\n`).join("");
 
-test("what is exported into a file is imported into another node, by a pipe or packed as well; again, and nothing changes", async (t) => {
+test("an export is imported into another node from a gzip file or a pipe, and a second import changes nothing", async (t) => {
   const [one, other] = await Promise.all([start(t), start(t)]);
   await one.run(["import", "-"], { stdin: `${lines(3)}{"key":"n","value":7,"merge":"counter"}\n{"key":"t","value":"x","ttl":500}` });
   const file = join(one.folder, "all.jsonl");
@@ -51,7 +53,7 @@ test("what is exported into a file is imported into another node, by a pipe or p
   t.like(await other.run(["import", packed, "--dry-run", "--json"]), { exitCode: 0 });
   t.deepEqual(other.held(), {});
   const first = await other.run(["import", packed]);
-  t.deepEqual([first.exitCode, first.bytes.toString(), first.stderr], [0, "5 new, 0 changed, 0 equal\n", "concord import: recognised: an export of Concord\n"]); // prettier-ignore
+  t.deepEqual([first.exitCode, first.bytes.toString(), first.stderr], [0, "5 new, 0 changed, 0 equal\n", "concord import: recognised: a Concord export\n"]); // prettier-ignore
   t.deepEqual(other.held(), one.held());
   t.is(other.node.kv.get("n")!.rule, "counter");
   const { bytes } = await one.run(["export"]);
@@ -62,7 +64,7 @@ test("what is exported into a file is imported into another node, by a pipe or p
   );
 });
 
-test("a file that is not whole is refused before its first key is written; a pipe says so at its end", async (t) => {
+test("a truncated or unreadable file or pipe is refused before the first write", async (t) => {
   const { run, folder, held } = await start(t);
   await run(["import", "-"], { stdin: lines(3) });
   const whole = (await run(["export"])).bytes;
@@ -72,47 +74,47 @@ test("a file that is not whole is refused before its first key is written; a pip
   t.deepEqual(held(), { x: "1" });
   const refused = await run(["import", file, "--replace"]);
   t.deepEqual([refused.exitCode, held()], [2, { x: "1" }]);
-  t.regex(refused.failure, /cut\.jsonl: the file is cut short: it ends at line 5/);
+  t.regex(refused.failure, /cut\.jsonl: the file is truncated: it ends on line 5/);
   const piped = await run(["import", "-", "--replace"], { stdin: whole.subarray(0, whole.length - 90) });
-  t.regex(piped.failure, /^standard input: the file is cut short/);
-  t.is(held()["x"], "1", "nothing is deleted for what half a file lacks");
+  t.regex(piped.failure, /^standard input: the file is truncated/);
+  t.deepEqual(held(), { x: "1" });
   for (const [name, text, why] of [
     ["book.xlsx", "PK\u0003\u0004x", /save the sheet as CSV/],
-    ["monday.backup", "Concord backup 1\n", /concord restore brings it back/],
-    ["picture.png", Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\x02\0\0\0\x01\0\x08\x06", "latin1"), /it is no text/],
-    ["old.txt", Buffer.from("M\x9fller", "latin1"), /name it with --encoding/],
+    ["monday.backup", "Concord backup 1\n", /use concord restore/],
+    ["picture.png", Buffer.from("\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\x02\0\0\0\x01\0\x08\x06", "latin1"), /is not text/],
+    ["old.txt", Buffer.from("M\x9fller", "latin1"), /with --encoding/],
     ["empty", "", /the file is empty/],
   ] as const) {
     writeFileSync(join(folder, name), text);
     t.regex((await run(["import", join(folder, name)])).failure, why);
   }
-  t.regex((await run(["import", join(folder, "nothing")])).failure, /there is no file/);
+  t.regex((await run(["import", join(folder, "nothing")])).failure, /there is no such file/);
   t.regex((await run(["import"])).failure, /the FILE is missing/);
 });
 
-test("refused lines are named with line and key, and the others are stored", async (t) => {
+test("refused records are listed with line and key, and the others are stored", async (t) => {
   const { run, held } = await start(t, [{ prefix: "n:", policy: "counter" }]);
   const stdin = 'key;value\n"two\nlines";1\nn:bad;text\n;2\nok;3\nok;4\n';
   const { exitCode, bytes, stderr } = await run(["import", "-"], { stdin });
   t.deepEqual([exitCode, bytes.toString()], [1, "2 new, 1 changed, 0 equal, 2 refused\n"]);
   t.deepEqual(held(), { "two\nlines": "1", ok: "4" });
-  t.regex(stderr, /recognised: a table, with ; between its cells and the keys in column "key"\n/);
+  t.regex(stderr, /recognised: a table, separated by ";", keys in column "key", values in "value"\n/);
   t.regex(stderr, /refused: line 4, key "n:bad": the merge policy of this key is counter/);
-  t.regex(stderr, /refused: line 5: the cell for the key is empty/);
-  t.regex(stderr, /1 lines have a key that stood there before; the last one counts/);
-  const told = JSON.parse((await run(["import", "-", "--json", "--dry-run"], { stdin })).bytes.toString()) as Record<string, unknown>;
-  t.like(told, { form: "table", dryRun: true, new: 0, refused: 2, repeated: 1 });
+  t.regex(stderr, /refused: line 5: the key cell is empty/);
+  t.regex(stderr, /keys were repeated; the last value counts \(1\)/);
+  const report = JSON.parse((await run(["import", "-", "--json", "--dry-run"], { stdin })).bytes.toString()) as Record<string, unknown>;
+  t.like(report, { form: "table", dryRun: true, new: 0, refused: 2, repeated: 1 });
 });
 
-test("a line that no request can hold is refused by its name, and the others are stored", async (t) => {
+test.serial("a record too large for a request is refused, and the others are stored", async (t) => {
   const { run, held } = await start(t);
   const stdin = `{"key":"a","value":1}\n{"key":"large","value":"${"x".repeat(17 * 1024 * 1024)}"}\n{"key":"b","value":2}\n`;
   const { exitCode, bytes, stderr } = await run(["import", "-"], { stdin });
   t.deepEqual([exitCode, bytes.toString(), held()], [1, "2 new, 0 changed, 0 equal, 1 refused\n", { a: "1", b: "2" }]);
-  t.regex(stderr, /refused: line 2, key "large": it is over 16 MiB/);
+  t.regex(stderr, /refused: line 2, key "large": the record is over 16 MiB/);
 });
 
-test("only new keys, under a prefix, and in place of all others below one", async (t) => {
+test("--only-new, --under, --prefix and --replace", async (t) => {
   const { run, held } = await start(t);
   const stdin = "A=1\nB=2\n";
   await run(["import", "-", "--under=app/"], { stdin });
@@ -145,7 +147,7 @@ test("only new keys, under a prefix, and in place of all others below one", asyn
   );
 });
 
-test("all keys of a server that speaks as Redis does, with what merges and what expires", async (t) => {
+test("--from copies strings, hashes, sets and expiry times over the Redis protocol", async (t) => {
   const [one, other] = await Promise.all([start(t), start(t)]);
   for (const line of ["SET s text", "SET n 42", "SET gone x EX 500", 'HSET h name "Ann Lee" age 30', "SADD tags a b"]) await one.node.command(line); // prettier-ignore
   const from = one.node.url.replace("http:", "redis:");
@@ -158,31 +160,28 @@ test("all keys of a server that speaks as Redis does, with what merges and what 
   t.is((await other.run(["import", `--from=${from}`])).bytes.toString(), "0 new, 0 changed, 5 equal\n");
 });
 
-test("a node that stops in the middle: the next one goes on, in both directions", async (t) => {
+test.serial("import and export continue on the next node when one stops", async (t) => {
   const nodes = await startCluster(t, 3);
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode];
   await until(t, "they see each other", () => nodes.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), nodes);
-  const count = 12_000;
-  async function* stopping(): AsyncGenerator<Uint8Array> {
-    yield Buffer.from(lines(count / 2));
-    await until(t, "some of it is there", () => first.kv.status().keys > 0);
-    await first.stop();
-    yield Buffer.from(lines(count / 2, count / 2));
-  }
-  const urls = nodes.map(({ url }) => url).join(",");
-  const taken = await runAt(urls)(["import", "-"], { stdin: stopping() });
-  t.is(taken.exitCode, 0, taken.failure);
+  // More requests than can be in flight, so that some are sent after the first node has stopped.
+  const count = 24_000;
+  const importing = runAt(nodes.map(({ url }) => url).join(","))(["import", "-"], { stdin: lines(count) });
+  await until(t, "the first keys are stored", () => first.kv.status().keys > 0);
+  await first.stop();
+  const imported = await importing;
+  t.is(imported.exitCode, 0, imported.failure);
   await until(t, "the others have all of it", () => [second, third].every(({ kv }) => kv.status().keys === count), [second, third]);
   let isStopped: Promise<void> | undefined;
   const onOutput = (bytes: Buffer): Promise<void> => (bytes.length < 1_000 ? Promise.resolve() : (isStopped ??= second.stop()));
-  const given = await runAt([second.url, third.url].join())(["export"], { onOutput });
-  t.is(given.exitCode, 0, given.failure);
+  const exported = await runAt([second.url, third.url].join())(["export"], { onOutput });
+  t.is(exported.exitCode, 0, exported.failure);
   t.truthy(isStopped);
-  t.deepEqual(given.bytes.toString().split("\n").slice(1, -2), lines(count).trimEnd().split("\n"));
+  t.deepEqual(exported.bytes.toString().split("\n").slice(1, -2), lines(count).trimEnd().split("\n"));
 });
 
-/** A way to the node that breaks after so many bytes of answers, again and again, or so often. */
-async function breakingLine(
+/** A proxy that closes a connection after `bytesMax` bytes of responses, at most `times` times. */
+async function breakingProxy(
   t: ExecutionContext,
   port: number,
   bytesMax: number,
@@ -206,25 +205,71 @@ async function breakingLine(
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, broken: () => broken };
 }
 
-test("an export whose connection breaks goes on behind the last key, also when no URL can hold that", async (t) => {
+test("an export resumes after a broken connection, even after a key that a URL cannot hold", async (t) => {
   const { node } = await start(t);
   const keys = Array.from({ length: 3_000 }, (_, i) => `${i % 2 === 0 ? "k" : "k\n"}${String(i).padStart(5, "0")}`);
   await node.kv.write(keys.map((key) => ({ key, value: Buffer.from(`"${"x".repeat(1_000)}"`) })));
-  const line = await breakingLine(t, node.port, 1_000_000);
+  const line = await breakingProxy(t, node.port, 1_000_000);
   const { exitCode, bytes, stderr, failure } = await runAt(line.url)(["export"]);
   t.is(exitCode, 0, failure);
   t.true(line.broken() >= 2, "it broke");
-  t.is(stderr, "", "and nobody has to hear of it");
+  t.is(stderr, "", "the retry is silent");
   const got = bytes.toString().split("\n").slice(1, -2).map((one) => (JSON.parse(one) as { key: string }).key); // prettier-ignore
   t.deepEqual(got, keys.toSorted());
 });
 
-test("a list of all values whose connection breaks, as it does when a pager rests, goes on behind the last key", async (t) => {
+test("ls --values resumes after a broken connection", async (t) => {
   const { node } = await start(t);
   const keys = Array.from({ length: 3_000 }, (_, i) => `k${String(i).padStart(5, "0")}`);
   await node.kv.write(keys.map((key) => ({ key, value: Buffer.from(`"${"x".repeat(1_000)}"`) })));
-  const line = await breakingLine(t, node.port, 1_000_000, 1);
+  const line = await breakingProxy(t, node.port, 1_000_000, 1);
   const { exitCode, bytes, failure } = await runAt(line.url)(["ls", "--values", "--json"]);
   t.deepEqual([exitCode, line.broken()], [0, 1], failure);
   t.deepEqual(bytes.toString().trimEnd().split("\n").map((one) => (JSON.parse(one) as { key: string }).key), keys); // prettier-ignore
+});
+
+test("--replace deletes nothing when the input is incomplete or has refused records", async (t) => {
+  const { run, held } = await start(t);
+  await run(["import", "-"], { stdin: '{"old":1}' });
+  for (const stdin of [
+    '{"header":{"cluster_id":7},"kvs":[{"key":"bg==","value":"Mg=="}],"more":true,"count":4}',
+    '{"total_rows":4,"offset":0,"rows":[{"key":"n","doc":{"_id":"n"}}]}',
+    '{"entries":[{"key":"n","value":2}],"cursor":"next"}',
+    '{"key":"old"}\n{"key":"n","value":2}\n',
+  ]) {
+    const { exitCode, stderr } = await run(["import", "-", "--replace"], { stdin });
+    t.deepEqual([exitCode, Object.keys(held())], [1, ["n", "old"]], stdin);
+    t.regex(stderr, /nothing was deleted/);
+  }
+});
+
+test("warnings are counted on standard error and in --json; --text avoids the conversions", async (t) => {
+  const { run, held } = await start(t);
+  const stdin = "key,value\na,TRUE\nb,FALSE\nc,3\n";
+  const warning = "TRUE and FALSE were read as booleans; --text keeps them as strings (2)";
+  const { bytes, stderr } = await run(["import", "-", "--json"], { stdin });
+  t.true(stderr.includes(`warning: ${warning}\n`), stderr);
+  t.like(JSON.parse(bytes.toString()), { new: 3, warnings: [warning] });
+  t.notRegex((await run(["import", "-", "--text"], { stdin })).stderr, /warning/);
+  t.deepEqual(held(), { a: '"TRUE"', b: '"FALSE"', c: '"3"' });
+});
+
+test.serial("the node refuses text that UTF-8 cannot hold and a huge key, and names members that it ignores", async (t) => {
+  const { run, held } = await start(t);
+  const records = [
+    '{"key":"a","value":"\\ud800","contentType":"text/plain"}',
+    `{"key":"${"k".repeat(12_000_000)}","value":1}`,
+    '{"key":"b","value":{"x":1},"fieldTtls":{"x":5}}',
+  ];
+  const { exitCode, stderr } = await run(["import", "-"], { stdin: records.join("\n") });
+  t.deepEqual([exitCode, held()], [1, { b: '{"x":1}' }]);
+  t.regex(stderr, /not imported: fieldTtls\n.*line 1, key "a": .*surrogate.*\n.*line 2, key "kkk/);
+});
+
+test("a named pipe is read once and imported whole", async (t) => {
+  const { run, folder, node } = await start(t);
+  const pipe = join(folder, "pipe");
+  execFileSync("mkfifo", [pipe]);
+  const [{ exitCode, failure }] = await Promise.all([run(["import", pipe]), writeFile(pipe, lines(5_000))]);
+  t.deepEqual([exitCode, node.kv.status().keys], [0, 5_000], failure);
 });

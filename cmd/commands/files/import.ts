@@ -1,193 +1,166 @@
-/**
- * `concord import`: keys out of a file in whatever form others write them, or out of a Redis server.
- *
- * Results go to standard output: how many keys were new, changed and equal. What the file was recognised as, what was left out and which lines were refused stands on
- * standard error.
- */
-import { FORMS, FORM_NAMES } from "../../../lib/client/formats/formats.ts";
-import { isItem, type Bad, type Found } from "../../../lib/client/formats/found.ts";
+/** `concord import`: loads keys from a file or a Redis server. The counts go to standard output, and everything else to standard error. */
+import { FORMATS, FORMAT_NAMES } from "../../../lib/client/formats/formats.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
+import { isRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
+import type { Client } from "../../../lib/client/sdk/client.ts";
 import { environmentName } from "../../cli/arguments.ts";
 import { SEVERAL_NODES, withClientOfSeveral } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
-import { openGiven, openServer, type Given } from "./file.ts";
-import { createLoader, type Tally } from "./load.ts";
-import { createProgress } from "./progress.ts";
-import { deleteOthers } from "./replace.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
-import { printable } from "../../cli/terminal.ts";
-import type { Client } from "../../../lib/client/sdk/client.ts";
+import { openFileInput, type Input } from "./input.ts";
+import { createLoader, type Tally } from "./load.ts";
+import { createProgress, type Progress } from "./progress.ts";
+import { openRedis } from "./redis.ts";
+import { deleteOthers } from "./replace.ts";
 
-/** Refused lines that are shown; --json has more of them. */
-const SHOWN_MAX = 20;
+/** --json lists more. */
+const REJECTIONS_SHOWN = 20;
 
 const args = {
   file: { type: "positional", required: false, description: "The file, or - for standard input." },
   from: {
     type: "string",
     valueHint: "redis://localhost:6379/0",
-    description: "Instead of a FILE: a Redis server, whose keys are copied. It takes the package redis.",
+    description: "Copies the keys of a Redis database instead of a file. Needs the package redis.",
   },
-  key: {
-    type: "string",
-    valueHint: "COLUMN",
-    description: "Of a table: the column that holds the keys. Its number, when the first row is data already.",
-  },
-  prefix: { type: "string", valueHint: "user/", default: "", description: "Takes only keys that begin with it, and replaces no others." },
-  under: { type: "string", valueHint: "app/", default: "", description: "Puts this before each key." },
-  "only-new": { type: "boolean", description: "Leaves keys alone that are there." },
+  key: { type: "string", valueHint: "COLUMN", description: "The column that holds a table's keys, or its number if there is no header." },
+  text: { type: "boolean", description: "Keeps every cell of a CSV file as a string, exactly as it is." },
+  prefix: { type: "string", valueHint: "user/", default: "", description: "Imports and replaces only keys that start with this." },
+  under: { type: "string", valueHint: "app/", default: "", description: "Puts this in front of every key." },
+  "only-new": { type: "boolean", description: "Leaves existing keys unchanged." },
   replace: {
     type: "boolean",
-    description: "Also deletes the keys that the file lacks; of an export of a prefix, and with --prefix or --under, only below that.",
+    description: "Also deletes keys that are not in the file, within --prefix, --under and the prefix of an export.",
   },
-  "dry-run": { type: "boolean", description: "Writes nothing: counts new, changed and equal keys." },
-  format: { type: "string", valueHint: "NAME", description: `What the file is, where it is not recognised: ${FORM_NAMES.join(", ")}.` },
-  encoding: { type: "string", valueHint: "windows-1251", description: "Of the text, where it is not recognised." },
-  json: { type: "boolean", description: "Prints the numbers as JSON, with the refused lines." },
+  "dry-run": { type: "boolean", description: "Counts new, changed and equal keys without writing." },
+  format: { type: "string", valueHint: "NAME", description: `Overrides the detected format: ${FORMAT_NAMES.join(", ")}.` },
+  encoding: { type: "string", valueHint: "windows-1251", description: "Overrides the detected text encoding." },
+  json: { type: "boolean", description: "Prints the counts, warnings and refused records as JSON." },
   ...SEVERAL_NODES,
 } as const;
 
+type Flags = Values<typeof args>;
+
 export const importCommand = createCommand({
   name: "import",
-  summary: "reads keys from a file of any usual form, or from Redis",
+  summary: "loads keys from a file or from Redis",
   details: [
-    `It recognises by itself, in any usual encoding and packed with gzip: ${FORMS.map(({ title, samples }) => `${title} (${samples.join(" or ")})`).join("; ")}.`,
-    "A file is read to its end before the first key is written. Then each line is stored or refused by itself, and refused ones are named. What is there already is not written again, so that a second run goes on where " +
-      "the first one ended. What was deleted by mistake comes back, on all nodes.",
-    "Exit code 1: some lines were refused. A whole node is brought back by concord restore, from what concord backup has copied.",
+    `Detects the encoding, gzip, and these formats: ${FORMATS.map(({ title, samples }) => `${title} (${samples.join(" or ")})`).join("; ")}.`,
+    "The whole file is checked before the first write. Then each record is stored or refused on its own. Keys that already hold the same value are not " +
+      "written, so running the command again resumes an interrupted import.",
+    "Exit code 1 means that records were refused, or that --replace deleted nothing because the file is incomplete. To restore a whole node, use concord restore.",
   ],
   args,
   conflicts: [["only-new", "replace"]],
-  // A variable that was meant for another command must not make this one delete.
+  // A variable that was meant for another command must not make this one delete keys.
   typed: ["prefix", "under", "replace"],
   examples: [
-    ["concord import all.jsonl", "what concord export has written"],
-    ["concord import users.csv --key=email --under=user/ --dry-run", "a table, to see what would change"],
-    ["consul kv export | concord import -", "all keys of Consul"],
-    ["concord import --from=redis://localhost:6379/0", "all keys of Redis"],
-    ["concord import users.jsonl --replace", "the users as they were, without those that came since"],
+    ["concord import all.jsonl", "a file from concord export"],
+    ["concord import users.csv --key=email --under=user/ --dry-run", "see what a table would change"],
+    ["consul kv export | concord import -", "all keys from Consul"],
+    ["concord import --from=redis://localhost:6379/0", "all keys from a Redis database"],
+    ["concord import users.jsonl --replace", "reset the users to an export, deleting newer ones"],
   ],
   run,
 });
 
-async function run(values: Values<typeof args>, terminal: Terminal): Promise<number> {
-  const { file, key, format, encoding, prefix, under, json, "dry-run": dryRun, ...others } = values;
-  // What is typed wins over a variable.
-  const from = file !== undefined && terminal.env[environmentName("from")] === others.from ? undefined : others.from;
-  const { stdout, stderr } = terminal;
-  if (from !== undefined && file !== undefined) throw usageFailure("a FILE and --from: say one of them");
+async function run(flags: Flags, terminal: Terminal): Promise<number> {
+  const { prefix, under } = flags;
   if (!prefix.startsWith(under) && !under.startsWith(prefix))
-    throw usageFailure(`no key begins both with --under=${under} and with --prefix=${prefix}`);
-  const progress = createProgress(stderr);
-  const say = (text: string): void => {
-    progress.clear();
-    stderr.write(`concord import: ${text}\n`);
-  };
-  const notes = new Map<string, number>();
-  const onNote = (what: string, times = 1): void => void notes.set(what, (notes.get(what) ?? 0) + times);
-  const onLook = (keys: number): void => progress.show("looking through the file", keys);
-  const options = { format, encoding, keyColumn: key, onNote, onLook };
-  const given = from === undefined ? await openGiven(file, terminal, options) : await openServer(from, options);
+    throw usageFailure(`no key can start with both --under=${under} and --prefix=${prefix}`);
+  const progress = createProgress("import", terminal.stderr);
+  let input: Input | undefined;
   try {
-    say(`recognised: ${given.title}`);
-    const wanted: Wanted = { prefix, under, dryRun, onlyNew: others["only-new"], replace: others.replace };
-    const done = await withClientOfSeveral(values, (client) =>
-      load(given, client, wanted, {
-        say,
-        hasOthers: values.node.includes(","),
-        show: (count) => progress.show("import", count, given.keys && count / given.keys),
-      }),
-    );
+    const opened = (input = await openInput(flags, terminal, progress));
+    progress.log(`recognised: ${opened.description}`);
+    const result = await withClientOfSeveral(flags, (client) => load(opened, client, flags, progress));
     progress.clear();
-    for (const [what, times] of notes) say(`${what} (${times})`);
-    if (done.ignored.size > 0) say(`left out what has no meaning here: ${[...done.ignored].map((name) => printable(name)).join(", ")}`);
-    if (done.repeated > 0 && from === undefined) say(`${done.repeated} lines have a key that stood there before; the last one counts`);
-    if (json) stdout.write(`${JSON.stringify({ form: given.form, dryRun, ...numbersOf(done), bad: done.bad })}\n`);
-    else {
-      for (const bad of done.bad.slice(0, SHOWN_MAX)) say(`refused: ${placeOf(bad)}${bad.why}`);
-      if (done.refused > SHOWN_MAX) say(`refused: ${done.refused - SHOWN_MAX} more; --json lists them`);
-      stdout.write(`${dryRun ? "dry run: " : ""}${sentenceOf(done)}\n`);
-    }
-    return done.refused > 0 ? EXIT.needsPerson : EXIT.done;
+    print(result, opened, flags, terminal, progress);
+    return result.refused > 0 || (flags.replace && result.incomplete !== undefined) ? EXIT.needsPerson : EXIT.done;
   } finally {
     progress.clear();
-    given.close();
+    await input?.close();
   }
 }
 
-interface Wanted {
-  readonly prefix: string;
-  readonly under: string;
-  readonly dryRun: boolean;
-  readonly onlyNew: boolean;
-  readonly replace: boolean;
+function openInput({ file, from, format, encoding, key, text }: Flags, terminal: Terminal, progress: Progress): Promise<Input> {
+  if (file === undefined && from !== undefined) return openRedis(from);
+  // A typed file wins over CONCORD_FROM.
+  if (from !== undefined && from !== terminal.env[environmentName("from")]) throw usageFailure("give either a FILE or --from, not both");
+  const options = { format, encoding, keyColumn: key, asText: text };
+  return openFileInput(file, terminal, options, (records) => progress.show("checking the file", records));
 }
 
-interface Reporting {
-  readonly say: (text: string) => void;
-  readonly show: (count: number) => void;
-  readonly hasOthers: boolean;
-}
-
-interface Done extends Tally {
+interface Result extends Tally {
   /** Undefined without --replace. */
   readonly deleted: number | undefined;
+  readonly warnings: ReadonlyMap<string, number>;
+  /** Why the input holds only some of its source's keys. */
+  readonly incomplete: string | undefined;
 }
 
-async function load(given: Given, client: Client, wanted: Wanted, { say, show, hasOthers }: Reporting): Promise<Done> {
-  const { dryRun, onlyNew, replace } = wanted;
-  const keys = replace || !given.isUnique ? new KeySet() : undefined;
-  let waitsFor = "";
-  const onWait = (why: string): void => {
-    if (why !== waitsFor) say(`${why}; waiting`);
-    waitsFor = why;
-  };
-  const loader = createLoader({ client, hasOthers, dryRun, onlyNew, keys, onWait });
-  let count = 0;
-  for await (const found of given.read()) {
-    count += found.length;
-    await loader.add(found.flatMap((one) => placed(one, wanted) ?? []));
-    show(count);
+async function load(input: Input, client: Client, flags: Flags, progress: Progress): Promise<Result> {
+  const { "dry-run": dryRun, "only-new": onlyNew, replace } = flags;
+  // An export has no duplicates, which saves the memory for its keys.
+  const keys = replace || input.format !== "concord" ? new KeySet() : undefined;
+  const loader = createLoader({ client, hasFailover: flags.node.includes(","), dryRun, onlyNew, keys, onWait: progress.logWait });
+  const warnings = new Map<string, number>();
+  let incomplete: string | undefined;
+  let records = 0;
+  for await (const batch of input.read({
+    warn: (message, count = 1) => void warnings.set(message, (warnings.get(message) ?? 0) + count),
+    incomplete: (reason) => void (incomplete ??= reason),
+  })) {
+    await loader.add(batch.flatMap((parsed) => applyPrefixes(parsed, flags) ?? []));
+    records += batch.length;
+    progress.show("import", records, input.records);
   }
-  const tally = await loader.end();
-  if (!replace) return { ...tally, deleted: undefined };
-  if (tally.refused > 0) {
-    say("nothing was deleted: mend the lines that are refused, and run it again");
-    return { ...tally, deleted: 0 };
-  }
+  const result = { ...(await loader.end()), warnings, incomplete };
+  if (!replace) return { ...result, deleted: undefined };
+  if (result.refused > 0 || incomplete !== undefined) return { ...result, deleted: 0 };
   if (keys!.size === 0)
-    throw new Failure(EXIT.usage, "there is no key to take, and --replace would delete all: concord del --prefix does that");
-  return { ...tally, deleted: await deleteOthers(client, keys!, scopeOf(given, wanted), dryRun) };
+    throw new Failure(EXIT.usage, "there are no keys to import, so --replace would delete all; use concord del --prefix for that");
+  // Every imported key starts with both prefixes, so the longer one is the narrower scope.
+  const [scope = ""] = [flags.prefix, flags.under + input.prefix].sort((a, b) => b.length - a.length);
+  return { ...result, deleted: await deleteOthers(client, keys!, scope, dryRun) };
 }
 
-/** Undefined for a key that is not asked for. */
-function placed(found: Found, { prefix, under }: Wanted): Found | undefined {
-  if (!isItem(found) || (prefix === "" && under === "")) return found;
-  const key = under + found.key;
-  return key.startsWith(prefix) ? { ...found, key } : undefined;
+/** Undefined for a key outside --prefix. */
+function applyPrefixes(parsed: Parsed, { prefix, under }: Flags): Parsed | undefined {
+  if (!isRecord(parsed) || (prefix === "" && under === "")) return parsed;
+  const key = under + parsed.key;
+  return key.startsWith(prefix) ? { ...parsed, key } : undefined;
 }
 
-/** Below which keys are deleted that the file lacks: the longest of the beginnings that hold for all of them. */
-function scopeOf(given: Given, { prefix, under }: Wanted): string {
-  const ofFile = under + given.prefix;
-  return prefix.length > ofFile.length ? prefix : ofFile;
+function print(result: Result, { format }: Input, flags: Flags, { stdout }: Terminal, { log }: Progress): void {
+  const { changed, equal, kept, deleted, repeated, refused, rejections, incomplete } = result;
+  const warnings = [...result.warnings].map(([message, count]) => `${message} (${count})`);
+  if (result.ignored.size > 0) warnings.push(`unknown members were not imported: ${[...result.ignored].sort().join(", ")}`);
+  // SCAN may return a key twice, with the same value.
+  if (repeated > 0 && format !== "redis")
+    warnings.push(`keys were repeated; the ${flags["only-new"] ? "first" : "last"} value counts (${repeated})`);
+  if (incomplete !== undefined) warnings.push(`the input is incomplete: ${incomplete}`);
+  for (const warning of warnings) log(`warning: ${warning}`);
+  if (flags.replace && incomplete !== undefined) log("nothing was deleted, because --replace needs complete input");
+  else if (flags.replace && refused > 0) log("nothing was deleted: fix the refused records and run the command again");
+  if (flags.json) {
+    const counts = { new: result.new, changed, equal, kept, deleted, repeated, refused };
+    // `form` and `bad` are released names.
+    stdout.write(`${JSON.stringify({ form: format, dryRun: flags["dry-run"], ...counts, bad: rejections, warnings })}\n`);
+    return;
+  }
+  for (const rejection of rejections.slice(0, REJECTIONS_SHOWN)) log(`refused: ${describe(rejection)}`);
+  if (refused > REJECTIONS_SHOWN) log(`refused: ${refused - REJECTIONS_SHOWN} more; --json lists the first 1,000`);
+  const counted = (count: number, what: string): string => `${count.toLocaleString("en")} ${what}`;
+  const parts = [counted(result.new, "new"), counted(changed, "changed"), counted(equal, "equal")];
+  if (kept > 0) parts.push(counted(kept, "left as they are"));
+  if (deleted !== undefined) parts.push(counted(deleted, "deleted"));
+  if (refused > 0) parts.push(counted(refused, "refused"));
+  stdout.write(`${flags["dry-run"] ? "dry run: " : ""}${parts.join(", ")}\n`);
 }
 
-function placeOf({ line, key }: Bad): string {
+function describe({ line, key, why }: Rejection): string {
   const named = key === undefined ? "" : `key ${JSON.stringify(key.length > 100 ? `${key.slice(0, 100)}…` : key)}`;
   const place = [line > 0 ? `line ${line}` : "", named].filter((part) => part !== "").join(", ");
-  return place === "" ? "" : `${place}: `;
-}
-
-function numbersOf({ new: added, changed, equal, kept, deleted, repeated, refused }: Done): Record<string, number | undefined> {
-  return { new: added, changed, equal, kept, deleted, repeated, refused };
-}
-
-function sentenceOf({ new: added, changed, equal, kept, deleted, refused }: Done): string {
-  const of = (count: number, what: string): string => `${count.toLocaleString("en")} ${what}`;
-  const parts = [of(added, "new"), of(changed, "changed"), of(equal, "equal")];
-  if (kept > 0) parts.push(of(kept, "left as they are"));
-  if (deleted !== undefined) parts.push(of(deleted, "deleted"));
-  if (refused > 0) parts.push(of(refused, "refused"));
-  return parts.join(", ");
+  return place === "" ? why : `${place}: ${why}`;
 }

@@ -1,36 +1,50 @@
-/** A line on a terminal that tells how far a long work is. Elsewhere nobody looks, and nothing is written. */
-import type { Output } from "../../cli/terminal.ts";
+/** Standard error of an import or an export: messages, and on a terminal a progress line that is overwritten in place. */
+import { printable, type Output } from "../../cli/terminal.ts";
 
-/** Often enough to be seen moving. */
-const EVERY_MS = 200;
+const REDRAW_MS = 200;
 
-/** What is over sooner needs no line. */
-const FIRST_MS = 500;
+/** Work that ends sooner gets no progress line. */
+const FIRST_DRAW_MS = 500;
+
+const ERASE_LINE = "\r\u001b[K";
 
 export interface Progress {
-  /** `parts`: of 1, where that is known. */
-  show(what: string, count: number, parts?: number): void;
-  /** Takes the line away, for what is said next. */
-  clear(): void;
+  readonly show: (activity: string, keys: number, total?: number) => void;
+  readonly clear: () => void;
+  /** Control characters are escaped, because messages quote keys and files. */
+  readonly log: (message: string) => void;
+  /** Logs why the command waits for a node, unless the reason is the same as last time. */
+  readonly logWait: (reason: string) => void;
 }
 
-export function createProgress(output: Output, nowMs: () => number = () => performance.now()): Progress {
-  const startedMs = nowMs();
-  let shownMs = startedMs + FIRST_MS - EVERY_MS;
+export function createProgress(command: string, output: Output): Progress {
+  const startedMs = performance.now();
+  let nextDrawMs = startedMs + FIRST_DRAW_MS;
   let isShown = false;
+  let lastReason = "";
+  const clear = (): void => {
+    if (isShown) output.write(ERASE_LINE);
+    isShown = false;
+  };
+  const log = (message: string): void => {
+    clear();
+    output.write(`concord ${command}: ${printable(message)}\n`);
+  };
   return {
-    show(what, count, parts) {
-      const now = nowMs();
-      if (output.isTTY !== true || now - shownMs < EVERY_MS) return;
-      shownMs = now;
-      isShown = true;
-      const rate = Math.round(count / Math.max(0.001, (now - startedMs) / 1_000));
-      const percent = parts === undefined ? "" : `${Math.floor(Math.min(1, parts) * 100)} %, `;
-      output.write(`\r\u001b[K${what}: ${percent}${count.toLocaleString("en")} keys, ${rate.toLocaleString("en")} a second`);
+    clear,
+    log,
+    logWait(reason) {
+      if (reason !== lastReason) log(`${reason}; waiting`);
+      lastReason = reason;
     },
-    clear() {
-      if (isShown) output.write("\r\u001b[K");
-      isShown = false;
+    show(activity, keys, total) {
+      const now = performance.now();
+      if (output.isTTY !== true || now < nextDrawMs) return;
+      nextDrawMs = now + REDRAW_MS;
+      isShown = true;
+      const rate = Math.round(keys / ((now - startedMs) / 1_000));
+      const percent = total === undefined || total === 0 ? "" : `${Math.floor(Math.min(1, keys / total) * 100)} %, `;
+      output.write(`${ERASE_LINE}${activity}: ${percent}${keys.toLocaleString("en")} keys, ${rate.toLocaleString("en")} a second`);
     },
   };
 }

@@ -1,50 +1,68 @@
 /**
- * The keys of a Redis server, as lines of an import: what SET, HSET and SADD have written becomes what the same commands write here (lib/api/commands). Lists and sorted sets
- * have no form that merges; they become arrays and objects, which are replaced as a whole.
+ * Reads the keys of a Redis database as import records. Strings, hashes and sets become what the same commands store in Concord
+ * (lib/api/commands). Lists and sorted sets become plain JSON values.
  *
- * The client is the package `redis`, which only those need who import so: it does not come with this one. This is the only file that knows it.
+ * The package `redis` is optional, and only this file uses it.
  */
 import { isUtf8 } from "node:buffer";
 import type * as Redis from "redis";
-import type { Found } from "../../../lib/client/formats/found.ts";
-import { jsonOfTyped, restOfBytes } from "../../../lib/client/formats/values.ts";
+import type { Parsed, Report } from "../../../lib/client/formats/records.ts";
+import { fieldsOfBytes } from "../../../lib/client/formats/values.ts";
 import { installCommand } from "../../../lib/runtime/install-command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import type { Input } from "./input.ts";
 
-/** Answers as they come, with texts as bytes. */
-type Ask = (...words: readonly (string | Buffer)[]) => Promise<unknown>;
+/** Sends a command. Strings in the reply are Buffers. */
+type Send = (...words: readonly (string | Buffer)[]) => Promise<unknown>;
 
-export interface RedisSource {
-  /** Without a password. */
-  readonly name: string;
-  /** How many keys there are. */
-  readonly keys: number;
-  readonly read: () => AsyncIterable<readonly Found[]>;
-  readonly close: () => void;
-}
+type Warn = Report["warn"];
 
-/** Of one answer; and those whose values are on their way at once, which may be large. */
-const KEYS_AT_ONCE = 1_000;
-const VALUES_AT_ONCE = 250;
+const SCAN_COUNT = 1_000;
+
+/** Lower than SCAN_COUNT, because values may be large. */
+const CONCURRENT_READS = 250;
 
 /** Throws Failure. */
-export async function openRedis(from: string, onNote: (what: string) => void): Promise<RedisSource> {
+export async function openRedis(from: string): Promise<Input> {
   const url = URL.canParse(from) ? new URL(from) : undefined;
   if (url === undefined || !/^rediss?:$/.test(url.protocol))
-    throw usageFailure("--from is the URL of a Redis server, such as redis://localhost:6379/0");
+    throw usageFailure("--from must be the URL of a Redis server, such as redis://localhost:6379/0");
+  // Without the password.
   const name = `${url.protocol}//${url.host}${url.pathname}`;
   const { createClient, RESP_TYPES } = await loadClient();
   const client = createClient({ url: from, socket: { reconnectStrategy: false, connectTimeout: 10_000 } });
-  // Each request is told of it; without a listener it would end the process.
+  // Commands reject with the same error. Without a listener it would end the process.
   client.on("error", () => undefined);
-  const told = (error: unknown): never => {
+  const fail = (error: unknown): never => {
     const { message, code } = error as NodeJS.ErrnoException;
-    throw new Failure(EXIT.refused, `${name} did not answer as a Redis server does: ${message || code}`, { cause: error });
+    throw new Failure(EXIT.refused, `${name} cannot be read as a Redis server: ${message || code}`, { cause: error });
   };
-  await client.connect().catch(told);
+  await client.connect().catch(fail);
   const options = { typeMapping: { [RESP_TYPES.BLOB_STRING]: Buffer } };
-  const ask: Ask = (...words) => client.sendCommand(words, options).catch(told);
-  return { name, keys: Number(await ask("DBSIZE")), read: () => readKeys(ask, onNote), close: () => client.destroy() };
+  const send: Send = (...words) => client.sendCommand(words, options).catch(fail);
+  return {
+    format: "redis",
+    description: `the keys of ${name}`,
+    prefix: "",
+    records: Number(await send("DBSIZE")),
+    async *read(report) {
+      // Some proxies and access rules refuse INFO.
+      const info = await send("INFO").catch(() => report.warn("the server refused INFO, so other databases were not checked for keys"));
+      reportUnreadData(Buffer.isBuffer(info) ? info.toString() : "", Number(url.pathname.slice(1)), report);
+      yield* readKeys(send, report.warn);
+    },
+    close: () => client.destroy(),
+  };
+}
+
+/** SCAN sees one database of one server. */
+function reportUnreadData(info: string, database: number, { warn, incomplete }: Report): void {
+  for (const [line, number, keys] of info.matchAll(/^db(\d+):keys=([1-9]\d*).*/gm)) {
+    if (Number(number) !== database)
+      warn(`keys in database ${number} were not imported; end the URL with /${number} for them`, Number(keys));
+    else if (/subexpiry=[1-9]/.test(line)) warn("expiry times of hash fields were not imported");
+  }
+  if (/^cluster_enabled:1/m.test(info)) incomplete("the server is one shard of a Redis Cluster; import from each primary");
 }
 
 async function loadClient(): Promise<typeof Redis> {
@@ -57,60 +75,60 @@ async function loadClient(): Promise<typeof Redis> {
   }
 }
 
-async function* readKeys(ask: Ask, onNote: (what: string) => void): AsyncGenerator<readonly Found[]> {
+async function* readKeys(send: Send, warn: Warn): AsyncGenerator<readonly Parsed[]> {
   let cursor = "0";
   do {
-    const [next, keys] = (await ask("SCAN", cursor, "COUNT", String(KEYS_AT_ONCE))) as [Buffer, Buffer[]];
+    const [next, keys] = (await send("SCAN", cursor, "COUNT", String(SCAN_COUNT))) as [Buffer, Buffer[]];
     cursor = next.toString();
-    for (let from = 0; from < keys.length; from += VALUES_AT_ONCE) {
-      const found = await Promise.all(keys.slice(from, from + VALUES_AT_ONCE).map((key) => readKey(ask, key, onNote)));
-      yield found.flatMap((one) => one ?? []);
+    for (let from = 0; from < keys.length; from += CONCURRENT_READS) {
+      const batch = await Promise.all(keys.slice(from, from + CONCURRENT_READS).map((key) => readKey(send, key, warn)));
+      yield batch.flatMap((one) => one ?? []);
     }
   } while (cursor !== "0");
 }
 
-/** Undefined for a key that has gone meanwhile. */
-async function readKey(ask: Ask, name: Buffer, onNote: (what: string) => void): Promise<Found | undefined> {
-  const [type, left] = await Promise.all([ask("TYPE", name), ask("PTTL", name)]);
+/** Undefined for a key that was deleted or expired since the scan. */
+async function readKey(send: Send, name: Buffer, warn: Warn): Promise<Parsed | undefined> {
+  const [type, ttlMs] = await Promise.all([send("TYPE", name), send("PTTL", name)]);
   const kind = String(type);
-  if (kind === "none" || Number(left) === -2) return undefined;
+  if (kind === "none" || Number(ttlMs) === -2) return undefined;
   const key = name.toString("utf8");
-  if (!isUtf8(name)) return { line: 0, key: name.toString("latin1"), why: "a key is UTF-8 text here" };
-  const read = KINDS[kind];
-  if (read === undefined) return { line: 0, key, why: `there is nothing here like a ${kind} of Redis` };
+  if (!isUtf8(name)) return { line: 0, key: name.toString("latin1"), why: "the key is not UTF-8 text" };
+  const read = READERS[kind];
+  if (read === undefined) return { line: 0, key, why: `the Redis type ${kind} is not supported` };
   try {
-    const rest = await read(ask, name, onNote);
-    const ttl = Number(left) < 0 ? "" : `,"ttl":${Math.max(1, Number(left)) / 1_000}`;
-    return rest === undefined ? undefined : { line: 0, key, rest: `${rest.slice(0, -1)}${ttl}}` };
+    const fields = await read(send, name, warn);
+    const ttl = Number(ttlMs) < 0 ? "" : `,"ttl":${Math.max(1, Number(ttlMs)) / 1_000}`;
+    return fields === undefined ? undefined : { line: 0, key, fields: `${fields.slice(0, -1)}${ttl}}` };
   } catch (error) {
-    if (error instanceof NoText) return { line: 0, key, why: `a ${kind} holds UTF-8 text here, and this one has other bytes` };
+    if (error instanceof NotTextError) return { line: 0, key, why: `the ${kind} holds bytes that are not UTF-8 text` };
     throw error;
   }
 }
 
-class NoText extends Error {}
+class NotTextError extends Error {}
 
-type ReadKind = (ask: Ask, name: Buffer, onNote: (what: string) => void) => Promise<string | undefined>;
+type ReadValue = (send: Send, name: Buffer, warn: Warn) => Promise<string | undefined>;
 
-const KINDS: Readonly<Record<string, ReadKind>> = {
-  async string(ask, name) {
-    const value = (await ask("GET", name)) as Buffer | null;
-    return value === null ? undefined : restOfBytes(value);
+const READERS: Readonly<Record<string, ReadValue>> = {
+  async string(send, name) {
+    const value = (await send("GET", name)) as Buffer | null;
+    return value === null ? undefined : fieldsOfBytes(value);
   },
-  async hash(ask, name) {
-    const members = inPairs((await ask("HGETALL", name)) as Buffer[]).map(([field, value]) => `${textOf(field)}:${partOf(value)}`);
+  async hash(send, name) {
+    const members = inPairs((await send("HGETALL", name)) as Buffer[]).map(([field, value]) => `${textOf(field)}:${elementOf(value)}`);
     return `"value":{${members.join(",")}},"merge":"fields"}`;
   },
-  async set(ask, name) {
-    return `"value":[${((await ask("SMEMBERS", name)) as Buffer[]).map(partOf).join(",")}],"merge":"union"}`;
+  async set(send, name) {
+    return `"value":[${((await send("SMEMBERS", name)) as Buffer[]).map(elementOf).join(",")}],"merge":"union"}`;
   },
-  async list(ask, name, onNote) {
-    onNote("lists are arrays here");
-    return `"value":[${((await ask("LRANGE", name, "0", "-1")) as Buffer[]).map(partOf).join(",")}]}`;
+  async list(send, name, warn) {
+    warn("lists were imported as JSON arrays");
+    return `"value":[${((await send("LRANGE", name, "0", "-1")) as Buffer[]).map(elementOf).join(",")}]}`;
   },
-  async zset(ask, name, onNote) {
-    onNote("sorted sets are objects of scores here");
-    const members = inPairs((await ask("ZRANGE", name, "0", "-1", "WITHSCORES")) as Buffer[]);
+  async zset(send, name, warn) {
+    warn("sorted sets were imported as JSON objects of scores");
+    const members = inPairs((await send("ZRANGE", name, "0", "-1", "WITHSCORES")) as Buffer[]);
     return `"value":{${members.map(([member, score]) => `${textOf(member)}:${scoreOf(score)}`).join(",")}}}`;
   },
 };
@@ -119,19 +137,20 @@ function inPairs(list: readonly Buffer[]): (readonly [Buffer, Buffer])[] {
   return list.flatMap((one, i) => (i % 2 === 0 ? [[one, list[i + 1]!] as const] : []));
 }
 
-/** Throws NoText. */
+/** Throws NotTextError. */
 function textOf(bytes: Buffer): string {
-  if (!isUtf8(bytes)) throw new NoText();
+  if (!isUtf8(bytes)) throw new NotTextError();
   return JSON.stringify(bytes.toString("utf8"));
 }
 
-/** `inf` is no number in JSON. */
+/** JSON has no number for `inf`. */
 function scoreOf(bytes: Buffer): string {
-  return jsonOfTyped(bytes.toString("latin1"));
+  const score = bytes.toString("latin1");
+  return Number.isFinite(Number(score)) ? score : JSON.stringify(score);
 }
 
-/** A number that is written as JSON writes it, or a text. */
-function partOf(bytes: Buffer): string {
+/** An integer that prints back the same becomes a number; anything else is a string. */
+function elementOf(bytes: Buffer): string {
   const text = bytes.toString("latin1");
   return /^(?:0|-?[1-9]\d{0,14})$/.test(text) ? text : textOf(bytes);
 }

@@ -1,11 +1,11 @@
-/** `concord import --replace`: deletes the keys of a node that were not in the file. */
+/** The second half of `concord import --replace`: deletes the keys that were not in the input. */
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import type { KeySet } from "../../../lib/client/formats/key-set.ts";
 
-/** As many as one request takes. */
-const KEYS_AT_ONCE = 1_000;
+/** The limit of one delete request. */
+const BATCH_KEYS = 1_000;
 
-/** Returns how many there were. `prefix`: other keys are left alone. */
+/** Deletes the keys that start with `prefix` and are not in `keys`. Returns their number. */
 export async function deleteOthers(client: Client, keys: KeySet, prefix: string, dryRun: boolean): Promise<number> {
   let deleted = 0;
   let others: string[] = [];
@@ -16,7 +16,7 @@ export async function deleteOthers(client: Client, keys: KeySet, prefix: string,
   for await (const { key } of client.entries({ prefix, values: false })) {
     if (keys.has(key)) continue;
     others.push(key);
-    if (others.length === KEYS_AT_ONCE) await flush();
+    if (others.length === BATCH_KEYS) await flush();
   }
   if (others.length > 0) await flush();
   return deleted;

@@ -1,119 +1,140 @@
 /**
- * A file or standard input to be imported: its first bytes, by which it is recognised, and all of them. What was packed with gzip is unpacked on the way. A file can be
- * read once more, standard input cannot.
+ * Opens a file or standard input so that it can be read several times, and decompresses gzip. Pipes are copied first, so a pipe is
+ * validated before the first write just as a file is.
  */
-import { createReadStream, statSync } from "node:fs";
+import { mkdtemp, open, rm, type FileHandle } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
-import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { firstBytes, type Bytes } from "../../../lib/client/formats/encoding.ts";
 import type { Terminal } from "../../cli/command.ts";
+import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
 
 export interface Source {
   readonly name: string;
-  /** The first bytes; all of them when there are no more. */
-  readonly head: Uint8Array;
-  readonly isWhole: boolean;
-  /** It can be read more than once. */
-  readonly isFile: boolean;
-  bytes(): AsyncIterable<Uint8Array>;
+  readonly bytes: Bytes;
+  readonly close: () => Promise<void>;
 }
 
-/** Enough to recognise a form by, and to hold many rows of a table. */
-const HEAD_BYTES = 64 * 1024;
+type Content = Omit<Source, "name">;
 
-const PIECE_BYTES = 256 * 1024;
+const CHUNK_BYTES = 256 * 1024;
+
+/** Longer piped input goes to a temporary file. */
+const IN_MEMORY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Throws Failure. */
 export async function openSource(file: string | undefined, { stdin }: Terminal): Promise<Source> {
   if (file === undefined && stdin.isTTY === true) throw usageFailure("the FILE is missing: name one, or - for standard input");
-  const isFile = file !== undefined && file !== "-";
-  const name = isFile ? file : "standard input";
-  if (isFile) checkFile(file);
-  const raw = (): AsyncIterable<Uint8Array> => (isFile ? createReadStream(file, { highWaterMark: PIECE_BYTES }) : stdin);
-  const opened = await readHead(told(name, raw()));
-  const isPacked = opened.head[0] === 0x1f && opened.head[1] === 0x8b;
-  if (!isPacked) {
-    refuseOthers(name, opened.head);
-    return { name, isFile, ...opened, bytes: () => (isFile ? again(opened, told(name, raw())) : opened.all()) };
+  const isStdin = file === undefined || file === "-";
+  const name = isStdin ? "standard input" : file;
+  const raw = await (isStdin ? copyPipe(stdin) : openFile(file)).catch((error: unknown) => {
+    throw readFailure(name, error);
+  });
+  try {
+    const isGzip = (await firstBytes(explainErrors(name, raw.bytes()), 2)).toString("hex") === "1f8b";
+    const bytes: Bytes = () => explainErrors(name, isGzip ? gunzip(raw.bytes()) : raw.bytes());
+    const start = (await firstBytes(bytes(), 20)).toString("latin1");
+    const advice = BINARY_FORMATS.find(([signature]) => signature.test(start))?.[1];
+    if (advice !== undefined) throw new Failure(EXIT.usage, `${name} ${advice}`);
+    return { name, bytes, close: raw.close };
+  } catch (error) {
+    await raw.close();
+    throw error;
   }
-  const unpacked = (): AsyncIterable<Uint8Array> => told(name, gunzip(isFile ? raw() : opened.all()));
-  if (isFile) opened.close();
-  const inner = await readHead(unpacked());
-  refuseOthers(name, inner.head);
-  return { name, isFile, ...inner, bytes: () => (isFile ? again(inner, unpacked()) : inner.all()) };
 }
 
-function checkFile(file: string): void {
-  const stats = statSync(file, { throwIfNoEntry: false });
-  if (stats === undefined) throw new Failure(EXIT.usage, `there is no file ${file}`);
-  if (stats.isDirectory()) throw new Failure(EXIT.usage, `${file} is a folder: name a file in it`);
+async function openFile(file: string): Promise<Content> {
+  const handle = await open(file);
+  if ((await handle.stat()).isFile()) return { bytes: () => readChunks(handle), close: () => handle.close() };
+  // A named pipe, or a shell's `<(command)`. The stream closes the handle.
+  return copyPipe(handle.createReadStream());
 }
 
-/** The first opening was for the head alone. */
-function again(first: Opened, bytes: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  first.close();
-  return bytes;
+async function* readChunks(handle: FileHandle): AsyncGenerator<Uint8Array> {
+  for (let position = 0; ;) {
+    const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position);
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
 }
 
-interface Opened {
-  readonly head: Uint8Array;
-  readonly isWhole: boolean;
-  /** The head too. */
-  all(): AsyncIterable<Uint8Array>;
-  close(): void;
-}
-
-async function readHead(bytes: AsyncIterable<Uint8Array>): Promise<Opened> {
-  const iterator = bytes[Symbol.asyncIterator]();
-  const pieces: Uint8Array[] = [];
+async function copyPipe(pipe: AsyncIterable<Uint8Array>): Promise<Content> {
+  const chunks: Uint8Array[] = [];
   let size = 0;
-  let isWhole = false;
-  while (size < HEAD_BYTES && !isWhole) {
-    const next = await iterator.next();
-    isWhole = next.done === true;
-    if (next.done === true) continue;
-    pieces.push(next.value);
-    size += next.value.length;
+  let spill: FileHandle | undefined;
+  try {
+    for await (const chunk of pipe) {
+      chunks.push(chunk);
+      size += chunk.length;
+      if (size <= IN_MEMORY_BYTES_MAX) continue;
+      spill ??= await openTemporaryFile().catch(spillFailure);
+      await spill.appendFile(Buffer.concat(chunks.splice(0))).catch(spillFailure);
+    }
+  } catch (error) {
+    await spill?.close();
+    throw error;
   }
   return {
-    head: Buffer.concat(pieces),
-    isWhole,
-    async *all() {
-      yield* pieces;
-      if (!isWhole) yield* { [Symbol.asyncIterator]: () => iterator };
+    async *bytes() {
+      yield* spill === undefined ? chunks : readChunks(spill);
     },
-    close: () => void iterator.return?.()?.catch(() => undefined),
+    close: async () => spill?.close(),
   };
 }
 
-async function* gunzip(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  // What goes wrong is thrown where the result is read.
-  yield* pipeline(bytes, createGunzip({ chunkSize: PIECE_BYTES }), () => undefined) as AsyncIterable<Uint8Array>;
-}
-
-async function* told(name: string, bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** The file is unlinked at once, so no copy of the data outlives the process, however it ends. */
+async function openTemporaryFile(): Promise<FileHandle> {
+  const folder = await mkdtemp(join(tmpdir(), "concord-import-"));
   try {
-    yield* bytes;
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const why = code === "EACCES" ? "this user may not read it" : code === "Z_BUF_ERROR" ? "its gzip is cut short" : message;
-    throw new Failure(EXIT.usage, `${name} cannot be read: ${why}`, { cause: error });
+    return await open(join(folder, "input"), "a+", 0o600);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
   }
 }
 
-/** How files begin that hold no text, in Latin-1, and what to do with them. */
-const OTHERS: readonly (readonly [begin: RegExp, advice: string])[] = [
-  [/^Concord backup /, "is a backup: concord restore brings it back, into a folder or into a node"],
-  [/^PK\x03\x04/, "is a workbook or another zip: save the sheet as CSV, or unpack it"],
-  [/^\xd0\xcf\x11\xe0/, "is an old Excel workbook: save the sheet as CSV"],
-  [/^REDIS\d{4}/, "is a dump of Redis: start a redis-server with it, and say --from=redis://localhost:6379"],
-  [/^SQLite format 3\0/, "is an SQLite database: save a table with sqlite3 -header -csv FILE 'SELECT …'"],
-  [/^(?:BZh|\xfd7zXZ|\x28\xb5\x2f\xfd)/, "is packed: unpack it, and pipe it in: concord import -"],
+function spillFailure(error: unknown): never {
+  const reason = (error as NodeJS.ErrnoException).code ?? String(error);
+  throw new Failure(EXIT.usage, `piped input cannot be copied to ${tmpdir()} (${reason}); set TMPDIR, or import from a file`, {
+    cause: error,
+  });
+}
+
+async function* gunzip(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  // Errors surface in the iteration, so the callback has nothing to do.
+  yield* pipeline(bytes, createGunzip({ chunkSize: CHUNK_BYTES }), () => undefined) as AsyncIterable<Uint8Array>;
+}
+
+async function* explainErrors(name: string, bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* bytes;
+  } catch (error) {
+    throw readFailure(name, error);
+  }
+}
+
+const READ_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: "there is no such file",
+  EISDIR: "it is a folder; name a file in it",
+  EACCES: "permission denied",
+  Z_BUF_ERROR: "the gzip data is truncated",
+};
+
+function readFailure(name: string, error: unknown): Failure {
+  if (error instanceof Failure) return error;
+  const { code = "", message } = error as NodeJS.ErrnoException;
+  return new Failure(EXIT.usage, `${name} cannot be read: ${READ_ERRORS[code] ?? message}`, { cause: error });
+}
+
+/** Signatures (as Latin-1) of files that users try to import, and what to do instead. */
+const BINARY_FORMATS: readonly (readonly [signature: RegExp, advice: string])[] = [
+  [/^Concord backup /, "is a backup; use concord restore"],
+  [/^PK\x03\x04/, "is a workbook or another zip file; save the sheet as CSV, or unzip it"],
+  [/^\xd0\xcf\x11\xe0/, "is an old Excel workbook; save the sheet as CSV"],
+  [/^REDIS\d{4}/, "is a Redis dump; start a redis-server on it, and use --from=redis://localhost:6379"],
+  [/^SQLite format 3\0/, "is an SQLite database; save a table with sqlite3 -header -csv FILE 'SELECT …'"],
+  [/^(?:BZh\d|\xfd7zXZ|\x28\xb5\x2f\xfd)/, "is compressed, but not with gzip; decompress it and pipe it to concord import -"],
   [/^%PDF-/, "is a PDF"],
 ];
-
-function refuseOthers(name: string, head: Uint8Array): void {
-  const begin = Buffer.from(head.subarray(0, 20)).toString("latin1");
-  const advice = OTHERS.find(([form]) => form.test(begin))?.[1];
-  if (advice !== undefined) throw new Failure(EXIT.usage, `${name} ${advice}`);
-}

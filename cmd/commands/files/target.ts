@@ -1,6 +1,6 @@
 /**
- * Where an export goes: standard output, or a file. A file is written under another name beside it, and takes its place when it is whole: an export that breaks off
- * destroys none that was there.
+ * Where an export goes: standard output or a file. A file is written under a temporary name and renamed when it is complete, so a failed
+ * export leaves an earlier one intact.
  */
 import { open, rename, stat, unlink } from "node:fs/promises";
 import { EXIT, Failure } from "../../cli/exit.ts";
@@ -8,9 +8,9 @@ import { writeAll, type Output } from "../../cli/terminal.ts";
 
 export interface Target {
   write(part: string | Uint8Array): Promise<void>;
-  /** All is written: it is on the disk after that. */
+  /** Makes the file durable and gives it its final name. */
   finish(): Promise<void>;
-  /** What was written is of no use. */
+  /** Removes the partial file. */
   discard(): Promise<void>;
 }
 
@@ -20,28 +20,28 @@ export function toOutput(stdout: Output): Target {
 
 /** Throws Failure. */
 export async function toFile(file: string): Promise<Target> {
-  const there = await stat(file).catch(() => undefined);
-  // A device or a pipe is written to as it is.
-  const isOwn = there === undefined || there.isFile();
-  const path = isOwn ? `${file}.part` : file;
-  const told = (error: unknown): never => {
+  const existing = await stat(file).catch(() => undefined);
+  // A device or a pipe cannot be replaced by renaming.
+  const isRegular = existing === undefined || existing.isFile();
+  const path = isRegular ? `${file}.part` : file;
+  const fail = (error: unknown): never => {
     const { code, message } = error as NodeJS.ErrnoException;
     throw new Failure(EXIT.usage, `${file} cannot be written: ${code === "ENOSPC" ? "the disk is full" : message}`, { cause: error });
   };
-  // As private as a store: it may hold anything.
-  const handle = await open(path, "w", 0o600).catch(told);
+  // An export is as sensitive as the store.
+  const handle = await open(path, "w", 0o600).catch(fail);
   return {
     async write(part) {
-      await handle.appendFile(part).catch(told);
+      await handle.appendFile(part).catch(fail);
     },
     async finish() {
-      if (isOwn) await handle.sync().catch(told);
+      if (isRegular) await handle.sync().catch(fail);
       await handle.close();
-      if (isOwn) await rename(path, file).catch(told);
+      if (isRegular) await rename(path, file).catch(fail);
     },
     async discard() {
       await handle.close().catch(() => undefined);
-      if (isOwn) await unlink(path).catch(() => undefined);
+      if (isRegular) await unlink(path).catch(() => undefined);
     },
   };
 }

@@ -1,75 +1,77 @@
 /**
- * Files of variables, as `.env`: NAME=value, with comments, `export` before the name, and quotes within which a value may go on over several lines. Each value is a
- * string, as programs get it. Nothing is put in for `$NAME`: there is nobody here whose variables it could mean.
+ * Reads `.env` files: NAME=value, with comments, an optional `export`, and quoted values that may span lines. Every value is a string and
+ * `$NAME` is not expanded. Shells and dotenv libraries disagree about text after a closing quote, so that is rejected instead of guessed.
  */
-import { FormProblem, type Found, type Text } from "./found.ts";
-import { linesOf } from "./lines.ts";
+import { LINE_END, linesOf } from "./lines.ts";
+import { FormatError, RECORD_CHARS_MAX, recordOf, type Parsed, type Report, type Text } from "./records.ts";
 
-const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)\s*=\s*([\s\S]*)$/;
+const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)\s*=/;
+const BLANK_OR_COMMENT = /^\s*(?:#|$)/;
 
-/** Whether each line that says something is a variable, a comment, or goes on with the value of one. */
-export function looksLikeEnv(lines: readonly string[]): boolean {
-  const first = lines.find((line) => !/^\s*(?:#.*)?$/.test(line));
-  // Some spreadsheets begin a table so.
-  return first !== undefined && ASSIGNMENT.test(first) && !/^\ufeff?sep=.\r?$/.test(first);
+export function looksLikeEnv(sample: string): boolean {
+  const first = sample.split(LINE_END).find((line) => !BLANK_OR_COMMENT.test(line));
+  // Some spreadsheets start a CSV file with `sep=;`.
+  return first !== undefined && ASSIGNMENT.test(first) && !/^sep=.$/.test(first);
 }
 
-interface Open {
+/** A quoted value whose closing quote has not been seen yet. */
+interface Quoted {
   readonly line: number;
   readonly name: string;
   readonly quote: string;
   text: string;
 }
 
-const VALUE_CHARS_MAX = 16 * 1024 * 1024;
+export async function* readEnv(text: Text, report: Report): AsyncGenerator<readonly Parsed[]> {
+  let open: Quoted | undefined;
 
-export async function* readEnv(text: Text): AsyncGenerator<readonly Found[]> {
-  let open: Open | undefined;
-  for await (const { from, lines } of linesOf(text)) {
-    const found: Found[] = [];
-    for (const [i, line] of lines.entries()) {
-      if (open === undefined) {
-        const next = readLine(from + i === 1 ? line.replace(/^\ufeff/, "") : line, from + i);
-        if (next !== undefined && "quote" in next) open = next;
-        else if (next !== undefined) found.push(next);
-      } else open.text += `\n${line}`;
-      const closed = open && closedAt(open);
-      if (open !== undefined && closed !== undefined) {
-        found.push({
-          line: open.line,
-          key: open.name,
-          rest: `"value":${JSON.stringify(closed)}}`,
-        });
-        open = undefined;
-      } else if (open !== undefined && open.text.length > VALUE_CHARS_MAX) throw unclosed(open);
-    }
-    yield found;
-  }
+  const continueQuoted = (quoted: Quoted, part: string, line: number): Parsed[] => {
+    const end = closingQuote(part, quoted.quote);
+    quoted.text += end < 0 ? `${part}\n` : part.slice(0, end);
+    if (quoted.text.length > RECORD_CHARS_MAX) throw unclosed(quoted);
+    open = end < 0 ? quoted : undefined;
+    return end < 0 ? [] : [finishQuoted(quoted, part.slice(end + 1), line, report)];
+  };
+
+  const readLine = (content: string, line: number): Parsed[] => {
+    if (open !== undefined) return continueQuoted(open, content, line);
+    if (BLANK_OR_COMMENT.test(content)) return [];
+    const [start = "", name] = ASSIGNMENT.exec(content) ?? [];
+    if (name === undefined) return [{ line, why: "expected NAME=value" }];
+    const value = content.slice(start.length);
+    const quote = /^\s*(["'`])/.exec(value);
+    if (quote !== null) return continueQuoted({ line, name, quote: quote[1]!, text: "" }, value.slice(quote[0].length), line);
+    return [recordOf(line, name, JSON.stringify(value.split(/\s#/, 1)[0]!.trim()))];
+  };
+
+  for await (const { from, lines } of linesOf(text)) yield lines.flatMap((content, i) => readLine(content, from + i));
   if (open !== undefined) throw unclosed(open);
 }
 
-function unclosed({ line, name, quote }: Open): FormProblem {
-  return new FormProblem(`the quote ${quote} that ${name} begins with at line ${line} is not closed`);
-}
-
-function readLine(line: string, number: number): Found | Open | undefined {
-  if (/^\s*(?:#.*)?$/.test(line)) return undefined;
-  const [, name, value = ""] = ASSIGNMENT.exec(line) ?? [];
-  if (name === undefined) return { line: number, why: "it is no variable: NAME=value" };
-  const quote = /^["'`]/.exec(value)?.[0];
-  if (quote !== undefined) return { line: number, name, quote, text: value };
-  const bare = value.replace(/\s+#.*$/, "").trim();
-  return { line: number, key: name, rest: `"value":${JSON.stringify(bare)}}` };
-}
-
-const ESCAPED: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", '"': '"', "\\": "\\", $: "$", "`": "`" };
-
-/** What stands in the quotes; undefined while they are open. */
-function closedAt({ text, quote }: Open): string | undefined {
-  if (quote !== '"') {
-    const end = text.indexOf(quote, 1);
-    return end < 0 ? undefined : text.slice(1, end);
+/** A backslash escapes only inside double quotes. */
+function closingQuote(text: string, quote: string): number {
+  for (let at = 0; at < text.length; at++) {
+    if (text[at] === quote) return at;
+    if (text[at] === "\\" && quote === '"') at++;
   }
-  const inside = /^"((?:[^"\\]|\\[\s\S])*)"/.exec(text)?.[1];
-  return inside?.replace(/\\([nrt"\\$`])/g, (_, char: string) => ESCAPED[char]!);
+  return -1;
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t" };
+
+function finishQuoted(quoted: Quoted, after: string, lastLine: number, { warn }: Report): Parsed {
+  const { line, name, quote, text } = quoted;
+  if (!BLANK_OR_COMMENT.test(after)) {
+    // The quote that ended this value probably opens another one, so the lines in between cannot be trusted either.
+    if (lastLine > line) throw unclosed(quoted, ` (the next ${quote} is on line ${lastLine}, and more text follows it)`);
+    return { line, key: name, why: "text follows the closing quote; enclose the value in a kind of quote that it does not contain" };
+  }
+  const value = quote === '"' ? text.replace(/\\([nrt"\\$`])/g, (_, char: string) => ESCAPES[char] ?? char) : text;
+  if (value !== text) warn("backslash escapes in double quotes were decoded; use single quotes to keep backslashes");
+  return recordOf(line, name, JSON.stringify(value));
+}
+
+function unclosed({ line, name, quote, text }: Quoted, detail = ""): FormatError {
+  const hint = quote === '"' && text.includes('\\"') ? '; \\" is an escaped quote, so put a value that ends in \\ in single quotes' : "";
+  return new FormatError(`the ${quote} that opens the value of ${name} on line ${line} is not closed${detail}${hint}`);
 }

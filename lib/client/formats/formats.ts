@@ -1,149 +1,151 @@
 /**
- * The forms that an import takes: one table, from which a file is recognised, the help and the manual are made, and `--format` takes its names. To add a form,
- * write its reader, and add a row. The first row that fits counts.
+ * The table of import formats, and the detection that goes through it. The help and `--format` take their names from the table. To add a
+ * format, write its reader and add a row. The first row that matches wins.
  */
+import { findLayout } from "./csv/layout.ts";
+import { decode, detectEncoding, encodingNamed, type Bytes } from "./encoding.ts";
 import { looksLikeEnv, readEnv } from "./env.ts";
-import { FormProblem, type Reader, type ReadOptions, type Text } from "./found.ts";
-import type { Head, JsonShape } from "./head.ts";
-import { countLines, LINE_END } from "./lines.ts";
-import { readConsul, readDocuments, readEtcd, readPouchDb } from "./other-stores.ts";
-import { checkOwnForm, isOwnForm, readHeader, readOwnForm } from "./native-format.ts";
-import { readMembers, readPairLines, readPairParts } from "./pairs.ts";
-import { findTable, readObjects, readTable } from "./table.ts";
+import { hasOnly, hasString, isListOf, shapeOf, someRecordHas, type JsonShape } from "./json-shape.ts";
+import { isBlank, LINE_END } from "./lines.ts";
+import { readHeader, readNative } from "./native-format.ts";
+import { couchReader, isConsul, isEtcd, readConsul, readEtcd } from "./other-stores.ts";
+import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
+import { FormatError, quoteNames, type Parsed, type Reader, type Report, type Text } from "./records.ts";
+import { describeTable, readObjects, readTable } from "./table.ts";
 
-/** How a file is read that has been recognised. */
-export interface Opened {
-  /** What more there is to say of it than the form's title. */
-  readonly about?: string;
+export interface FileOptions {
+  readonly format?: string | undefined;
+  readonly encoding?: string | undefined;
+  /** The name of a table's key column, or its number if the table has no header. */
+  readonly keyColumn?: string | undefined;
+  /** Keep the cells of a CSV file as strings. */
+  readonly asText?: boolean | undefined;
+}
+
+/** What detection can look at. */
+interface Probe {
+  /** The first SAMPLE_CHARS characters. */
+  readonly sample: string;
+  readonly isWholeFile: boolean;
+  readonly json: JsonShape | undefined;
+  readonly text: () => Text;
+}
+
+interface Match {
   readonly read: Reader;
-  /** Reads it to its end as far as is needed to find out that it is whole, and tells how many keys there are in each part. Without it, `read` does. */
-  readonly check?: (text: Text) => AsyncIterable<number>;
-  /** Of an export: keys that begin otherwise were not asked for. */
+  /** Added to the format's title. */
+  readonly detail?: string;
+  /** The file covers only keys that start with it. */
   readonly prefix?: string;
 }
 
-export interface Form {
+export interface Format {
   readonly name: string;
-  /** What it is. */
   readonly title: string;
-  /** What is typed to get such a file, or how it looks. */
+  /** A command that makes such a file, or how one looks. */
   readonly samples: readonly string[];
-  /** Undefined for another form. Throws FormProblem when somebody has to say more. */
-  open(head: Head, options: Pick<ReadOptions, "keyColumn">): Opened | undefined;
+  /** Where the format has its keys. It does not match if `--key` names something else. */
+  readonly keyMember?: RegExp;
+  /** Undefined for another format. Throws FormatError if the file is ambiguous. */
+  match(probe: Probe, options: FileOptions): Match | undefined | Promise<Match | undefined>;
 }
 
-export const FORMS: readonly Form[] = [
+export const FORMATS: readonly Format[] = [
   {
     name: "concord",
-    title: "an export of Concord",
+    title: "a Concord export",
     samples: ["concord export"],
-    open({ text }) {
-      if (!isOwnForm(text)) return undefined;
-      const { prefix } = readHeader(text.split(LINE_END, 1)[0]!);
-      return { prefix, read: readOwnForm, check: checkOwnForm };
+    keyMember: /^key$/i,
+    match({ sample }) {
+      const prefix = readHeader(firstLine(sample));
+      return prefix === undefined ? undefined : { prefix, read: readNative };
     },
   },
   {
     name: "consul",
-    title: "keys of Consul",
+    title: "Consul keys",
     samples: ["consul kv export"],
-    open({ json }) {
-      const isConsul = json?.kind === "array" && (has(json, "key", "flags", "value") || has(json, "Key", "Value", "Flags"));
-      return isConsul ? { read: readConsul } : undefined;
-    },
+    keyMember: /^key$/i,
+    match: ({ json }) => (json !== undefined && isConsul(json) ? { read: readConsul } : undefined),
   },
   {
     name: "etcd",
-    title: "keys of etcd",
+    title: "etcd keys",
     samples: ["etcdctl get --prefix '' -w json"],
-    open({ json }) {
-      // Where there are no keys, the header is all there is.
-      const isHeader = json !== undefined && /"cluster_id"/.test(JSON.stringify(json.members.get("header")) ?? "");
-      return json !== undefined && json.kind !== "array" && (isHeader || has(json, "kvs", "count")) ? { read: readEtcd } : undefined;
-    },
+    keyMember: /^key$/i,
+    match: ({ json }, { format }) =>
+      json !== undefined && isEtcd(json) ? { read: (text, report) => readEtcd(text, report, format === "etcd") } : undefined,
   },
   {
     name: "pouchdb",
-    title: "documents of PouchDB or CouchDB",
+    title: "PouchDB or CouchDB documents",
     samples: ["pouchdb-dump URL", "GET /db/_all_docs?include_docs=true"],
-    open({ json }) {
-      if (json === undefined) return undefined;
-      if (json.kind === "values" && has(json, "_id")) return { read: readDocuments };
-      const isOfMany = has(json, "total_rows", "rows") || has(json, "db_info") || isList(json, "docs");
-      return isOfMany || (json.kind === "array" && has(json, "_id")) ? { read: readPouchDb } : undefined;
+    keyMember: /^_id$/,
+    match({ json }) {
+      const read = json && couchReader(json);
+      return read && { read };
     },
   },
-  {
-    name: "pairs",
-    title: "pairs in JSON",
-    samples: ['{"key":"a","value":1}', '[["a",1],["b",2]]'],
-    open({ json }) {
-      if (json === undefined) return undefined;
-      if (isList(json, "entries") && json.kind === "object") return { read: (text) => readPairParts(text, ".entries") };
-      const isPair = typeof json.members.get("key") === "string" && (json.members.has("value") || json.members.has("waiting"));
-      const isTwo = Array.isArray(json.first) && json.first.length === 2 && typeof json.first[0] === "string";
-      if (json.kind === "array")
-        return isPair || isTwo || json.first === undefined ? { read: (text) => readPairParts(text, "") } : undefined;
-      if (!isPair) return undefined;
-      return json.isLines
-        ? { about: "one a line", read: readPairLines, check: countLines }
-        : { read: (text) => readPairParts(text, undefined) };
-    },
-  },
+  { name: "pairs", title: "JSON pairs", samples: ['{"key":"a","value":1}', '[["a",1],["b",2]]'], keyMember: /^key$/i, match: matchPairs },
   {
     name: "object",
     title: "a JSON object whose members are the keys",
     samples: ['{"a":1,"b":{"c":2}}'],
-    open: ({ json }, { keyColumn }) => (json?.kind === "object" && keyColumn === undefined ? { read: readMembers } : undefined),
+    match: ({ json }, { format }) =>
+      json?.kind === "object" || (json?.kind === "sequence" && format === "object") ? { read: readMembers } : undefined,
   },
   {
     name: "env",
     title: "variables, as in .env",
     samples: ["NAME=value"],
-    open: ({ text, json }, { keyColumn }) =>
-      json === undefined && keyColumn === undefined && looksLikeEnv(text.split(LINE_END)) ? { read: readEnv } : undefined,
+    match: ({ sample }) => (looksLikeEnv(sample) ? { read: readEnv } : undefined),
   },
   {
     name: "table",
     title: "a table",
     samples: ["key;value", '[{"id":1,"name":"Ada"}] with --key=id'],
-    open({ text, json, isWhole }, { keyColumn }) {
-      if (json !== undefined) return openObjects(json, keyColumn);
-      const table = findTable(text, isWhole, keyColumn);
-      if (table === undefined) return undefined;
-      const { separator, names, keyAt } = table;
-      const between = separator === "\t" ? "tabs" : separator;
-      const column = `column ${JSON.stringify(names[keyAt])}`;
-      const others = table.valueAt === undefined || table.typeAt !== undefined ? [] : names.filter((name, at) => name !== "" && at !== keyAt && at !== table.valueAt); // prettier-ignore
-      const without = others.length === 0 ? "" : `, without ${others.map((name) => JSON.stringify(name)).join(", ")}`;
-      return { about: `with ${between} between its cells and the keys in ${column}${without}`, read: (pieces) => readTable(pieces, table) };
+    keyMember: /^/,
+    match({ sample, json, isWholeFile }, { keyColumn, asText = false }) {
+      if (json !== undefined) return matchObjects(json, keyColumn);
+      const layout = findLayout(sample, isWholeFile, keyColumn);
+      if (layout === undefined) return undefined;
+      const table = { ...layout, asText, typeAt: asText ? undefined : layout.typeAt };
+      return { detail: describeTable(table), read: (text, report) => readTable(text, table, report) };
     },
   },
 ];
 
-function openObjects(json: JsonShape, keyColumn: string | undefined): Opened | undefined {
-  if (json.members.size === 0) return undefined;
-  const names = [...json.members.keys()];
-  const name = names.find((one) => one.toLowerCase() === (keyColumn ?? "key").toLowerCase());
-  if (name !== undefined) return { about: `of objects with the keys in ${JSON.stringify(name)}`, read: (text) => readObjects(text, json.kind === "array", name) }; // prettier-ignore
-  const list = names.slice(0, 20).map((one) => JSON.stringify(one)).join(", "); // prettier-ignore
-  if (keyColumn !== undefined) throw new FormProblem(`--key=${keyColumn} is no member of these objects; there are ${list}`);
-  throw new FormProblem(`which member holds the keys? There are ${list}: say for example --key=${names[0]}`);
+export const FORMAT_NAMES: readonly string[] = FORMATS.map(({ name }) => name);
+
+const PAIR_MEMBERS = ["key", "value", "contentType", "encoding", "ttl", "expiresIn", "merge", "fieldTtls", "siblings"];
+
+async function matchPairs({ json, text }: Probe, { format }: FileOptions): Promise<Match | undefined> {
+  if (json === undefined) return undefined;
+  const { kind, members, firstElement, isOneLine } = json;
+  const isNamed = format === "pairs";
+  if (kind !== "array" && isListOf(members, "entries", "key") && (isNamed || hasOnly(members, PAGE_MEMBERS))) return { read: readPage };
+  if (kind === "array" && (firstElement === undefined || isTuple(firstElement))) return { read: readPairs };
+  const startsWithPair = hasString(members, "key") && (members.has("value") || members.has("waiting"));
+  // A settings file may have members called "key" and "value" among others.
+  if (kind === "object" && !isNamed && !(startsWithPair && (isOneLine || hasOnly(members, PAIR_MEMBERS)))) return undefined;
+  // A faulty first record must not turn the pairs after it into rows of a table.
+  if (!startsWithPair && !isNamed && !(await someRecordHas(text(), "key", "value"))) return undefined;
+  return isOneLine ? { detail: "one per line", read: readPairLines } : { read: readPairs };
 }
 
-function has({ members }: JsonShape, ...names: readonly string[]): boolean {
-  return names.every((name) => members.has(name));
+function matchObjects({ members }: JsonShape, keyColumn: string | undefined): Match | undefined {
+  if (members.size === 0) return undefined;
+  const names = [...members.keys()];
+  const wanted = keyColumn ?? "key";
+  const name = members.has(wanted) ? wanted : names.find((one) => one.toLowerCase() === wanted.toLowerCase());
+  if (name !== undefined) return { detail: `JSON objects with keys in ${JSON.stringify(name)}`, read: (text) => readObjects(text, name) };
+  const found = `the first object has ${quoteNames(names)}`;
+  if (keyColumn !== undefined) throw new FormatError(`--key=${keyColumn} is not a member of these objects; ${found}`);
+  throw new FormatError(`no member is named "key"; ${found}. Name the member that holds the keys, such as --key=${names[0]}`);
 }
 
-/** Also one that goes on behind the head. */
-function isList({ members }: JsonShape, name: string): boolean {
-  return members.has(name) && (members.get(name) === undefined || Array.isArray(members.get(name)));
-}
-
-export const FORM_NAMES: readonly string[] = FORMS.map(({ name }) => name);
-
-/** What files are called that may be of several forms. */
-const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
+/** File extensions that `--format` accepts, with the formats that they may hold. */
+const EXTENSIONS: Readonly<Record<string, readonly string[]>> = {
   json: ["consul", "etcd", "pouchdb", "pairs", "object", "table"],
   jsonl: ["concord", "pouchdb", "pairs", "table"],
   lines: ["concord"],
@@ -151,29 +153,66 @@ const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
   tsv: ["table"],
 };
 
-/** Throws FormProblem. */
-function formsNamed(name: string | undefined): readonly Form[] {
-  if (name === undefined) return FORMS;
-  const names = Object.hasOwn(OTHER_NAMES, name) ? OTHER_NAMES[name]! : [name];
-  const forms = FORMS.filter((form) => names.includes(form.name));
-  if (forms.length === 0) throw new FormProblem(`--format=${name} is not known; there are ${FORM_NAMES.join(", ")}`);
-  return forms;
+function candidateFormats({ format, keyColumn }: FileOptions): readonly Format[] {
+  const names = format === undefined ? FORMAT_NAMES : Object.hasOwn(EXTENSIONS, format) ? EXTENSIONS[format]! : [format];
+  const named = FORMATS.filter(({ name }) => names.includes(name));
+  if (named.length === 0) throw new FormatError(`--format=${format} is unknown; the formats are ${FORMAT_NAMES.join(", ")}`);
+  const usable = named.filter(({ keyMember }) => keyColumn === undefined || keyMember?.test(keyColumn) === true);
+  if (usable.length === 0) throw new FormatError(`--key=${keyColumn} does not apply to --format=${format}; leave one of them out`);
+  return usable;
 }
 
-/** Throws FormProblem. `name`: of the form that somebody says it is. */
-export function recognise(head: Head, name: string | undefined, options: Pick<ReadOptions, "keyColumn">): Opened & { readonly form: Form } {
-  if (head.text.trim() === "") throw new FormProblem("the file is empty");
-  const fence = /^\s*(```|~~~)/.exec(head.text)?.[1];
-  if (fence !== undefined) throw new FormProblem(`it was copied with the marks around it: delete the lines that begin with ${fence}`);
-  for (const form of formsNamed(name)) {
-    const opened = form.open(head, options);
-    if (opened !== undefined) return { ...opened, form };
+export interface DetectedFile {
+  readonly format: string;
+  /** For the user: the format, and how it is read. */
+  readonly description: string;
+  /** The file covers only keys that start with it. */
+  readonly prefix: string;
+  /** Reads the file from its start. Throws FormatError. */
+  read(report: Report): AsyncIterable<readonly Parsed[]>;
+}
+
+/** Detects the encoding and the format. Throws FormatError. */
+export async function detectFile(bytes: Bytes, options: FileOptions): Promise<DetectedFile> {
+  const formats = candidateFormats(options);
+  const encoding = options.encoding === undefined ? await detectEncoding(bytes) : encodingNamed(options.encoding);
+  const probe = await createProbe(() => decode(bytes(), encoding), options);
+  for (const format of formats) {
+    const match = await format.match(probe, options);
+    if (match === undefined) continue;
+    const description = [format.title, match.detail, encoding === "utf-8" ? undefined : `in ${encoding}`].filter(Boolean).join(", ");
+    return { format: format.name, description, prefix: match.prefix ?? "", read: (report) => match.read(probe.text(), report) };
   }
-  if (name !== undefined) throw new FormProblem(`--format=${name}: the file does not look like that: ${shown(head.text)}`);
-  throw new FormProblem(`nobody knows this form: ${shown(head.text)}; concord import --help lists those that are known`);
+  throw unrecognised(probe, formats, options);
 }
 
-function shown(text: string): string {
-  const line = text.trimStart().split(LINE_END, 1)[0]!;
-  return `it begins with ${JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line)}`;
+/** Holds a CSV header and many rows. */
+const SAMPLE_CHARS = 256 * 1024;
+
+async function createProbe(text: () => Text, { format }: FileOptions): Promise<Probe> {
+  let start = "";
+  for await (const chunk of text()) {
+    start += chunk;
+    if (start.length > SAMPLE_CHARS) break;
+  }
+  const isWholeFile = start.length <= SAMPLE_CHARS;
+  const sample = start.slice(0, SAMPLE_CHARS);
+  if (isWholeFile && isBlank(sample)) throw new FormatError("the file is empty");
+  const fence = /^\s*(```|~~~)/.exec(sample)?.[1];
+  if (fence !== undefined) throw new FormatError(`the file contains Markdown code fences; delete the lines that start with ${fence}`);
+  // The first cell of a CSV file may start with a bracket.
+  return { sample, isWholeFile, text, json: format === "csv" || format === "tsv" ? undefined : await shapeOf(text, sample) };
+}
+
+function firstLine(sample: string): string {
+  return sample.trimStart().split(LINE_END, 1)[0]!;
+}
+
+function unrecognised({ sample, json }: Probe, tried: readonly Format[], { format }: FileOptions): FormatError {
+  const line = firstLine(sample);
+  const start = `it starts with ${JSON.stringify(line.length > 60 ? `${line.slice(0, 60)}…` : line)}`;
+  const mayBeTable = json === undefined && tried.some(({ name }) => name === "table");
+  const cause = mayBeTable ? ", which is only one column; a table needs keys and values, separated by , ; | or tabs" : "";
+  if (format !== undefined) return new FormatError(`the file does not match --format=${format}: ${start}${cause}`);
+  return new FormatError(`unrecognised file format: ${start}${cause}. concord import --help lists the formats`);
 }

@@ -1,179 +1,200 @@
 /**
- * Cuts JSON into its parts while it arrives: the elements of an array, the members of an object, or values that follow one another. So a file of any size takes
- * the memory of its largest part, and each part keeps its text and knows its line.
- *
- * Which arrays and objects are opened and which are parts themselves is said by their paths: "" is the whole, ".kvs" the member kvs of it, and "[]" stands for
- * an element. What a part holds is checked by whoever takes it.
+ * Splits streamed JSON into parts: array elements, object members, or consecutive top-level values. Memory is bounded by the largest part,
+ * and each part keeps its exact text and line number. The splitter checks the structure around the parts; the caller validates each part.
  */
-import { FormProblem } from "./found.ts";
+import { membersOf } from "../../core/json/json-parts.ts";
+import { validateJson } from "../../core/json/json.ts";
+import { FormatError, RECORD_CHARS_MAX, recordTooLong, type Parsed, type Text } from "./records.ts";
+import { tryParse } from "./values.ts";
+
+/** An array or an object. */
+export interface Container {
+  readonly isArray: boolean;
+  /** 0 at the top level. */
+  readonly depth: number;
+  /** Set when it is a member of an object. */
+  readonly name: string | undefined;
+}
 
 export interface Part {
-  /** Of the array or object that it is in. */
-  readonly within: string;
-  /** Of a member of an object. */
+  /** Undefined for a top-level value. */
+  readonly parent: Container | undefined;
+  /** Set for a member of an object. */
   readonly name: string | undefined;
   readonly text: string;
-  /** Where it begins, from 1. */
+  /** Where it starts, from 1. */
   readonly line: number;
 }
 
-/** Of a part that is in nothing: the whole, or one of several values that follow one another. */
-export const WHOLE = "-";
+/** Whether to split a container further. Otherwise it becomes one part. */
+export type ShouldSplit = (container: Container) => boolean;
 
-/** A value that a node takes, with the most escapes, and what no part is. */
-const PART_CHARS_MAX = 64 * 1024 * 1024;
-
-interface Frame {
-  readonly path: string;
-  readonly isObject: boolean;
-}
-
-type Wanted = "name" | "colon" | "value" | "comma";
-
+const [NEW_LINE, QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = [0x0a, 0x22, 0x5c, 0x7b, 0x7d, 0x5b, 0x5d];
 const SPACE = /\s/;
+const LITERAL_END = /[\s,\]}:]/;
 
 export class JsonSplitter {
-  readonly #isOpened: (path: string) => boolean;
-  readonly #frames: Frame[] = [];
-  #wanted: Wanted = "value";
+  readonly #shouldSplit: ShouldSplit;
+  readonly #onPart: (part: Part) => void;
+  readonly #stack: Container[] = [];
+  #expected: "name" | "colon" | "value" | "comma" = "value";
   #name: string | undefined;
   #line = 1;
-  /** The part that has begun, as far as it came before this piece of text. */
-  #begun = "";
-  #begunLine = 0;
+  /** The text of the current part from earlier chunks; undefined between parts. */
+  #pending: string | undefined;
+  #pendingLine = 0;
   #depth = 0;
   #inString = false;
   #isEscaped = false;
-  /** A number or a word, which nothing but what follows it ends. */
-  #isBare = false;
-  #isOpen = false;
+  /** A number or a word, which only the next character ends. */
+  #isLiteral = false;
 
-  constructor(isOpened: (path: string) => boolean) {
-    this.#isOpened = isOpened;
+  constructor(shouldSplit: ShouldSplit, onPart: (part: Part) => void) {
+    this.#shouldSplit = shouldSplit;
+    this.#onPart = onPart;
   }
 
-  /** The parts that end in this piece of the text. Throws FormProblem. */
-  push(text: string): Part[] {
-    const parts: Part[] = [];
-    let at = 0;
-    while (at < text.length) at = this.#isOpen ? this.#takeMore(text, at, parts) : this.#begin(text, at, parts);
-    return parts;
+  /** Throws FormatError. */
+  push(text: string): void {
+    for (let at = 0; at < text.length;) at = this.#pending === undefined ? this.#readStructure(text, at) : this.#readPart(text, at);
   }
 
-  /** The part that is under way: of what it is, and what came of it. */
-  get unfinished(): Omit<Part, "line"> | undefined {
-    if (!this.#isOpen || this.#wanted === "name") return undefined;
-    const frame = this.#frames.at(-1);
-    return { within: frame?.path ?? WHOLE, name: frame?.isObject === true ? this.#name : undefined, text: this.#begun };
+  /** Throws FormatError if the JSON is truncated. */
+  end(): void {
+    if (this.#pending !== undefined && this.#isLiteral) this.#finishPart("");
+    if (this.#pending === undefined && this.#stack.length === 0) return;
+    const start = this.#pending === undefined ? "" : `; the unfinished value starts on line ${this.#pendingLine}`;
+    throw new FormatError(`the file ends in the middle of its JSON, on line ${this.#line}${start}`);
   }
 
-  /** What ends with the text. Throws FormProblem when something is missing. */
-  end(): Part[] {
-    const parts: Part[] = [];
-    if (this.#isOpen && this.#isBare) this.#finish("", parts);
-    if (!this.#isOpen && this.#frames.length === 0) return parts;
-    throw new FormProblem(`the file ends in the middle of its JSON, at line ${this.#line}`);
-  }
-
-  /** Outside of a part: between them, or at the beginning of one. */
-  #begin(text: string, at: number, parts: Part[]): number {
+  #readStructure(text: string, at: number): number {
     const char = text[at]!;
-    if (SPACE.test(char) || char === "\ufeff") {
-      if (char === "\n") this.#line++;
-      return at + 1;
-    }
-    const frame = this.#frames.at(-1);
-    if (frame !== undefined && (char === "]" || char === "}")) return this.#close(frame, char, at);
-    if (this.#wanted === "comma" && char === "," && frame !== undefined) this.#wanted = frame.isObject ? "name" : "value";
-    else if (this.#wanted === "colon" && char === ":") this.#wanted = "value";
-    else if (this.#wanted === "name" ? char === '"' : this.#wanted === "value" && !/[,:}\]]/.test(char)) return this.#open(text, at, parts);
+    const parent = this.#stack.at(-1);
+    if (SPACE.test(char)) this.#line += char === "\n" ? 1 : 0;
+    else if (parent !== undefined && (char === "]" || char === "}")) this.#close(parent, char);
+    else if (this.#expected === "comma" && char === ",") this.#expected = parent!.isArray ? "value" : "name";
+    else if (this.#expected === "colon" && char === ":") this.#expected = "value";
+    else if (this.#expected === "name" ? char === '"' : this.#expected === "value" && !",:}]".includes(char)) return this.#open(text, at);
     else throw this.#unexpected(char);
     return at + 1;
   }
 
-  #open(text: string, at: number, parts: Part[]): number {
+  #open(text: string, at: number): number {
     const char = text[at]!;
-    const path = this.#pathOfValue();
-    if (this.#wanted === "value" && (char === "{" || char === "[") && this.#isOpened(path)) {
-      this.#frames.push({ path, isObject: char === "{" });
-      this.#wanted = char === "{" ? "name" : "value";
-      return at + 1;
+    if (char === "{" || char === "[") {
+      const container = { isArray: char === "[", depth: this.#stack.length, name: this.#memberName() };
+      if (this.#shouldSplit(container)) {
+        this.#stack.push(container);
+        this.#expected = container.isArray ? "value" : "name";
+        return at + 1;
+      }
     }
-    this.#isOpen = true;
-    this.#begun = "";
-    this.#begunLine = this.#line;
+    this.#pending = "";
+    this.#pendingLine = this.#line;
     this.#depth = 0;
-    this.#isBare = !/["{[]/.test(char);
-    return this.#takeMore(text, at, parts);
+    this.#isLiteral = !'"{['.includes(char);
+    return this.#readPart(text, at);
   }
 
-  /** Inside of a part: to its end, or to that of the text. */
-  #takeMore(text: string, from: number, parts: Part[]): number {
+  /** A trailing comma loses nothing and is tolerated. A name without a value is not. */
+  #close(parent: Container, char: string): void {
+    const lacksValue = !parent.isArray && (this.#expected === "colon" || this.#expected === "value");
+    if (parent.isArray !== (char === "]") || lacksValue) throw this.#unexpected(char);
+    this.#stack.pop();
+    this.#expected = this.#stack.length === 0 ? "value" : "comma";
+  }
+
+  #readPart(text: string, from: number): number {
+    const end = this.#findEnd(text, from);
+    if (this.#pending!.length + (end ?? text.length) - from > RECORD_CHARS_MAX) throw recordTooLong(this.#pendingLine);
+    if (end === undefined) this.#pending += text.slice(from);
+    else this.#finishPart(text.slice(from, end));
+    return end ?? text.length;
+  }
+
+  /** Undefined if the part continues in the next chunk. */
+  #findEnd(text: string, from: number): number | undefined {
     for (let at = from; at < text.length; at++) {
+      if (this.#isLiteral) {
+        if (LITERAL_END.test(text[at]!)) return at;
+        continue;
+      }
       const code = text.charCodeAt(at);
       if (code === NEW_LINE) this.#line++;
-      if (this.#inString) {
-        if (this.#isEscaped) this.#isEscaped = false;
-        else if (code === BACKSLASH) this.#isEscaped = true;
-        else if (code === QUOTE) {
-          this.#inString = false;
-          if (this.#depth === 0) return this.#finish(text.slice(from, at + 1), parts, at + 1);
-        }
-      } else if (this.#isBare) {
-        if (!BARE_END.test(text[at]!)) continue;
-        if (code === NEW_LINE) this.#line--;
-        return this.#finish(text.slice(from, at), parts, at);
-      } else if (code === QUOTE) this.#inString = true;
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (code === QUOTE) {
+        this.#inString = !this.#inString;
+        if (!this.#inString && this.#depth === 0) return at + 1;
+      } else if (this.#inString) this.#isEscaped = code === BACKSLASH;
       else if (code === OPEN_OBJECT || code === OPEN_ARRAY) this.#depth++;
-      else if ((code === CLOSE_OBJECT || code === CLOSE_ARRAY) && --this.#depth === 0)
-        return this.#finish(text.slice(from, at + 1), parts, at + 1);
+      else if ((code === CLOSE_OBJECT || code === CLOSE_ARRAY) && --this.#depth === 0) return at + 1;
     }
-    this.#begun += text.slice(from);
-    if (this.#begun.length > PART_CHARS_MAX)
-      throw new FormProblem(`what begins at line ${this.#begunLine} does not end: is there a quote or a bracket missing?`);
-    return text.length;
+    return undefined;
   }
 
-  #finish(rest: string, parts: Part[], end = 0): number {
-    const text = this.#begun + rest;
-    this.#isOpen = false;
-    this.#begun = "";
-    const frame = this.#frames.at(-1);
-    if (this.#wanted === "name") {
-      this.#name = nameIn(text);
-      this.#wanted = "colon";
-      return end;
+  #finishPart(rest: string): void {
+    const text = this.#pending + rest;
+    this.#pending = undefined;
+    if (this.#expected === "name") {
+      this.#name = tryParse(text) as string | undefined;
+      if (this.#name === undefined)
+        throw new FormatError(`invalid JSON on line ${this.#pendingLine}: bad member name ${text.slice(0, 60)}`);
+      this.#expected = "colon";
+      return;
     }
-    parts.push({ within: frame?.path ?? WHOLE, name: frame?.isObject === true ? this.#name : undefined, text, line: this.#begunLine });
-    this.#wanted = frame === undefined ? "value" : "comma";
-    return end;
+    const parent = this.#stack.at(-1);
+    this.#expected = parent === undefined ? "value" : "comma";
+    this.#onPart({ parent, name: this.#memberName(), text, line: this.#pendingLine });
   }
 
-  #close(frame: Frame, char: string, at: number): number {
-    if (frame.isObject !== (char === "}") || this.#wanted === "colon") throw this.#unexpected(char);
-    this.#frames.pop();
-    this.#wanted = this.#frames.length === 0 ? "value" : "comma";
-    return at + 1;
+  #memberName(): string | undefined {
+    return this.#stack.at(-1)?.isArray === false ? this.#name : undefined;
   }
 
-  #pathOfValue(): string {
-    const frame = this.#frames.at(-1);
-    if (frame === undefined) return "";
-    return frame.isObject ? `${frame.path}.${this.#name}` : `${frame.path}[]`;
-  }
-
-  #unexpected(char: string): FormProblem {
-    return new FormProblem(`line ${this.#line} is not the JSON that it was so far: unexpected ${JSON.stringify(char)}`);
+  #unexpected(char: string): FormatError {
+    return new FormatError(`invalid JSON on line ${this.#line}: unexpected ${JSON.stringify(char)}`);
   }
 }
 
-const [NEW_LINE, QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = [0x0a, 0x22, 0x5c, 0x7b, 0x7d, 0x5b, 0x5d];
-const BARE_END = /[\s,\]}:]/;
-
-function nameIn(quoted: string): string {
-  try {
-    return JSON.parse(quoted) as string;
-  } catch {
-    return quoted.slice(1, -1);
+/** Parses each part with `read`, which returns undefined for a part that holds no record. */
+export async function* readParts(
+  text: Text,
+  shouldSplit: ShouldSplit,
+  read: (part: Part) => Parsed | undefined,
+): AsyncGenerator<readonly Parsed[]> {
+  const batch: Parsed[] = [];
+  const splitter = new JsonSplitter(shouldSplit, (part) => {
+    const parsed = read(part);
+    if (parsed !== undefined) batch.push(parsed);
+  });
+  for await (const chunk of text) {
+    splitter.push(chunk);
+    yield batch.splice(0);
   }
+  splitter.end();
+  yield batch;
+}
+
+/** The parts are records, whether they are in an array or follow each other. */
+export const splitRecords: ShouldSplit = ({ depth, isArray }) => depth === 0 && isArray;
+
+/** Splits a wrapper such as `{"count":2,"kvs":[…]}` into the records in its lists and its other members. */
+export function splitWrapper(...lists: readonly string[]): ShouldSplit {
+  return ({ depth, isArray, name }) => depth === 0 || (depth === 1 && isArray && name !== undefined && lists.includes(name));
+}
+
+/** The members of an object, as JSON text. */
+export type Members = ReadonlyMap<string, string>;
+
+/** Rejects a part that is not a valid JSON object. */
+export function readObject({ text, line }: Part, read: (members: Members) => Parsed | undefined): Parsed | undefined {
+  const checked = validateJson(text);
+  if (!checked.ok) return { line, why: checked.problem };
+  const members = membersOf(checked.text);
+  return members === undefined ? { line, why: "expected an object" } : read(members);
+}
+
+/** Rejects a wrapper's member unless it is known to hold no data. */
+export function checkMetadata({ name, line }: Part, known: readonly string[]): Parsed | undefined {
+  return known.includes(name!) ? undefined : { line, why: `unexpected member ${JSON.stringify(name!.slice(0, 60))} outside the records` };
 }

@@ -1,12 +1,12 @@
 /**
- * Which keys have come by, of however many, in a dozen to two dozen bytes for each. It keeps their hashes alone, of 64 bits: two keys with the same one are hardly ever met,
- * and then a key is left where it could have been deleted.
+ * A compact set of keys: an open-addressing table of 64-bit hashes, 12 to 24 bytes per key. A collision is very unlikely, and its effect is
+ * safe: `--replace` keeps a key that it could have deleted.
  */
-const ROOM_FIRST = 1 << 12;
+const INITIAL_SLOTS = 1 << 12;
 
 export class KeySet {
-  /** Two halves of a hash for each place; both are 0 where nothing is. */
-  #places = new Uint32Array(ROOM_FIRST * 2);
+  /** Two 32-bit halves of a hash per slot; both are 0 in an empty slot. */
+  #slots = new Uint32Array(INITIAL_SLOTS * 2);
   #size = 0;
 
   get size(): number {
@@ -18,43 +18,43 @@ export class KeySet {
     return this.#find(low, high) < 0;
   }
 
-  /** False when it was there. */
+  /** Returns false if the key was already in the set. */
   add(key: string): boolean {
     const [low, high] = hashOf(key);
     const at = this.#find(low, high);
     if (at < 0) return false;
-    this.#places[at] = low;
-    this.#places[at + 1] = high;
+    this.#slots[at] = low;
+    this.#slots[at + 1] = high;
     this.#size++;
-    if (this.#size * 3 > this.#places.length) this.#grow();
+    if (this.#size * 3 > this.#slots.length) this.#grow();
     return true;
   }
 
-  /** The free place for it; -1 when it has one. */
+  /** The index of the free slot for this hash, or -1 if the hash is present. */
   #find(low: number, high: number): number {
-    const places = this.#places;
-    const mask = places.length / 2 - 1;
+    const slots = this.#slots;
+    const mask = slots.length / 2 - 1;
     for (let at = low & mask; ; at = (at + 1) & mask) {
-      const [one, other] = [places[at * 2]!, places[at * 2 + 1]!];
-      if (one === 0 && other === 0) return at * 2;
-      if (one === low && other === high) return -1;
+      const [slotLow, slotHigh] = [slots[at * 2]!, slots[at * 2 + 1]!];
+      if (slotLow === 0 && slotHigh === 0) return at * 2;
+      if (slotLow === low && slotHigh === high) return -1;
     }
   }
 
   #grow(): void {
-    const before = this.#places;
-    this.#places = new Uint32Array(before.length * 2);
+    const before = this.#slots;
+    this.#slots = new Uint32Array(before.length * 2);
     for (let at = 0; at < before.length; at += 2) {
       const [low, high] = [before[at]!, before[at + 1]!];
       if (low === 0 && high === 0) continue;
       const free = this.#find(low, high);
-      this.#places[free] = low;
-      this.#places[free + 1] = high;
+      this.#slots[free] = low;
+      this.#slots[free + 1] = high;
     }
   }
 }
 
-/** Two of 32 bits, never both 0. */
+/** Two 32-bit halves, never both 0. */
 function hashOf(key: string): readonly [low: number, high: number] {
   let low = 0x811c9dc5;
   let high = 0x9747b28c;

@@ -1,49 +1,35 @@
-/** A text in lines, whichever way they end, each with its number. */
-import { FormProblem, type Text } from "./found.ts";
+/** Splits text into numbered lines. LF, CRLF and CR all end a line, in any mix. */
+import { RECORD_CHARS_MAX, recordTooLong, type Text } from "./records.ts";
 
-/** However a line ends. */
 export const LINE_END = /\r\n?|\n/;
 
 export interface Lines {
-  /** The number of the first, from 1. */
+  /** The number of the first line, from 1. */
   readonly from: number;
   readonly lines: readonly string[];
 }
 
-/** Longer than any line that a node takes. */
-const LINE_CHARS_MAX = 64 * 1024 * 1024;
-
-/** Those of a piece of text at once. The last one may be without an end. */
+/** Yields the lines that each chunk completes. The last line needs no line end. */
 export async function* linesOf(text: Text): AsyncGenerator<Lines> {
   let from = 1;
-  let begun: string[] = [];
-  let begunChars = 0;
-  let isOldMac: boolean | undefined;
-  for await (const given of text) {
-    isOldMac ??= !given.includes("\n") && /\r./.test(given);
-    const piece = isOldMac ? given.replaceAll("\r", "\n") : given;
-    const end = piece.lastIndexOf("\n");
-    if (end < 0) {
-      begun.push(piece);
-      begunChars += piece.length;
-      if (begunChars > LINE_CHARS_MAX) throw new FormProblem(`line ${from} does not end: this is no text`);
-      continue;
-    }
-    const lines = (begun.join("") + piece.slice(0, end)).split("\n").map(withoutReturn);
-    yield { from, lines };
+  let pending = "";
+  let afterReturn = false;
+  for await (const chunk of text) {
+    if (chunk === "") continue;
+    // A CRLF may be split between two chunks.
+    const fresh = afterReturn && chunk.startsWith("\n") ? chunk.slice(1) : chunk;
+    afterReturn = chunk.endsWith("\r");
+    const lines = fresh.split(fresh.includes("\r") ? LINE_END : "\n");
+    lines[0] = pending + lines[0];
+    const tooLong = lines.findIndex((line) => line.length > RECORD_CHARS_MAX);
+    if (tooLong >= 0) throw recordTooLong(from + tooLong);
+    pending = lines.pop()!;
+    if (lines.length > 0) yield { from, lines };
     from += lines.length;
-    begun = [piece.slice(end + 1)];
-    begunChars = begun[0]!.length;
   }
-  const last = begun.join("");
-  if (last !== "") yield { from, lines: [withoutReturn(last)] };
+  if (pending !== "") yield { from, lines: [pending] };
 }
 
-/** How many there are in each part, for a form of which nothing but its lines can be wrong. */
-export async function* countLines(text: Text): AsyncGenerator<number> {
-  for await (const { lines } of linesOf(text)) yield lines.length;
-}
-
-function withoutReturn(line: string): string {
-  return line.endsWith("\r") ? line.slice(0, -1) : line;
+export function isBlank(line: string): boolean {
+  return !/\S/.test(line);
 }

@@ -1,31 +1,20 @@
 /**
- * The form of `concord export`: a line that says what it is, the lines of GET /v1/export, and a last one with their number and a checksum.
+ * The format of `concord export`: a header line, the lines of GET /v1/export, and a trailer with the key count and a checksum.
  *
- * The checksum is that of the lines as text, each with one line end. So a file is still whole when an editor or a shell has given it other line ends or another
- * encoding, and is not when anything in it was changed or is missing.
+ * The checksum covers the lines as text, each ended by LF. A file therefore stays valid when an editor changes its line ends or encoding.
  */
 import { createHash } from "node:crypto";
-import { FormProblem, type Found, type ReadOptions, type Text } from "./found.ts";
-import { linesOf } from "./lines.ts";
-import { foundInLine } from "./pairs.ts";
+import { isBlank, linesOf } from "./lines.ts";
+import { parseLine } from "./pairs.ts";
+import { FormatError, type Parsed, type Report, type Text } from "./records.ts";
+import { tryParse } from "./values.ts";
 
-const BEGIN = '{"concord":"export"';
-const END = '{"concord":"end"';
-
-/** Of the form; a reader takes those that it knows. */
+const HEADER = '{"concord":"export"';
+const TRAILER = '{"concord":"end"';
 const VERSION = 1;
 
-export function isOwnForm(text: string): boolean {
-  return text.startsWith(BEGIN);
-}
-
-export interface OwnHeader {
-  /** Keys that begin otherwise were not asked for, and say nothing by being missing. */
-  readonly prefix: string;
-}
-
-/** Writes the lines around those of a node. */
-export class OwnFormWriter {
+/** Writes the header and the trailer around a node's lines. */
+export class NativeWriter {
   readonly #hash = createHash("sha256");
   #keys = 0;
 
@@ -33,101 +22,65 @@ export class OwnFormWriter {
     return this.#keys;
   }
 
-  begin(header: OwnHeader): string {
-    const line = `${BEGIN},"version":${VERSION},"prefix":${JSON.stringify(header.prefix)}}\n`;
+  /** `prefix`: the export covers only keys that start with it. */
+  begin(prefix: string): string {
+    const line = `${HEADER},"version":${VERSION},"prefix":${JSON.stringify(prefix)}}\n`;
     this.#hash.update(line);
     return line;
   }
 
-  /** `lines`: whole ones, with their ends. */
+  /** `lines`: complete lines, with their line ends. */
   add(lines: Uint8Array, keys: number): void {
     this.#hash.update(lines);
     this.#keys += keys;
   }
 
-  end(): string {
-    return `${END},"keys":${this.#keys},"sha256":"${this.#hash.digest("hex")}"}\n`;
+  /** `lost`: how many keys the node could not export. */
+  end(lost = 0): string {
+    return `${TRAILER},"keys":${this.#keys},${lost > 0 ? `"lost":${lost},` : ""}"sha256":"${this.#hash.digest("hex")}"}\n`;
   }
 }
 
-/** Throws FormProblem for a form of later. */
-export function readHeader(firstLine: string): OwnHeader {
-  const { version, prefix } = parse(firstLine);
-  if (version === VERSION && typeof prefix === "string") return { prefix };
-  throw new FormProblem(`the file is an export of version ${JSON.stringify(version)}, which this program does not read: take a newer one`);
+/** The prefix that an export covers; undefined if the line is not an export's header. Throws FormatError. */
+export function readHeader(line: string): string | undefined {
+  if (!line.startsWith(HEADER)) return undefined;
+  const { version, prefix } = parseObject(line);
+  if (version === VERSION && typeof prefix === "string") return prefix;
+  if (version === undefined) throw new FormatError("the first line of the export is damaged");
+  throw new FormatError(`the export has format version ${JSON.stringify(version)}; import it with a newer Concord`);
 }
 
-/** Throws FormProblem at the end when something is missing or was changed. */
-export async function* readOwnForm(
-  text: Text,
-  { isChecked = false }: Pick<ReadOptions, "isChecked"> = {},
-): AsyncGenerator<readonly Found[]> {
-  const check = isChecked ? undefined : new Check();
+/** Throws FormatError if the file was truncated or edited. */
+export async function* readNative(text: Text, { incomplete }: Report): AsyncGenerator<readonly Parsed[]> {
+  const hash = createHash("sha256");
+  let hashedLines = 0;
+  let lastLine = 0;
+  let trailer: string | undefined;
   for await (const { from, lines } of linesOf(text)) {
-    check?.add(from, lines);
-    yield lines.flatMap((line, i) => (isBlank(line) || from + i === 1 || line.startsWith(END) ? [] : [foundInLine(line, from + i)]));
-  }
-  check?.end();
-}
-
-/** The same without a look at the keys: how many there are in each part. */
-export async function* checkOwnForm(text: Text): AsyncGenerator<number> {
-  const check = new Check();
-  for await (const { from, lines } of linesOf(text)) {
-    yield check.add(from, lines);
-  }
-  check.end();
-}
-
-/** For whoever has changed it on purpose. */
-const MEANT = "if that was meant, delete its first line and its last";
-
-function isBlank(line: string): boolean {
-  return !/\S/.test(line);
-}
-
-/** Holds a file against its last line. */
-class Check {
-  readonly #hash = createHash("sha256");
-  #lines = 0;
-  #last = 1;
-  #end: string | undefined;
-
-  /** Returns how many keys there are. Throws FormProblem. */
-  add(from: number, given: readonly string[]): number {
-    const lines = given.filter((line) => !isBlank(line));
-    this.#last = from + given.length - 1;
-    const at = lines.findIndex((line) => line.startsWith(END));
-    if (lines.length > 0 && (this.#end !== undefined || (at >= 0 && at < lines.length - 1))) {
-      const end = this.#end === undefined ? given.indexOf(lines[at]!) : -1;
-      const behind = from + given.findIndex((line, i) => i > end && !isBlank(line));
-      throw new FormProblem(`line ${behind} stands behind the end of the export: are these two files in one?`);
+    const batch: Parsed[] = [];
+    let hashed = "";
+    for (const [i, line] of lines.entries()) {
+      lastLine = from + i;
+      if (isBlank(line)) continue;
+      if (trailer !== undefined) throw new FormatError(`line ${lastLine} follows the end of the export; import joined files separately`);
+      if (line.startsWith(TRAILER)) trailer = line;
+      else {
+        hashed += `${line}\n`;
+        if (hashedLines++ > 0) batch.push(parseLine(line, lastLine));
+      }
     }
-    if (at >= 0) this.#end = lines[at];
-    const before = at < 0 ? lines : lines.slice(0, at);
-    this.#lines += before.length;
-    if (before.length > 0) this.#hash.update(`${before.join("\n")}\n`);
-    return before.length - (from === 1 ? 1 : 0);
+    hash.update(hashed);
+    yield batch;
   }
-
-  /** Throws FormProblem. */
-  end(): void {
-    if (this.#end === undefined)
-      throw new FormProblem(`the file is cut short: it ends at line ${this.#last}, without the last line of an export`);
-    // The first line is no key.
-    const keys = this.#lines - 1;
-    const { keys: told, sha256 } = parse(this.#end);
-    if (told !== keys)
-      throw new FormProblem(`the file is not whole: it has ${keys} keys, and its last line says ${String(told)}; ${MEANT}`);
-    if (sha256 !== this.#hash.digest("hex"))
-      throw new FormProblem(`the file was changed since it was written: its checksum is another one; ${MEANT}`);
-  }
+  const { keys, lost, sha256 } = parseObject(trailer);
+  if (sha256 === undefined) throw new FormatError(`the file is truncated: it ends on line ${lastLine}, without the export's last line`);
+  const advice = "if you edited it on purpose, delete its first and last lines";
+  if (keys !== hashedLines - 1)
+    throw new FormatError(`the file has ${hashedLines - 1} keys, but its last line says ${String(keys)}; ${advice}`);
+  if (sha256 !== hash.digest("hex")) throw new FormatError(`the file's checksum does not match its content; ${advice}`);
+  if (typeof lost === "number") incomplete(`the exporting node had lost ${lost} of its keys`);
 }
 
-function parse(line: string): Readonly<Record<string, unknown>> {
-  try {
-    return JSON.parse(line) as Record<string, unknown>;
-  } catch {
-    return {};
-  }
+function parseObject(line: string | undefined): Readonly<Record<string, unknown>> {
+  return (tryParse(line) ?? {}) as Record<string, unknown>;
 }

@@ -1,101 +1,117 @@
-/**
- * What other stores write: `consul kv export` and its HTTP API, `etcdctl get -w json`, and the dumps of PouchDB and CouchDB. The first two have their values in
- * base64, and etcd its keys too.
- */
+/** Detects and reads the dumps of Consul, etcd, PouchDB and CouchDB. Consul and etcd encode values in base64, and etcd its keys too. */
 import { isUtf8 } from "node:buffer";
 import { membersOf } from "../../core/json/json-parts.ts";
-import { validateJson } from "../../core/json/json.ts";
-import type { Found, ReadOptions, Text } from "./found.ts";
-import { readParts } from "./pairs.ts";
-import { bytesOfBase64, restOfBytes } from "./values.ts";
+import { has, hasOnly, hasString, isListOf, type JsonShape } from "./json-shape.ts";
+import { checkMetadata, readObject, readParts, splitRecords, splitWrapper, type Members } from "./json-splitter.ts";
+import { FormatError, recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
+import { bytesOfBase64, fieldsOfBytes, jsonObject, tryParse } from "./values.ts";
 
-type Members = ReadonlyMap<string, string>;
-type Note = ReadOptions["onNote"];
-
-const IN_ARRAY: ReadonlySet<string> = new Set([""]);
-const IN_KVS: ReadonlySet<string> = new Set(["", ".kvs"]);
-const IN_DOCUMENTS: ReadonlySet<string> = new Set(["", ".docs", ".rows"]);
-
-export function readConsul(text: Text, { onNote }: ReadOptions): AsyncIterable<readonly Found[]> {
-  return readParts(text, IN_ARRAY, (part) => inObject(part, (members) => foundInConsul(members, part.line, onNote)));
+/** `consul kv export` uses lower-case names, and Consul's HTTP API capitalised ones. */
+export function isConsul({ kind, members }: JsonShape): boolean {
+  const isExport = has(members, "key", "flags", "value") && hasOnly(members, ["key", "flags", "value", "namespace", "partition"]);
+  return kind === "array" && (isExport || has(members, "Key", "Flags", "Value"));
 }
 
-function foundInConsul(members: Members, line: number, note: Note): Found {
-  // Its HTTP API writes them with a capital.
-  const of = (name: string): unknown => JSON.parse(members.get(name.toLowerCase()) ?? members.get(name) ?? "null");
-  const key = of("Key");
-  if (typeof key !== "string") return { line, why: "it has no key" };
-  // Folders have null.
-  const value = of("Value") ?? "";
-  const bytes = typeof value === "string" ? bytesOfBase64(value) : undefined;
-  if (bytes === undefined) return { line, key, why: "its value is not base64" };
-  if (Number(of("Flags") ?? 0) !== 0) note("flags are left out");
-  return { line, key, rest: restOfBytes(bytes) };
-}
-
-export function readEtcd(text: Text, { onNote }: ReadOptions): AsyncIterable<readonly Found[]> {
-  let read = 0;
-  return readParts(text, IN_KVS, (part) => {
-    if (part.within === ".kvs") {
-      read++;
-      return inObject(part, (members) => foundInEtcd(members, part.line, onNote));
-    }
-    const lacking = part.name === "count" ? Number(part.text) - read : 0;
-    if (lacking > 0) onNote("keys beyond the --limit of etcdctl are not in the file", lacking);
-    return [];
-  });
-}
-
-function foundInEtcd(members: Members, line: number, note: Note): Found {
-  // What is empty is missing.
-  const bytesOf = (name: string): Buffer | undefined => bytesOfBase64(String(JSON.parse(members.get(name) ?? '""')));
-  const [name, value] = [bytesOf("key"), bytesOf("value")];
-  if (name === undefined || value === undefined) return { line, why: "its key or value is not base64" };
-  if (!isUtf8(name)) return { line, key: name.toString("latin1"), why: "its key is no text" };
-  if (!/^"?0?"?$/.test(members.get("lease") ?? "")) note("keys had a lease, whose end is not in the file: they stay for good");
-  return { line, key: name.toString("utf8"), rest: restOfBytes(value) };
-}
-
-/** Documents in an array, in the lists of a dump (`docs`), or in the rows of a view. */
-export function readPouchDb(text: Text, { onNote }: ReadOptions): AsyncIterable<readonly Found[]> {
-  return readParts(text, IN_DOCUMENTS, (part) =>
-    part.name === undefined ? inObject(part, (members) => foundInRow(members, part.line, onNote)) : [],
+export const readConsul: Reader = (text, { warn }) =>
+  readParts(text, splitRecords, (part) =>
+    readObject(part, (members) => {
+      const { line } = part;
+      const get = (name: string): unknown => tryParse(members.get(name.toLowerCase()) ?? members.get(name));
+      const [key, value] = [get("Key"), get("Value")];
+      if (typeof key !== "string") return { line, why: "the record has no key" };
+      // Folders have the value null.
+      const bytes = bytesOfBase64(value === null ? "" : value);
+      if (bytes === undefined) return { line, key, why: "the value is missing or not base64" };
+      if (Number(get("Flags") ?? 0) !== 0) warn("Consul flags were not imported");
+      return { line, key, fields: fieldsOfBytes(bytes) };
+    }),
   );
+
+const ETCD_METADATA = ["header", "count", "more"];
+
+export function isEtcd({ kind, members }: JsonShape): boolean {
+  // A response without keys has only a header.
+  const hasHeader = members.get("header")?.includes('"cluster_id"') === true;
+  const hasKeys = members.has("count") && isListOf(members, "kvs", "key");
+  return kind !== "array" && hasOnly(members, ["kvs", ...ETCD_METADATA]) && (hasHeader || hasKeys);
 }
 
-/** Documents that follow one another. */
-export function readDocuments(text: Text, { onNote }: ReadOptions): AsyncIterable<readonly Found[]> {
-  return readParts(text, new Set(), (part) => inObject(part, (members) => foundInDocument(members, part.line, onNote)));
+/** etcd omits empty values, so a dump made with --keys-only looks like one of empty values. `allowEmpty` accepts it as that. */
+export async function* readEtcd(text: Text, report: Report, allowEmpty: boolean): AsyncGenerator<readonly Parsed[]> {
+  let [keys, expected, hasValues, hasMore] = [0, 0, false, false];
+  yield* readParts(text, splitWrapper("kvs"), (part) => {
+    if (part.name === "count") expected += Number(tryParse(part.text));
+    if (part.name === "more") hasMore ||= part.text === "true";
+    if (part.name !== undefined) return checkMetadata(part, ETCD_METADATA);
+    keys++;
+    return readObject(part, (members) => {
+      hasValues ||= members.has("value");
+      return parseEtcdKey(members, part.line, report);
+    });
+  });
+  if (keys > 0 && !hasValues && !allowEmpty)
+    throw new FormatError("no key has a value: run etcdctl without --keys-only, or add --format=etcd if the values really are empty");
+  if (expected > keys) report.incomplete(`it holds ${keys} of ${expected} keys; run etcdctl without --limit`);
+  else if (hasMore) report.incomplete("etcd had more keys; run etcdctl without --limit");
 }
 
-function foundInRow(members: Members, line: number, note: Note): Found | undefined {
-  const document = members.get("doc");
-  if (document === undefined || members.has("_id")) return foundInDocument(members, line, note);
-  const own = membersOf(document);
-  // Of a deleted one a row has null.
-  return own === undefined ? undefined : foundInDocument(own, line, note);
+function parseEtcdKey(members: Members, line: number, { warn }: Report): Parsed {
+  const key = bytesOfBase64(tryParse(members.get("key")));
+  const value = bytesOfBase64(tryParse(members.get("value") ?? '""'));
+  if (key === undefined || value === undefined) return { line, why: "the key or the value is not base64" };
+  if (!isUtf8(key)) return { line, key: key.toString("latin1"), why: "the key is not UTF-8 text" };
+  if (!/^"?0?"?$/.test(members.get("lease") ?? "")) warn("keys with an etcd lease will not expire, because the file lacks the lease's end");
+  return { line, key: key.toString("utf8"), fields: fieldsOfBytes(value) };
 }
 
-/** What begins with an underscore is CouchDB's own, and says nothing elsewhere. */
-function foundInDocument(members: Members, line: number, note: Note): Found | undefined {
-  const id: unknown = JSON.parse(members.get("_id") ?? "null");
-  if (typeof id !== "string") return { line, why: "it is no document: it has no _id (a view is to be asked with include_docs=true)" };
-  if (members.get("_deleted") === "true") return undefined;
-  if (id.startsWith("_design/") || id.startsWith("_local/")) {
-    note("design documents are left out");
-    return undefined;
-  }
-  if (members.has("_attachments")) note("attachments are left out");
-  const own = [...members].filter(([name]) => !name.startsWith("_")).map(([name, value]) => `${JSON.stringify(name)}:${value}`);
-  return { line, key: id, rest: `"value":{${own.join(",")}}}` };
+/** What surrounds the documents in a dump, a view, a query result and a bulk request. */
+const COUCH_METADATA = [
+  ...["version", "db_type", "start_time", "db_info", "seq"],
+  ...["total_rows", "offset", "update_seq"],
+  ...["bookmark", "warning", "execution_stats", "new_edits"],
+];
+
+/** Undefined for another format. */
+export function couchReader({ kind, members }: JsonShape): Reader | undefined {
+  // Without a revision, a lone object with an `_id` is more likely a set of keys than a document.
+  if (hasString(members, "_id")) return kind !== "object" || members.has("_rev") ? readDocuments : undefined;
+  if (kind === "array" || !hasOnly(members, ["docs", "rows", ...COUCH_METADATA])) return undefined;
+  const isView = members.has("total_rows") && isListOf(members, "rows", "key");
+  const isList = isListOf(members, "docs", "_id") && !members.has("version");
+  return isView || isList || members.has("db_info") ? readWrappedDocuments : undefined;
 }
 
-type Read = (members: Members) => Found | undefined;
+const readDocuments: Reader = (text, report) =>
+  readParts(text, splitRecords, (part) => readObject(part, (members) => parseDocument(members, part.line, report)));
 
-function inObject({ text, line }: { readonly text: string; readonly line: number }, read: Read): readonly Found[] {
-  const checked = validateJson(text);
-  if (!checked.ok) return [{ line, why: checked.problem }];
-  const members = membersOf(checked.text);
-  const found = members === undefined ? { line, why: "it is no object" } : read(members);
-  return found === undefined ? [] : [found];
+async function* readWrappedDocuments(text: Text, report: Report): AsyncGenerator<readonly Parsed[]> {
+  let [documents, expected] = [0, 0];
+  yield* readParts(text, splitWrapper("docs", "rows"), (part) => {
+    if (part.name === "total_rows") expected = Number(part.text);
+    if (part.name === "db_info") expected = Number((tryParse(part.text) as { doc_count?: unknown } | null)?.doc_count);
+    if (part.name === "bookmark") report.incomplete("it is one page of a query result");
+    if (part.name !== undefined) return checkMetadata(part, COUCH_METADATA);
+    documents++;
+    return readObject(part, (members) => {
+      const inRow = members.has("_id") ? undefined : members.get("doc");
+      if (inRow === "null") return void report.warn(DELETED);
+      return parseDocument(membersOf(inRow ?? "") ?? members, part.line, report);
+    });
+  });
+  if (expected > documents) report.incomplete(`it holds ${documents} of ${expected} documents`);
+}
+
+const DELETED = "deleted documents were skipped";
+
+/** CouchDB's bookkeeping. Any other member is data, even if its name starts with an underscore. */
+const RESERVED = /^_(?:id|rev|revisions|revs_info|conflicts|deleted_conflicts|local_seq|attachments|deleted)$/;
+
+function parseDocument(members: Members, line: number, { warn }: Report): Parsed | undefined {
+  const id = tryParse(members.get("_id"));
+  if (typeof id !== "string") return { line, why: "the document has no _id string (query a view with include_docs=true)" };
+  if (members.get("_deleted") === "true") return void warn(DELETED);
+  if (/^_(?:design|local)\//.test(id)) return void warn("design and local documents were skipped");
+  if (members.has("_attachments")) warn("attachments were not imported");
+  if (members.has("_conflicts")) warn("conflicting revisions were not imported");
+  return recordOf(line, id, jsonObject([...members].filter(([name]) => !RESERVED.test(name))));
 }

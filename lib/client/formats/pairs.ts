@@ -1,75 +1,61 @@
-/**
- * Pairs of key and value in JSON: one a line, an array of them, or a page of a list; or arrays of two, as `Object.entries` makes them. And the members of one
- * object, whose names are the keys.
- */
+/** Reads key-value pairs in JSON (one per line, in an array, or in a page of GET /v1/kv), and objects whose member names are the keys. */
 import { elementsOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
-import type { Found, Text } from "./found.ts";
-import { JsonSplitter, type Part } from "./json-splitter.ts";
-import { linesOf } from "./lines.ts";
+import { checkMetadata, readParts, splitRecords, splitWrapper } from "./json-splitter.ts";
+import { isBlank, linesOf } from "./lines.ts";
+import { recordOf, type Parsed, type Reader, type Text } from "./records.ts";
+import { tryParse } from "./values.ts";
 
-/** As an export writes it, and most programs do. */
-const BEGIN = /^\{"key":("(?:[^"\\]|\\.)*"),/;
+/** The bound keeps a huge key from overflowing the regular expression engine's stack. */
+const KEY_FIRST = /^\{"key":"([^"\\\x00-\x1f]{0,1024})",/;
 
-/** A pair on one line is not gone through: the node does so. */
-export function foundInLine(text: string, line: number): Found {
-  const [begin, quoted = '""'] = BEGIN.exec(text) ?? [];
-  if (begin === undefined) return foundInPair(text, line);
-  const key = quoted.includes("\\") ? keyIn(quoted) : quoted.slice(1, -1);
-  return key === undefined ? foundInPair(text, line) : { line, key, rest: text.slice(begin.length) };
+/** A line that starts with its key is passed on unparsed, because the node validates it anyway. */
+export function parseLine(text: string, line: number): Parsed {
+  const [start, key = ""] = KEY_FIRST.exec(text) ?? [];
+  return start === undefined ? parsePairRecord(text, line) : { line, key, fields: text.slice(start.length) };
 }
 
-function keyIn(quoted: string): string | undefined {
-  try {
-    return JSON.parse(quoted) as string;
-  } catch {
-    return undefined;
-  }
-}
-
-/** A pair as people and programs write them, in several lines and in any order. */
-function foundInPair(text: string, line: number): Found {
+function parsePairRecord(text: string, line: number): Parsed {
   const others: string[] = [];
-  const parsed = parsePair(text, { onMember: (_, name, member) => others.push(`,${JSON.stringify(name)}:${member}`) });
-  if (parsed.ok) return { line, key: parsed.key, rest: `"value":${parsed.valueText}${others.join("")}}` };
-  return foundInTwo(text, line) ?? { line, why: parsed.problem };
+  const pair = parsePair(text, { onMember: (_, name, json) => others.push(`,${JSON.stringify(name)}:${json}`) });
+  if (pair.ok) return { line, key: pair.key, fields: `"value":${pair.valueText}${others.join("")}}` };
+  return parseTuple(text, line) ?? { line, why: pair.problem };
 }
 
-/** `["key", value]`. */
-function foundInTwo(text: string, line: number): Found | undefined {
+/** `["key", value]`, as `Object.entries` makes them. */
+function parseTuple(text: string, line: number): Parsed | undefined {
   const checked = text.startsWith("[") ? validateJson(text) : undefined;
   const [key = "", value, ...more] = checked?.ok === true ? (elementsOf(checked.text) ?? []) : [];
   if (!key.startsWith('"') || value === undefined || more.length > 0) return undefined;
-  return { line, key: JSON.parse(key) as string, rest: `"value":${value}}` };
+  return recordOf(line, JSON.parse(key) as string, value);
 }
 
-export async function* readPairLines(text: Text): AsyncGenerator<readonly Found[]> {
-  for await (const { from, lines } of linesOf(text)) {
-    yield lines.flatMap((one, i) => (one.trim() === "" ? [] : [foundInLine(i === 0 && from === 1 ? one.replace(/^\ufeff/, "") : one, from + i)])); // prettier-ignore
-  }
+export function isTuple(json: string): boolean {
+  const value = tryParse(json);
+  return Array.isArray(value) && value.length === 2 && typeof value[0] === "string";
 }
 
-/** `opened`: the paths of arrays and objects that are gone into (json-splitter.ts). */
-export async function* readParts(
-  text: Text,
-  opened: ReadonlySet<string>,
-  read: (part: Part) => readonly Found[],
-): AsyncGenerator<readonly Found[]> {
-  const splitter = new JsonSplitter((path) => opened.has(path));
-  for await (const piece of text) yield splitter.push(piece).flatMap(read);
-  yield splitter.end().flatMap(read);
+/** A broken line costs only that line, which a JSON parser could not promise. */
+export async function* readPairLines(text: Text): AsyncGenerator<readonly Parsed[]> {
+  for await (const { from, lines } of linesOf(text)) yield lines.flatMap((line, i) => (isBlank(line) ? [] : [parseLine(line, from + i)]));
 }
 
-/** `path`: of the array in which they are. */
-export function readPairParts(text: Text, path: string | undefined): AsyncGenerator<readonly Found[]> {
-  const opened = new Set(path === undefined ? [] : path === "" ? [""] : ["", path]);
-  return readParts(text, opened, (part) => (path !== undefined && part.within !== path ? [] : [foundInPair(part.text, part.line)]));
-}
+export const readPairs: Reader = (text) => readParts(text, splitRecords, (part) => parsePairRecord(part.text, part.line));
 
-/** Each member of the one object is a pair. */
-export function readMembers(text: Text): AsyncGenerator<readonly Found[]> {
-  return readParts(text, new Set([""]), ({ name: key = "", text: value, line }) => {
-    const checked = validateJson(value);
-    return [checked.ok ? { line, key, rest: `"value":${checked.text}}` } : { line, key, why: checked.problem }];
+export const PAGE_MEMBERS = ["entries", "cursor", "folders", "waiting"];
+
+export const readPage: Reader = (text, { incomplete }) =>
+  readParts(text, splitWrapper("entries"), (part) => {
+    if (part.name === undefined) return parsePairRecord(part.text, part.line);
+    if (part.name === "cursor" && part.text !== "null") incomplete("it is one page of a longer list");
+    if (part.name === "folders" && part.text !== "[]") incomplete("it lists folders instead of the keys in them");
+    if (part.name === "waiting" && part.text !== "[]") incomplete("the node that listed it had lost some values");
+    return checkMetadata(part, ["cursor", "folders", "waiting"]);
   });
-}
+
+export const readMembers: Reader = (text) =>
+  readParts(text, splitWrapper(), ({ name: key, text: json, line }) => {
+    if (key === undefined) return { line, why: "expected a member of an object" };
+    const checked = validateJson(json);
+    return checked.ok ? recordOf(line, key, checked.text) : { line, key, why: checked.problem };
+  });

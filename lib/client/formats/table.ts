@@ -1,152 +1,105 @@
-/**
- * Tables, of which one column holds the keys: CSV and its relatives, and lists of objects in JSON. Of a table with a column `value` that is the value; any other
- * row is an object, with a property for each column.
- *
- * Which column the keys are in is not guessed. It is the one that is called key, or the one that somebody names.
- */
-import { membersOf } from "../../core/json/json-parts.ts";
+/** Reads tables in which one column holds the keys: CSV files and lists of JSON objects. */
 import { validateJson } from "../../core/json/json.ts";
-import { firstRows, readCell, rowsOf, SEPARATORS, type Row } from "./csv/rows.ts";
-import { FormProblem, type Found, type Text } from "./found.ts";
-import { readParts } from "./pairs.ts";
-import { jsonOfTyped, withSmallBoolean } from "./values.ts";
+import { filled, type Layout } from "./csv/layout.ts";
+import { rowsOf, unescapeFormula, type Row } from "./csv/rows.ts";
+import { readObject, readParts, splitRecords } from "./json-splitter.ts";
+import { quoteNames, recordOf, type Parsed, type Report, type Text } from "./records.ts";
+import { jsonObject, jsonOfCell } from "./values.ts";
 
-export interface Table {
-  readonly separator: string;
-  /** Rows up to this line are no data: the last of them has the names of the columns. */
-  readonly headerLine: number;
-  readonly names: readonly string[];
-  readonly keyAt: number;
-  /** Undefined when each row is an object. */
-  readonly valueAt: number | undefined;
-  /** In our own tables: what the value is. */
-  readonly typeAt: number | undefined;
+export interface Table extends Layout {
+  /** Keep every cell as the exact string that it is. */
+  readonly asText: boolean;
 }
 
-/** Titles and empty rows may stand above the names of the columns. */
-const HEADER_ROWS_MAX = 20;
-
-/** What the beginning of a file shows; undefined when it is no table. Throws FormProblem when somebody has to say more. */
-export function findTable(head: string, isWhole: boolean, keyColumn: string | undefined): Table | undefined {
-  const told = /^\ufeff?sep=(.)(?:\r\n?|\n)/.exec(head)?.[1];
-  const separator = told ?? separatorOf(head, isWhole);
-  if (separator === undefined) return undefined;
-  const rows = firstRows(head, separator, isWhole).filter(({ line, cells }) => !isEmpty(cells) && !(told !== undefined && line === 1));
-  const width = widthOf(rows);
-  const candidates = rows
-    .slice(0, HEADER_ROWS_MAX)
-    .filter(({ cells }) => cells.filter((cell) => cell.trim() !== "").length > 1 || width === 1);
-  const [first] = candidates;
-  if (first === undefined) return undefined;
-  const number = Number(keyColumn);
-  if (Number.isInteger(number) && number >= 1 && number <= width)
-    return withoutHeader(separator, number - 1, width, told === undefined ? 0 : 1);
-  const wanted = (keyColumn ?? "key").trim().toLowerCase();
-  const header = candidates.find(({ cells }) => cells.some((cell) => cell.trim().toLowerCase() === wanted));
-  if (header !== undefined) return withHeader(separator, header, wanted);
-  throw adviceOn(first, keyColumn, width);
+export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Table): string {
+  const parts = [`separated by ${separator === "\t" ? "tabs" : `"${separator}"`}`, `keys in column ${JSON.stringify(names[keyAt])}`];
+  if (valueAt !== undefined) parts.push(`values in ${JSON.stringify(names[valueAt])}`);
+  if (typeAt !== undefined) parts.push(`types in ${JSON.stringify(names[typeAt])}`);
+  return parts.join(", ");
 }
 
-function adviceOn({ line, cells }: Row, keyColumn: string | undefined, width: number): FormProblem {
-  const names = cells.map((cell) => JSON.stringify(cell.trim().slice(0, 30))).slice(0, 20).join(", "); // prettier-ignore
-  const example =
-    cells
-      .find((cell) => cell.trim() !== "")
-      ?.trim()
-      .slice(0, 30) ?? "id";
-  const quoted = /^[\w.-]+$/.test(example) ? example : `'${example}'`;
-  if (keyColumn !== undefined) return new FormProblem(`--key=${keyColumn} is no column of this table; line ${line} has ${names}`);
-  const asData = width === 2 ? `; if that is the first pair already, --key=1` : "";
-  return new FormProblem(`which column holds the keys? Line ${line} has ${names}: say for example --key=${quoted}${asData}`);
-}
-
-/** The one that parts the first rows into the same number of cells, and into the most. */
-function separatorOf(head: string, isWhole: boolean): string | undefined {
-  let [best, bestScore] = [undefined as string | undefined, 0];
-  for (const separator of SEPARATORS) {
-    const rows = firstRows(head, separator, isWhole).filter(({ cells }) => !isEmpty(cells)).slice(0, 100); // prettier-ignore
-    const width = widthOf(rows);
-    const share = rows.filter(({ cells }) => cells.length === width).length / Math.max(1, rows.length);
-    const score = width < 2 ? 0 : share * 100 + Math.min(width, 50) / 100;
-    if (score > bestScore) [best, bestScore] = [separator, score];
+export async function* readTable(text: Text, table: Table, report: Report): AsyncGenerator<readonly Parsed[]> {
+  if (table.skippedRows > 0) report.warn(`rows above the header on line ${table.headerLine} were skipped`, table.skippedRows);
+  const unused = unusedColumns(table);
+  for await (const rows of rowsOf(text, table)) {
+    const data = rows.filter(({ line, cells }) => line > table.headerLine && filled(cells) > 0);
+    yield data.flatMap((row) => {
+      for (const { at, warning } of unused) if (/\S/.test(row.cells[at] ?? "")) report.warn(warning);
+      return parseRow(row, table, report) ?? [];
+    });
   }
-  return best;
 }
 
-/** That of most rows; of several the greatest. */
-function widthOf(rows: readonly Row[]): number {
-  const counts = new Map<number, number>();
-  for (const { cells } of rows) counts.set(cells.length, (counts.get(cells.length) ?? 0) + 1);
-  return [...counts].sort((a, b) => b[1] - a[1] || b[0] - a[0])[0]?.[0] ?? 0;
-}
-
-function withHeader(separator: string, { line, cells }: Row, wanted: string): Table {
-  const names = cells.map((cell) => cell.trim());
-  const lower = names.map((name) => name.toLowerCase());
-  const twice = lower.find((name, i) => name !== "" && lower.indexOf(name) !== i);
-  if (twice !== undefined)
-    throw new FormProblem(`line ${line} has two columns that are called ${JSON.stringify(twice)}: give one another name`);
-  const others = lower.filter((name) => name !== "" && name !== wanted);
-  const isOwn = others.join() === "value,type";
-  // What stands beside a key and its value is a remark; but where another column was named, each row is a whole.
-  const valueAt = others.join() === "value" || (wanted === "key" && others.includes("value")) ? lower.indexOf("value") : undefined;
-  return { separator, headerLine: line, names, keyAt: lower.indexOf(wanted), valueAt, typeAt: isOwn ? lower.indexOf("type") : undefined };
-}
-
-function withoutHeader(separator: string, keyAt: number, width: number, headerLine: number): Table {
-  const names = Array.from({ length: width }, (_, i) => String(i + 1));
-  return { separator, headerLine, names, keyAt, valueAt: width === 2 ? 1 - keyAt : undefined, typeAt: undefined };
-}
-
-export async function* readTable(text: Text, table: Table): AsyncGenerator<readonly Found[]> {
-  for await (const rows of rowsOf(text, table.separator))
-    yield rows.flatMap((row) => (row.line <= table.headerLine || isEmpty(row.cells) ? [] : [foundInRow(row, table)]));
-}
-
-function isEmpty(cells: readonly string[]): boolean {
-  return cells.every((cell) => cell.trim() === "");
-}
-
-function foundInRow({ line, cells }: Row, { names, keyAt, valueAt, typeAt }: Table): Found {
-  // Others may leave space around a cell.
-  const cellAt = (at: number): string => readCell(typeAt === undefined ? (cells[at] ?? "").trim() : (cells[at] ?? ""));
-  const key = cellAt(keyAt);
-  if (key === "") return { line, why: "the cell for the key is empty" };
-  if (cells.length > names.length && !isEmpty(cells.slice(names.length)))
-    return {
-      line,
-      key,
-      why: `it has ${cells.length} cells, and there are ${names.length} columns: what holds a separator stands in quotes`,
-    };
-  if (valueAt !== undefined && cells.length <= valueAt) return { line, key, why: "it has no cell for the value" };
-  if (typeAt !== undefined) return foundWithType(line, key, cellAt(valueAt!), cellAt(typeAt));
-  if (valueAt !== undefined) return { line, key, rest: `"value":${jsonOfTyped(withSmallBoolean(cellAt(valueAt)))}}` };
-  const members = names.flatMap((name, at) =>
-    name === "" || at === keyAt ? [] : [`${JSON.stringify(name)}:${jsonOfTyped(withSmallBoolean(cellAt(at)))}`],
-  );
-  return { line, key, rest: `"value":{${members.join(",")}}}` };
-}
-
-function foundWithType(line: number, key: string, text: string, type: string): Found {
-  if (type === "text") return { line, key, rest: `"value":${JSON.stringify(text)}}` };
-  if (type.includes("/")) return { line, key, rest: `"value":${JSON.stringify(text)},"contentType":${JSON.stringify(type)}}` };
-  if (type !== "json") return { line, key, rest: `"value":${jsonOfTyped(withSmallBoolean(text))}}` };
-  const checked = validateJson(withSmallBoolean(text));
-  return checked.ok
-    ? { line, key, rest: `"value":${checked.text}}` }
-    : { line, key, why: `its type is json, and its value is none: ${checked.problem}` };
-}
-
-/** Objects in an array, or one after the other. */
-export function readObjects(text: Text, isArray: boolean, keyColumn: string): AsyncIterable<readonly Found[]> {
-  return readParts(text, new Set(isArray ? [""] : []), ({ text: part, line }) => {
-    const checked = validateJson(part);
-    if (!checked.ok) return [{ line, why: checked.problem }];
-    const members = membersOf(checked.text);
-    const key = members?.get(keyColumn);
-    if (members === undefined || key === undefined) return [{ line, why: `it has no ${JSON.stringify(keyColumn)}` }];
-    if (!/^["\d-]/.test(key)) return [{ line, why: `its ${JSON.stringify(keyColumn)} is neither a text nor a number` }];
-    const others = [...members].filter(([name]) => name !== keyColumn).map(([name, value]) => `${JSON.stringify(name)}:${value}`);
-    return [{ line, key: key.startsWith('"') ? (JSON.parse(key) as string) : key, rest: `"value":{${others.join(",")}}}` }];
+function unusedColumns({ names, keyAt, valueAt, typeAt }: Table): { readonly at: number; readonly warning: string }[] {
+  return names.flatMap((name, at) => {
+    if (name === "") return [{ at, warning: `column ${at + 1} has no name and was not imported` }];
+    const isUsed = valueAt === undefined || [keyAt, valueAt, typeAt].includes(at);
+    return isUsed ? [] : [{ at, warning: `column ${quoteNames([name])} was not imported; rename "value" to import whole rows` }];
   });
+}
+
+/** "n/a" and "yes/no" have a slash too, so the top-level type must be a registered one. */
+const MEDIA_TYPE = /^(?:application|audio|binary|font|haptics|image|message|model|multipart|text|video|x-[\w.+-]+)\/[\w.+-]/i;
+
+function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | undefined {
+  const { names, keyAt, valueAt, typeAt, asText } = table;
+  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.replace(/^\ufeff/, "").trim() === name))
+    return void report.warn("repeated header rows were skipped");
+  const type = typeAt === undefined ? "" : (cells[typeAt] ?? "").trim();
+  const isExported = type === "text" || type === "json" || MEDIA_TYPE.test(type);
+  const cellAt = (at: number): string => (asText ? (cells[at] ?? "") : cleanCell(cells[at] ?? "", table, isExported ? undefined : report));
+  const jsonAt = (at: number): string => (asText ? JSON.stringify(cellAt(at)) : jsonOfCell(withBoolean(cellAt(at), report)));
+  const key = cellAt(keyAt);
+  if (key === "") return { line, why: "the key cell is empty" };
+  if (filled(cells.slice(names.length)) > 0)
+    return { line, key, why: `the row has ${cells.length} cells for ${names.length} columns; quote cells that contain the separator` };
+  if (valueAt === undefined) {
+    if (cells.length <= names.findLastIndex((name) => name !== "")) report.warn("short rows were filled with empty strings");
+    return recordOf(line, key, jsonObject(names.flatMap((name, at) => (name === "" || at === keyAt ? [] : [[name, jsonAt(at)] as const]))));
+  }
+  if (cells.length <= valueAt) return { line, key, why: "the row has no value cell" };
+  if (isExported || type === "string") return parseTyped(line, key, cellAt(valueAt), type);
+  if (type !== "") report.warn('types other than "text", "string", "json" and media types were ignored');
+  return recordOf(line, key, jsonAt(valueAt));
+}
+
+/** `report` is undefined for a row of our own export, whose spaces and apostrophes are deliberate. */
+function cleanCell(cell: string, { isPadded }: Table, report: Report | undefined): string {
+  const trimmed = cell.trim();
+  if (trimmed !== cell)
+    report?.warn(isPadded ? "spaces around cells were removed, as in the header; --text keeps them" : "spaces around cells were kept");
+  // After padding, the CSV parser no longer takes a quote for the start of a quoted cell.
+  const isQuoted = isPadded && /^\s+".*"\s*$/s.test(cell);
+  const content = isQuoted ? trimmed.slice(1, -1).replaceAll('""', '"') : isPadded ? trimmed : cell;
+  const unescaped = unescapeFormula(content);
+  if (unescaped !== content) report?.warn("apostrophes that escape a spreadsheet formula were removed; --text keeps them");
+  return unescaped;
+}
+
+/** Spreadsheets save booleans in capitals. */
+function withBoolean(cell: string, report?: Report): string {
+  if (cell !== "TRUE" && cell !== "FALSE") return cell;
+  report?.warn("TRUE and FALSE were read as booleans; --text keeps them as strings");
+  return cell.toLowerCase();
+}
+
+function parseTyped(line: number, key: string, cell: string, type: string): Parsed {
+  if (type === "text" || type === "string") return recordOf(line, key, JSON.stringify(cell));
+  if (type !== "json") return { line, key, fields: `"value":${JSON.stringify(cell)},"contentType":${JSON.stringify(type)}}` };
+  const checked = validateJson(withBoolean(cell));
+  return checked.ok ? recordOf(line, key, checked.text) : { line, key, why: `the type is json, but the value is not: ${checked.problem}` };
+}
+
+/** Reads objects in an array or one after another. Each becomes a value, without its key member. */
+export function readObjects(text: Text, keyMember: string): AsyncIterable<readonly Parsed[]> {
+  return readParts(text, splitRecords, (part) =>
+    readObject(part, (members) => {
+      const { line } = part;
+      const key = members.get(keyMember);
+      if (key === undefined) return { line, why: `the object has no ${JSON.stringify(keyMember)}` };
+      if (!/^["\d-]/.test(key)) return { line, why: `${JSON.stringify(keyMember)} is neither a string nor a number` };
+      const value = jsonObject([...members].filter(([name]) => name !== keyMember));
+      return recordOf(line, key.startsWith('"') ? (JSON.parse(key) as string) : key, value);
+    }),
+  );
 }

@@ -1,44 +1,49 @@
-/**
- * Values of other stores, of cells and of variables as a line of an import has them. Bytes stay what they are, to the last one: JSON is stored as JSON, so that
- * programs read it as such, other text as text, and anything else as bytes. What people have typed is read as `concord put` reads it.
- */
+/** Converts raw values (bytes from another store, cells of a table) into the JSON of an import record without losing information. */
 import { isUtf8 } from "node:buffer";
 import { validateJson } from "../../core/json/json.ts";
 
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
 
-/** The rest of a line (found.ts) for what another store holds as bytes. */
-export function restOfBytes(bytes: Buffer, ttl?: number): string {
-  return `${memberOfBytes(bytes)}${ttl === undefined ? "" : `,"ttl":${ttl}`}}`;
-}
-
-function memberOfBytes(bytes: Buffer): string {
-  if (!isUtf8(bytes) || bytes.includes(0)) return inBase64(bytes, BYTES);
+/** Keeps every byte: JSON is stored as JSON, other text as text, and the rest as binary. */
+export function fieldsOfBytes(bytes: Buffer): string {
+  if (!isUtf8(bytes) || bytes.includes(0)) return base64Fields(bytes, BYTES);
   const text = bytes.toString("utf8");
-  // The quotes of a string would not be shown where it is read.
+  // A JSON string would be shown without its quotes, so it is stored as text.
   const checked = text.startsWith('"') ? undefined : validateJson(text);
-  if (checked?.ok === true) return checked.text === text ? `"value":${text}` : inBase64(bytes, "application/json");
-  return `"value":${JSON.stringify(text)},"contentType":"${TEXT}"`;
+  if (checked?.ok === true) return checked.text === text ? `"value":${text}}` : base64Fields(bytes, "application/json");
+  return `"value":${JSON.stringify(text)},"contentType":"${TEXT}"}`;
 }
 
-function inBase64(bytes: Buffer, contentType: string): string {
-  return `"value":"${bytes.toString("base64")}","contentType":"${contentType}","encoding":"base64"`;
+function base64Fields(bytes: Buffer, contentType: string): string {
+  return `"value":"${bytes.toString("base64")}","contentType":"${contentType}","encoding":"base64"}`;
 }
 
-/** The JSON that a cell or a word is: 42 is a number, anything that is no JSON a string. */
-export function jsonOfTyped(text: string): string {
-  const checked = /^[\s\d"{[tfn-]/.test(text) ? validateJson(text) : undefined;
-  return checked?.ok === true ? checked.text : JSON.stringify(text);
+/** A cell is a number only if it prints back the same, so IDs, hashes and versions such as 1.10 stay strings. */
+export function jsonOfCell(cell: string): string {
+  if (cell === "true" || cell === "false" || cell === "null") return cell;
+  if (/^-?\d/.test(cell) && String(Number(cell)) === cell) return cell;
+  const checked = /^[[{]/.test(cell) ? validateJson(cell) : undefined;
+  return checked?.ok === true ? checked.text : JSON.stringify(cell);
 }
 
-/** Spreadsheets save true as TRUE. */
-export function withSmallBoolean(cell: string): string {
-  return cell === "TRUE" || cell === "FALSE" ? cell.toLowerCase() : cell;
+/** Undefined unless the value is canonical base64. */
+export function bytesOfBase64(value: unknown): Buffer | undefined {
+  if (typeof value !== "string") return undefined;
+  const bytes = Buffer.from(value, "base64");
+  return bytes.toString("base64") === value ? bytes : undefined;
 }
 
-/** Undefined for what is no base64 in its usual form. */
-export function bytesOfBase64(text: string): Buffer | undefined {
-  const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? bytes : undefined;
+/** `members`: names with their values as JSON text. */
+export function jsonObject(members: readonly (readonly [name: string, json: string])[]): string {
+  return `{${members.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
+}
+
+/** Undefined for invalid JSON. For inspecting only: it rounds large numbers. */
+export function tryParse(json: string | undefined): unknown {
+  try {
+    return json === undefined ? undefined : JSON.parse(json);
+  } catch {
+    return undefined;
+  }
 }

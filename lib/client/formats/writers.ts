@@ -1,148 +1,131 @@
-/**
- * Forms for people and spreadsheets: they hold keys with their values and not all that there is beside those. What had no place is counted by its kind, so that nobody
- * takes such a file for a whole one.
- */
-import { parsePair } from "../../core/json/json.ts";
+/** Export formats for people and other programs. They cannot hold everything that a key holds, so each loss is counted and reported. */
+import { parsePair, validateJson } from "../../core/json/json.ts";
 import { writeCell } from "./csv/rows.ts";
 
-/** A line of an export, in parts. */
 interface Entry {
   readonly key: string;
   /** JSON text. */
   readonly value: string;
-  /** Of a text that is no JSON. */
+  /** Undefined for JSON values. */
   readonly contentType: string | undefined;
 }
 
-interface Writing {
+interface WriteContext {
   readonly prefix: string;
-  /** No entry was written before. */
-  isFirst: boolean;
-  leaveOut(what: string, key: string): void;
+  readonly isFirst: boolean;
+  readonly warn: (message: string) => void;
 }
 
-export interface PeopleForm {
-  readonly about: string;
+export interface LossyFormat {
   readonly begin: string;
   readonly end: string;
-  /** Undefined when the form cannot have it, which it has said then. */
-  write(entry: Entry, writing: Writing): string | undefined;
+  /** Returns "" after warning that the format cannot hold the entry. */
+  write(entry: Entry, context: WriteContext): string;
 }
 
-export const PEOPLE_FORMS: Readonly<Record<string, PeopleForm>> = {
+const NO_MEDIA_TYPES = "media types were left out";
+
+export const LOSSY_FORMATS: Readonly<Record<string, LossyFormat>> = {
   json: {
-    about: "one JSON object, whose members are the keys",
     begin: "{\n",
     end: "\n}\n",
-    write({ key, value, contentType }, writing) {
-      if (contentType !== undefined) writing.leaveOut("media types", key);
-      return `${writing.isFirst ? "" : ",\n"}${JSON.stringify(key)}: ${value}`;
+    write({ key, value, contentType }, { isFirst, warn }) {
+      if (contentType !== undefined) warn(NO_MEDIA_TYPES);
+      return `${isFirst ? "" : ",\n"}${JSON.stringify(key)}: ${value}`;
     },
   },
   csv: {
-    about: "a table with the columns key, value and type",
-    // The mark by which spreadsheets see that it is UTF-8.
+    // Spreadsheets recognise UTF-8 by the byte order mark.
     begin: "\ufeffkey,value,type\r\n",
     end: "",
     write({ key, value, contentType }) {
-      const isText = value.startsWith('"');
-      const cell = writeCell(isText ? (JSON.parse(value) as string) : value, !isText);
-      return `${writeCell(key)},${cell},${writeCell(contentType ?? (isText ? "text" : "json"))}\r\n`;
+      const text = stringIn(value);
+      const type = contentType ?? (text === undefined ? "json" : "text");
+      return `${writeCell(key)},${writeCell(text ?? value, text === undefined)},${writeCell(type)}\r\n`;
     },
   },
   env: {
-    about: "variables, NAME=value; their names are what follows the --prefix",
     begin: "",
     end: "",
-    write({ key, value, contentType }, writing) {
-      const name = key.slice(writing.prefix.length);
+    write({ key, value, contentType }, { prefix, warn }) {
+      const name = key.slice(prefix.length);
       if (!/^[A-Za-z_]\w*$/.test(name)) {
-        writing.leaveOut("keys that cannot be names of variables", key);
-        return undefined;
+        warn("keys that are not valid variable names were left out");
+        return "";
       }
-      if (contentType !== undefined) writing.leaveOut("media types", key);
-      return `${name}=${variableOf(value)}\n`;
+      if (contentType !== undefined) warn(NO_MEDIA_TYPES);
+      const text = stringIn(value);
+      if (text === undefined) warn("numbers and other JSON values will be read back as strings");
+      return `${name}=${quoteVariable(text ?? value, warn)}\n`;
     },
   },
 };
 
-/** In quotes where a shell or a reader would take something out, or put something in. */
-function variableOf(json: string): string {
-  const text = json.startsWith('"') ? (JSON.parse(json) as string) : json;
-  if (/^[\w./:@%+,-]*$/.test(text)) return text;
-  if (!/['\n\r]/.test(text)) return `'${text}'`;
-  return `"${text
-    .replace(/["\\$`]/g, "\\$&")
-    .replaceAll("\n", "\\n")
-    .replaceAll("\r", "\\r")}"`;
+function stringIn(json: string): string | undefined {
+  return json.startsWith('"') ? (JSON.parse(json) as string) : undefined;
 }
 
-/** What had no place: how often, and one of the keys. */
-export type LeftOut = ReadonlyMap<string, { readonly times: number; readonly key: string }>;
+/** Prefers quoting that shells and dotenv read alike. */
+function quoteVariable(text: string, warn: WriteContext["warn"]): string {
+  if (/^[\w./:@%+,-]*$/.test(text)) return text;
+  if (/[\r\0]/.test(text)) warn("a shell will not read carriage returns and NUL characters back");
+  if (!/['\r]/.test(text)) return `'${text}'`;
+  const escaped = text.replace(/["\\$`]/g, "\\$&");
+  if (escaped !== text) warn('dotenv will keep the backslashes that escape " \\ $ and ` for a shell');
+  return `"${escaped.replaceAll("\r", "\\r")}"`;
+}
 
-export class PeopleWriter {
-  readonly #form: PeopleForm;
-  readonly #writing: Writing;
-  readonly #leftOut = new Map<string, { times: number; readonly key: string }>();
+/** The members of an exported line that no lossy format holds. */
+const METADATA: Readonly<Record<string, string>> = {
+  ttl: "expiry times were left out",
+  merge: "merge policies were left out",
+  siblings: "conflicting values were left out",
+};
+
+export class LossyWriter {
+  /** For each warning: how many keys it concerns, and the first of them. */
+  readonly warnings = new Map<string, { count: number; readonly key: string }>();
+  readonly #format: LossyFormat;
+  readonly #prefix: string;
   #keys = 0;
 
-  constructor(form: PeopleForm, prefix: string) {
-    this.#form = form;
-    const leaveOut = (what: string, key: string): void => {
-      const known = this.#leftOut.get(what) ?? { times: 0, key };
-      known.times++;
-      this.#leftOut.set(what, known);
-    };
-    this.#writing = { prefix, isFirst: true, leaveOut };
+  constructor(format: LossyFormat, prefix: string) {
+    this.#format = format;
+    this.#prefix = prefix;
   }
 
   get keys(): number {
     return this.#keys;
   }
 
-  get leftOut(): LeftOut {
-    return this.#leftOut;
-  }
-
-  begin(): string {
-    return this.#form.begin;
-  }
-
-  /** `line`: of GET /v1/export. */
+  /** `line`: one line of GET /v1/export. */
   write(line: string): string {
     const members = new Map<string, string>();
-    const parsed = parsePair(line, { onMember: (_, name, text) => members.set(name, text) });
-    if (!parsed.ok) return "";
-    const { key } = parsed;
-    const type = members.get("contentType");
-    const contentType = type === undefined ? undefined : (JSON.parse(type) as string);
-    const isJson = contentType === undefined || contentType === "application/json";
-    if (members.has("encoding") && !isJson) {
-      this.#writing.leaveOut("values that are no text", key);
+    const pair = parsePair(line, { onMember: (_, name, json) => members.set(name, json) });
+    const key = pair.ok ? pair.key : line.slice(0, 60);
+    const warn = (message: string): void => {
+      const warning = this.warnings.get(message) ?? { count: 0, key };
+      warning.count++;
+      this.warnings.set(message, warning);
+    };
+    const type = JSON.parse(members.get("contentType") ?? '"application/json"') as string;
+    const contentType = type === "application/json" ? undefined : type;
+    const value = pair.ok ? decodeValue(pair.valueText, members.has("encoding"), contentType) : undefined;
+    if (value === undefined) {
+      warn("binary values were left out");
       return "";
     }
-    for (const [name, what] of BESIDE) if (members.has(name)) this.#writing.leaveOut(what, key);
-    // JSON with white space between its parts is carried as bytes.
-    const value = members.has("encoding") ? jsonIn(parsed.valueText) : parsed.valueText;
-    const written = this.#form.write({ key, value, contentType: isJson ? undefined : contentType }, this.#writing);
-    if (written === undefined) return "";
-    this.#writing.isFirst = false;
-    this.#keys++;
+    for (const [name, message] of Object.entries(METADATA)) if (members.has(name)) warn(message);
+    const written = this.#format.write({ key, value, contentType }, { prefix: this.#prefix, isFirst: this.#keys === 0, warn });
+    if (written !== "") this.#keys++;
     return written;
-  }
-
-  end(): string {
-    return this.#form.end;
   }
 }
 
-const BESIDE: readonly (readonly [member: string, what: string])[] = [
-  ["ttl", "times at which keys expire"],
-  ["merge", "how values merge"],
-  ["siblings", "other values of keys that hold several"],
-];
-
-function jsonIn(base64: string): string {
-  const parsed = parsePair(`{"key":"","value":${Buffer.from(JSON.parse(base64) as string, "base64").toString("utf8")}}`);
-  return parsed.ok ? parsed.valueText : "null";
+/** A node exports JSON that contains white space as base64. Undefined for any other base64 value. */
+function decodeValue(json: string, isBase64: boolean, contentType: string | undefined): string | undefined {
+  if (!isBase64) return json;
+  if (contentType !== undefined) return undefined;
+  const checked = validateJson(Buffer.from(JSON.parse(json) as string, "base64").toString("utf8"));
+  return checked.ok ? checked.text : undefined;
 }

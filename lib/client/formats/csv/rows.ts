@@ -1,91 +1,111 @@
-/**
- * Rows of cells, as spreadsheets save them: with whatever between the cells, quotes around those that hold it, and line ends within quotes. Papa Parse reads them, a
- * piece at a time. This is the only file that knows it.
- */
+/** Reads CSV rows from streamed text with Papa Parse, and writes cells that are safe to open in a spreadsheet. */
 import Papa from "papaparse";
-import { FormProblem, type Text } from "../found.ts";
+import { FormatError, RECORD_CHARS_MAX, recordTooLong, type Text } from "../records.ts";
 
 export interface Row {
-  /** Where it begins, from 1. */
+  /** Where it starts, from 1. */
   readonly line: number;
   readonly cells: readonly string[];
 }
 
-/** What stands between cells. "Text (separated by tabs)" is what some spreadsheets call CSV, too. */
+export interface Dialect {
+  readonly separator: string;
+  /** "\n" covers CRLF too, so that a file may mix the two. */
+  readonly newline: "\n" | "\r";
+}
+
 export const SEPARATORS = [",", ";", "\t", "|"] as const;
 
-/** More than a row can have whose values a node takes. */
-const ROW_CHARS_MAX = 64 * 1024 * 1024;
-
-export async function* rowsOf(text: Text, separator: string): AsyncGenerator<readonly Row[]> {
-  const rows = new Rows(separator);
-  for await (const piece of text) yield rows.push(piece, false);
-  yield rows.push("", true);
+/** The first line end outside quotes decides. */
+export function newlineOf(sample: string): Dialect["newline"] {
+  return /\r+\n|\r|\n/.exec(sample.replace(/"[^"]*"/g, ""))?.[0] === "\r" ? "\r" : "\n";
 }
 
-/** The rows that are whole in the beginning of a file, up to one that is wrong: that is told when the file is read in earnest. */
-export function firstRows(text: string, separator: string, isWhole: boolean): readonly Row[] {
-  return new Rows(separator).pushUntilWrong(text, isWhole).rows;
+/** Throws FormatError. */
+export async function* rowsOf(text: Text, dialect: Dialect): AsyncGenerator<readonly Row[]> {
+  const parser = new RowParser(dialect);
+  for await (const chunk of text) {
+    parser.push(chunk);
+    yield parser.rows.splice(0);
+  }
+  parser.end();
+  yield parser.rows;
 }
 
-class Rows {
-  readonly #separator: string;
-  /** Old Macs end lines so. */
-  #newline: "\n" | "\r" | undefined;
-  #rest = "";
+/** The complete rows of a sample, up to the first syntax error. */
+export function sampleRows(sample: string, dialect: Dialect, isWholeFile: boolean): readonly Row[] {
+  const parser = new RowParser(dialect);
+  try {
+    parser.push(sample);
+    if (isWholeFile) parser.end();
+  } catch (error) {
+    if (!(error instanceof FormatError)) throw error;
+  }
+  return parser.rows;
+}
+
+class RowParser {
+  readonly rows: Row[] = [];
+  readonly #dialect: Dialect;
+  #pending = "";
+  /** An unfinished row is parsed again only after it has doubled, which keeps the total time linear. */
+  #retryAt = 0;
   #line = 1;
 
-  constructor(separator: string) {
-    this.#separator = separator;
+  constructor(dialect: Dialect) {
+    this.#dialect = dialect;
   }
 
-  /** Throws FormProblem. */
-  push(piece: string, isLast: boolean): readonly Row[] {
-    const { rows, problem } = this.pushUntilWrong(piece, isLast);
-    if (problem !== undefined) throw problem;
-    if (this.#rest.length > ROW_CHARS_MAX) throw problemAt("MissingQuotes", this.#line);
-    return rows;
+  push(chunk: string): void {
+    this.#pending += chunk;
+    if (this.#pending.length < this.#retryAt) return;
+    // Papa Parse misjudges a closing quote unless it sees the rest of the line, so it only gets whole lines.
+    this.#parse(this.#pending.lastIndexOf(this.#dialect.newline) + 1, false);
+    if (this.#pending.length > RECORD_CHARS_MAX) throw recordTooLong(this.#line);
+    this.#retryAt = Math.min(this.#pending.length * 2, RECORD_CHARS_MAX + 1);
   }
 
-  pushUntilWrong(piece: string, isLast: boolean): { readonly rows: readonly Row[]; readonly problem?: FormProblem } {
-    this.#rest += this.#line === 1 && this.#rest === "" ? piece.replace(/^\ufeff/, "") : piece;
-    const [end] = /\r(?!$)\n?|\n/.exec(this.#rest) ?? [];
-    this.#newline ??= end === undefined ? undefined : end === "\r" ? "\r" : "\n";
-    if (this.#rest === "") return { rows: [] };
-    const parser = new Papa.Parser({ delimiter: this.#separator, newline: this.#newline ?? "\n" });
-    const { data, errors, meta } = parser.parse(this.#rest, 0, !isLast) as Papa.ParseResult<string[]>;
-    const [error] = errors;
-    const rows = data.slice(0, error?.row).map((cells) => this.#take(cells));
-    if (error !== undefined) return { rows, problem: problemAt(error.code, this.#line) };
-    this.#rest = isLast ? "" : this.#rest.slice(meta.cursor);
-    return { rows };
+  end(): void {
+    if (!this.#pending.endsWith(this.#dialect.newline)) this.#pending += this.#dialect.newline;
+    this.#parse(this.#pending.length, true);
   }
 
-  #take(cells: string[]): Row {
+  #parse(length: number, isLast: boolean): void {
+    const text = this.#pending.slice(0, length);
+    let start = 0;
+    const step = ({ data, errors, meta }: Papa.ParseStepResult<string[][]>): void => {
+      this.#addRow(data[0]!, text.slice(start, meta.cursor), errors[0]);
+      start = meta.cursor;
+    };
+    new Papa.Parser({ delimiter: this.#dialect.separator, newline: this.#dialect.newline, step }).parse(text, 0, !isLast);
+    this.#pending = this.#pending.slice(start);
+  }
+
+  #addRow(cells: string[], source: string, error: Papa.ParseError | undefined): void {
     const line = this.#line;
-    for (const cell of cells) if (cell.includes("\n")) this.#line += cell.split("\n").length - 1;
-    this.#line++;
-    const last = cells.at(-1);
-    if (last?.endsWith("\r") === true) cells[cells.length - 1] = last.slice(0, -1);
-    return { line, cells };
+    if (source.length > RECORD_CHARS_MAX) throw recordTooLong(line);
+    if (error?.code === "MissingQuotes") throw new FormatError(`a quote in the row that starts on line ${line} is not closed`);
+    if (error !== undefined)
+      throw new FormatError(`text follows a closing quote in the row that starts on line ${line}; double inner quotes: "say ""hi"""`);
+    const { newline } = this.#dialect;
+    for (let at = source.indexOf(newline); at >= 0; at = source.indexOf(newline, at + 1)) this.#line++;
+    // The CR of a CRLF ends up in an unquoted last cell. Inside quotes, a CR is data.
+    const last = cells.at(-1)!;
+    if (last.endsWith("\r") && !source.trimEnd().endsWith('\r"')) cells[cells.length - 1] = last.replace(/\r\r?$/, "");
+    this.rows.push({ line, cells });
   }
 }
 
-function problemAt(code: string, line: number): FormProblem {
-  if (code === "MissingQuotes") return new FormProblem(`the cell in quotes that begins at line ${line} does not end`);
-  return new FormProblem(`line ${line} has a cell that goes on behind its closing quote; a quote within quotes is doubled: "say ""hi"""`);
-}
-
-/** Cells that a spreadsheet would run as a formula; East Asian ones also know the wide signs. */
+/** Cells that a spreadsheet would run as a formula, including the full-width signs of East Asian locales. */
 const FORMULA = /^'*[=+\-@\t\r\n＝＋－＠]/;
 
-/** A cell for a spreadsheet, which shows what follows an apostrophe as it is. */
-export function writeCell(text: string, isNumber = false): string {
-  const safe = !isNumber && FORMULA.test(text) ? `'${text}` : text;
+/** An apostrophe makes a spreadsheet show a formula as text. JSON needs none: its only sign is the minus of a number. */
+export function writeCell(text: string, isJson = false): string {
+  const safe = !isJson && FORMULA.test(text) ? `'${text}` : text;
   return /[",;\t\r\n|]|^\s|\s$/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
 
-/** What the writer of a cell had in mind. */
-export function readCell(cell: string): string {
+/** Removes the apostrophe that `writeCell` adds. */
+export function unescapeFormula(cell: string): string {
   return cell.startsWith("'") && FORMULA.test(cell) ? cell.slice(1) : cell;
 }

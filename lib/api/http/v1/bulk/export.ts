@@ -83,8 +83,11 @@ function streamLines(kv: Kv, prefix: string, from: string | undefined): Readable
     do {
       const behind = cursor === undefined ? {} : { after: cursor };
       const page = kv.list({ prefix, ...behind, limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
-      for (const { key, value } of page.entries) text += lineOf(kv, key, value);
-      for (const key of page.waiting ?? []) text += `{"key":${JSON.stringify(key)},"waiting":true}\n`;
+      const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(kv, key, value) }));
+      for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
+      // A client resumes after the last key that it received, so lost keys must be in order too.
+      if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
+      text = lines.map(({ line }) => line).join("");
       cursor = page.cursor;
     } while (cursor !== undefined && text === "");
     if (text !== "") controller.enqueue(Buffer.from(text, "utf8"));

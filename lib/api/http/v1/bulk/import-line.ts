@@ -83,6 +83,7 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
+  if (merge !== "fields" && members.has("fieldTtls")) onIgnored("fieldTtls");
   return { contentType, value, ttlMs, merge, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
 }
 

@@ -28,6 +28,9 @@ const LINES_MAX = 10_000;
 /** Lines that share one wait for the disk. */
 const STEP_LINES = 1_000;
 
+/** Holds any valid key. A longer text could overflow the stack of the regular expression that finds it. */
+const KEY_SEARCH_CHARS = 8 * 1024;
+
 /** More names tell nobody more. */
 const IGNORED_MAX = 20;
 
@@ -141,7 +144,7 @@ function readOr(tally: Tally, line: number, text: string, read: (text: string) =
     return read(text);
   } catch (error) {
     if (!(error instanceof Refusal || error instanceof Problem)) throw error;
-    const [, quoted] = /^\s*\{\s*"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(text) ?? [];
+    const [, quoted] = /^\s*\{\s*"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(text.slice(0, KEY_SEARCH_CHARS)) ?? [];
     tally.refused.push({ line, key: keyIn(quoted), why: error.message });
     return undefined;
   }

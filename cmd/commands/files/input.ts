@@ -1,0 +1,51 @@
+/** The input of an import. A file is parsed to its end before it is handed out, so a damaged file changes nothing in the store. */
+import { detectFile, type FileOptions } from "../../../lib/client/formats/formats.ts";
+import { FormatError, type Parsed, type Report } from "../../../lib/client/formats/records.ts";
+import type { Terminal } from "../../cli/command.ts";
+import { EXIT, Failure } from "../../cli/exit.ts";
+import { openSource } from "./source.ts";
+
+export interface Input {
+  readonly format: string;
+  readonly description: string;
+  /** The input covers only keys that start with it. */
+  readonly prefix: string;
+  /** For the progress line. */
+  readonly records: number;
+  read(report: Report): AsyncIterable<readonly Parsed[]>;
+  close(): Promise<void> | void;
+}
+
+const SILENT: Report = { warn: () => undefined, incomplete: () => undefined };
+
+/** Throws Failure. */
+export async function openFileInput(
+  file: string | undefined,
+  terminal: Terminal,
+  options: FileOptions,
+  onChecked: (records: number) => void,
+): Promise<Input> {
+  const { name, bytes, close } = await openSource(file, terminal);
+  const explain = (error: unknown): unknown =>
+    error instanceof FormatError ? new Failure(EXIT.usage, `${name}: ${error.message}`, { cause: error }) : error;
+  try {
+    const detected = await detectFile(bytes, options);
+    let records = 0;
+    for await (const batch of detected.read(SILENT)) onChecked((records += batch.length));
+    return {
+      ...detected,
+      records,
+      close,
+      async *read(report) {
+        try {
+          yield* detected.read(report);
+        } catch (error) {
+          throw explain(error);
+        }
+      },
+    };
+  } catch (error) {
+    await close();
+    throw explain(error);
+  }
+}
