@@ -62,6 +62,12 @@ interface Place {
 
 const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMANDS.map((command) => [command.name, command]));
 
+/** Session commands that MULTI queues. */
+const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH"]);
+
+/** Commands of the table that touch no key. */
+const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "TIME"]);
+
 /** What a page in a browser would have sent, if it had got here: a request, whose body may hold commands. */
 const OF_HTTP = new Set(["POST", "HOST:"]);
 
@@ -109,6 +115,8 @@ export class Connection implements Session, Listener {
   #next: readonly Buffer[] | undefined;
   /** The command under way is to be over before the next begins. */
   #isAlone = false;
+  /** The last SELECT named a database that does not exist. A client that ignores the error must not touch database 0 instead. */
+  #hasNoDatabase = false;
   #isEnding = false;
   #isLast = false;
   #isWorking = false;
@@ -120,7 +128,10 @@ export class Connection implements Session, Listener {
     this.#deps = deps;
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
-    socket.on("close", () => this.subscriptions.close());
+    socket.on("close", () => {
+      this.subscriptions.close();
+      this.transaction.unwatch();
+    });
     this.#written = createWritten(deps.store.values.kv);
     this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : FIRST_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
@@ -160,9 +171,11 @@ export class Connection implements Session, Listener {
     this.protocol = protocol;
   }
 
-  authenticate(token: string): void {
+  authenticate(token: string, namesUser: boolean): void {
     const { access, limits } = this.#deps;
     if (access?.tokens === undefined) {
+      // Like Redis, whose default user accepts any password until one is set.
+      if (namesUser) return;
       throw new Refused("ERR AUTH <password> called without any password configured for the default user: this node takes no tokens");
     }
     const tokens = access.tokens();
@@ -286,6 +299,7 @@ export class Connection implements Session, Listener {
   #begin([word, ...given]: readonly Buffer[]): boolean {
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
+    if (name === "SELECT") this.#hasNoDatabase = given.length !== 1 || !/^-?0+$/.test(given[0]!.toString("latin1"));
     if (this.transaction.isOpen && SESSION_TABLE.get(name)?.isOfTransactions !== true && !OF_HTTP.has(name)) {
       this.#queue(name, command, given);
       return true;
@@ -309,7 +323,7 @@ export class Connection implements Session, Listener {
   /** Between MULTI and EXEC. */
   #queue(name: string, command: Command | undefined, given: readonly Buffer[]): void {
     try {
-      const session = name === "PING" || name === "ECHO" ? SESSION_TABLE.get(name)! : undefined;
+      const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
         checkCount(session, given);
         return this.#answer(this.transaction.queue({ ...session, run: (_, kept) => session.run(this, kept) }, given));
@@ -317,11 +331,7 @@ export class Connection implements Session, Listener {
       if (command === undefined)
         throw new Refused(SESSION_TABLE.has(name) ? `ERR ${name} cannot be a part of a transaction` : whyUnknown(name));
       if (command.looksAtAll === true) throw new Refused(`ERR ${name} looks at all keys and cannot be a part of a transaction`);
-      const does = command.effect === "read" ? "read" : "write";
-      this.#deps.counts[does]++;
-      this.#checkRole(does);
-      checkCount(command, given);
-      if (does === "write") this.#written.note(command, given);
+      this.#admit(command, given);
       this.#answer(this.transaction.queue(command, given));
     } catch (error) {
       this.transaction.break();
@@ -330,12 +340,19 @@ export class Connection implements Session, Listener {
   }
 
   #run(command: Command, given: readonly Buffer[]): Reply | Promise<Reply> {
+    this.#admit(command, given);
+    return command.run(this.#deps.store, given);
+  }
+
+  /** Counts a data command, and throws Refused unless this connection may run it. */
+  #admit(command: Command, given: readonly Buffer[]): void {
     const does = command.effect === "read" ? "read" : "write";
     this.#deps.counts[does]++;
     this.#checkRole(does);
     checkCount(command, given);
-    if (command.effect !== "read") this.#written.note(command, given);
-    return command.run(this.#deps.store, given);
+    if (this.#hasNoDatabase && !WITHOUT_DATABASE.has(command.name))
+      throw new Refused("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
+    if (does === "write") this.#written.note(command, given);
   }
 
   #runForSession(name: string, given: readonly Buffer[]): Reply | Promise<Reply> {

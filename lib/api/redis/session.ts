@@ -18,7 +18,7 @@ export interface Session {
   /** From the next answer on. */
   speak(protocol: Protocol): void;
   /** Throws Refused. */
-  authenticate(token: string): void;
+  authenticate(token: string, namesUser: boolean): void;
   /** Throws Refused when a token is still to be shown. */
   checkKnown(): void;
   /** Throws Refused unless the token may write. */
@@ -81,7 +81,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     about: "Shows one of the node's tokens; the name does not matter",
     isFirst: true,
     run(session, given) {
-      session.authenticate(given.at(-1)!.toString("utf8"));
+      session.authenticate(given.at(-1)!.toString("utf8"), given.length === 2);
       return OK;
     },
   },
@@ -113,7 +113,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   transacting("EXEC", "Carries out together what was gathered", (transaction) => transaction.execute()),
   transacting("DISCARD", "Forgets what was gathered", (transaction) => transaction.discard()),
   transacting("WATCH", "Lets EXEC do nothing if one of the keys has changed", (transaction, keys) => transaction.watch(keys), [1, MANY]),
-  transacting("UNWATCH", "Forgets which keys are watched", (transaction) => transaction.unwatch()),
+  { ...transacting("UNWATCH", "Forgets which keys are watched", (transaction) => transaction.unwatch()), isOfTransactions: false },
   {
     name: "WAIT",
     takes: "nodes milliseconds",
@@ -198,7 +198,7 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
     const word = wordOf(options[at]);
     const isAuth = word === "AUTH" && at + 2 < options.length;
     if (!isAuth && (word !== "SETNAME" || at + 1 >= options.length)) throw syntaxError("HELLO takes AUTH name token, and SETNAME name");
-    if (isAuth) session.authenticate(options[at + 2]!.toString("utf8"));
+    if (isAuth) session.authenticate(options[at + 2]!.toString("utf8"), true);
     else name = clientName(options[at + 1]!);
     at += isAuth ? 3 : 2;
   }

@@ -11,8 +11,9 @@ import { createDraft } from "./draft.ts";
  * `keys` are those it is expected to use. They only decide where it queues: every key that it reads is validated.
  */
 export async function runTogether(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
-  const committed = await store.changes.transact(keys.map(String), async () => {
+  const committed = await store.changes.transact(keys.map(String), async (snapshot) => {
     const draft = createDraft(store.values.kv, store.nowMs);
+    for (const key of snapshot) draft.kv.get(key);
     const values = store.values.on(draft.kv);
     const published: Publication[] = [];
     const channels: Store["channels"] = {

@@ -28,8 +28,11 @@ export interface Attempt<T> {
 export interface Changes {
   /** Read-modify-write of one key. `next` may be called several times. */
   change(key: Buffer, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply>;
-  /** Repeats `attempt` until it commits, queued behind other users of `keys`. If it rejects, nothing is written and it is not repeated. */
-  transact<T>(keys: readonly string[], attempt: () => Promise<Attempt<T>>): Promise<T>;
+  /**
+   * Repeats `attempt` until it commits, queued behind other users of `keys`. If it rejects, nothing is written and it is not repeated.
+   * Before it yields, `attempt` must read the keys of `snapshot`, and count them among its reads.
+   */
+  transact<T>(keys: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T>;
 }
 
 const ATTEMPTS_MAX = 2_000;
@@ -38,15 +41,24 @@ export function createChanges(values: Values): Changes {
   const { kv } = values;
   const queue = new KeyQueue();
 
-  async function transact<T>(declared: readonly string[], attempt: () => Promise<Attempt<T>>): Promise<T> {
+  async function transact<T>(declared: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T> {
     const keys = new Set(declared);
+    let snapshot: readonly string[] = [];
+
+    const tryOnce = async (): Promise<Attempt<T> | undefined> => {
+      const proposal = await attempt(snapshot);
+      const { reads, writes } = proposal;
+      // It has only read keys as of one instant, and takes effect at that instant.
+      if (writes.length === 0 && reads.size === snapshot.length) return proposal;
+      if (await commit(kv, proposal)) return proposal;
+      // A reader retries on a snapshot, and so never makes others wait.
+      if (writes.length === 0) snapshot = [...reads.keys()];
+      else for (const key of reads.keys()) keys.add(key);
+      return undefined;
+    };
+
     for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
-      const committed = await queue.run([...keys], async () => {
-        const proposal = await attempt();
-        if (await commit(kv, proposal)) return proposal;
-        for (const key of proposal.reads.keys()) keys.add(key);
-        return undefined;
-      });
+      const committed = await queue.run([...keys], tryOnce);
       if (committed !== undefined) return committed.result;
     }
     throw new Refused("BUSY other clients keep changing these keys; try again");

@@ -6,6 +6,7 @@ import { keysOf, type Command, type Store } from "../command.ts";
 import { NULL_ARRAY, OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
 import { runTogether, withOwnQueues } from "./atomic.ts";
 import { keyOf } from "../values.ts";
+import { WatchedKeys } from "./watched-keys.ts";
 
 interface Queued {
   readonly command: Pick<Command, "name" | "run">;
@@ -22,11 +23,11 @@ export class Transaction {
   #queue: Queued[] | undefined;
   /** A command was refused before it was queued. */
   #isBroken = false;
-  /** Of each key that is watched the tag that it had. */
-  readonly #watched = new Map<string, string | undefined>();
+  #watched: WatchedKeys;
 
   constructor(store: Store) {
     this.#store = store;
+    this.#watched = new WatchedKeys(store.values.kv);
   }
 
   get isOpen(): boolean {
@@ -59,10 +60,7 @@ export class Transaction {
 
   watch(keys: readonly Buffer[]): Reply {
     if (this.#queue !== undefined) throw new Refused("ERR WATCH inside MULTI is not allowed");
-    for (const given of keys) {
-      const key = keyOf(given);
-      if (!this.#watched.has(key)) this.#watched.set(key, this.#tagOf(key));
-    }
+    for (const key of keys) this.#watched.add(keyOf(key));
     return OK;
   }
 
@@ -72,22 +70,21 @@ export class Transaction {
   }
 
   async execute(): Promise<Reply> {
-    const queue = this.#queue;
+    const [queue, isBroken, watched] = [this.#queue, this.#isBroken, this.#watched];
     if (queue === undefined) throw new Refused("ERR EXEC without MULTI");
-    const [isBroken, watched] = [this.#isBroken, [...this.#watched]];
+    // These keys stay watched until the commit, even if the connection closes first.
+    this.#watched = new WatchedKeys(this.#store.values.kv);
     this.#end();
-    if (isBroken) throw new Refused("EXECABORT Transaction discarded because of previous errors.");
-    const keys = [...watched.map(([key]) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
-    // Watched keys are read through the draft, so that the commit validates them too.
-    const body = async (draft: Store): Promise<Reply> =>
-      watched.some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag) ? NULL_ARRAY : runAll(queue, draft);
-    // A read-only token can send a slow script. Writers must not queue behind it.
-    const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
-    return runTogether(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
-  }
-
-  #tagOf(key: string): string | undefined {
-    return this.#store.values.kv.get(key)?.tag;
+    try {
+      if (isBroken) throw new Refused("EXECABORT Transaction discarded because of previous errors.");
+      const keys = [...watched.keys.map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
+      const body = async (draft: Store): Promise<Reply> => (watched.haveChanged(draft.values.kv) ? NULL_ARRAY : runAll(queue, draft));
+      // A read-only token can send a slow script. Writers must not queue behind it.
+      const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
+      return await runTogether(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
+    } finally {
+      watched.clear();
+    }
   }
 
   #end(): void {

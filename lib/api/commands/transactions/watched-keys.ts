@@ -1,0 +1,45 @@
+/** The keys that one connection has named in WATCH, and whether any of them has changed since, by whichever writer. */
+import type { Kv } from "../../../core/interface/kv.ts";
+import { Refused } from "../reply.ts";
+
+const WATCHED_MAX = 100_000;
+
+export class WatchedKeys {
+  readonly #kv: Kv;
+  /** Each key's tag at the time of WATCH; undefined for an absent key. A tag changes with every write, even of an equal value. */
+  readonly #tags = new Map<string, string | undefined>();
+  /** Deleted keys leave no trace, so an absent key that is created and deleted again only shows in the change events. */
+  #wasCreated = false;
+  #unsubscribe: (() => void) | undefined;
+
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  get keys(): string[] {
+    return [...this.#tags.keys()];
+  }
+
+  add(key: string): void {
+    if (this.#tags.has(key)) return;
+    if (this.#tags.size >= WATCHED_MAX) throw new Refused(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
+    const tag = this.#kv.get(key)?.tag;
+    this.#tags.set(key, tag);
+    if (tag !== undefined) return;
+    this.#unsubscribe ??= this.#kv.watch("", (event) => {
+      if (event.kind === "put" && this.#tags.has(event.key) && this.#tags.get(event.key) === undefined) this.#wasCreated = true;
+    });
+  }
+
+  /** Reads the keys through the transaction's draft, so that its commit validates them too. */
+  haveChanged(draft: Kv): boolean {
+    return this.#wasCreated || [...this.#tags].some(([key, tag]) => draft.get(key)?.tag !== tag);
+  }
+
+  clear(): void {
+    this.#tags.clear();
+    this.#wasCreated = false;
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
+  }
+}
