@@ -23,7 +23,7 @@ import {
   type Store,
 } from "./command.ts";
 import { parseGlob } from "./glob.ts";
-import { Pairs, Refused, type Reply } from "./reply.ts";
+import { OK, Pairs, Refused, type Reply } from "./reply.ts";
 import { keyOf, lettersOf, partOf, textOf, textOfPart, type Kind } from "./values.ts";
 
 /** Field → value, or element → element; both values as JSON text. */
@@ -44,7 +44,7 @@ export const HASH_COMMANDS: readonly Command[] = [
         if (!fields.has(field)) added++;
         fields.set(field, partOf(given[i + 1]!));
       }
-      return name === "HSET" ? added : "OK";
+      return name === "HSET" ? added : OK;
     }),
   ),
   changing("hash", "HSETNX", "key field value", [3, 3], "Writes a field if it is not there", (fields, [field, value]) => {
@@ -92,6 +92,7 @@ export const SET_COMMANDS: readonly Command[] = [
   }),
   changing("set", "SREM", "key element [element ...]", [2, MANY], "Removes elements", deleteParts),
   changing("set", "SPOP", "key [count]", [1, 2], "Removes some elements and gives them", (elements, [count]) => {
+    if (count !== undefined && wholeNumber(count) < 0) throw new Refused("ERR value is out of range, must be positive");
     const picked = pick(elements, count);
     for (const one of picked) elements.delete(one);
     return count === undefined ? (picked[0] ?? null) : new Set(picked);

@@ -18,8 +18,8 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     about: "Writes what a key holds to another one",
     run(store, [source, destination, ...options]) {
       const words = options.map(wordOf);
-      const replaces = words.at(-1) === "REPLACE";
-      const rest = (replaces ? words.slice(0, -1) : words).join(" ");
+      const replaces = words.includes("REPLACE");
+      const rest = words.filter((word) => word !== "REPLACE").join(" ");
       if (rest !== "" && rest !== "DB 0") throw syntaxError("COPY takes DB 0 and REPLACE");
       return runTogether(store, (draft) => copy(draft, source!, destination!, replaces), [source!, destination!]);
     },

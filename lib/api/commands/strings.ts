@@ -59,7 +59,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: ONE_KEY,
     about: "Writes a value and gives the one before",
     run: ({ values, changes }, [key, value]) =>
-      changes.change(key!, (held) => ({ write: values.stringAt(key!, value!), reply: read(held) })),
+      changes.change(key!, (held, name) => ({ write: values.stringAt(key!, value!), reply: readToChange(values, name, held) })),
   },
   {
     name: "GETDEL",
@@ -68,8 +68,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Gives the value and deletes the key",
-    run: ({ changes }, [key]) =>
-      changes.change(key!, (held) => ({ write: held === undefined ? undefined : { value: undefined }, reply: read(held) })),
+    run: ({ values, changes }, [key]) =>
+      changes.change(key!, (held, name) => ({ write: held && { value: undefined }, reply: readToChange(values, name, held) })),
   },
   {
     name: "GETEX",
@@ -147,8 +147,8 @@ export const STRING_COMMANDS: readonly Command[] = [
       const start = wholeNumber(offset!);
       if (start < 0) throw new Refused("ERR offset is out of range");
       if (start + part!.length > RANGE_END_MAX) throw new Refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-      return changes.change(key!, (held) => {
-        const before = read(held) ?? NOTHING;
+      return changes.change(key!, (held, name) => {
+        const before = readToChange(values, name, held) ?? NOTHING;
         if (part!.length === 0) return { reply: before.length };
         const whole = Buffer.alloc(Math.max(before.length, start + part!.length));
         whole.set(before);
@@ -165,8 +165,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: ONE_KEY,
     about: "Writes the value with more behind it",
     run: ({ values, changes }, [key, more]) =>
-      changes.change(key!, (held) => {
-        const whole = Buffer.concat([read(held) ?? NOTHING, more!]);
+      changes.change(key!, (held, name) => {
+        const whole = Buffer.concat([readToChange(values, name, held) ?? NOTHING, more!]);
         return { write: { ...values.stringAt(key!, whole), ...keepTime(held) }, reply: whole.length };
       }),
   },
@@ -180,6 +180,13 @@ const PRESENT: Condition = { kind: "present" };
 
 function read(value: KvValue | undefined): Uint8Array | null {
   return value === undefined ? null : bytesOf(value);
+}
+
+/** Refuses to overwrite a hash or a set as a string, unless the key's merge policy made it one: there SET stores JSON, too. */
+function readToChange(values: Store["values"], key: string, value: KvValue | undefined): Uint8Array | null {
+  if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
+    throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
+  return read(value);
 }
 
 async function setPlainly({ values }: Store, key: Buffer, value: Buffer): Promise<Reply> {
@@ -201,10 +208,9 @@ function setOptions(given: readonly Buffer[], nowMs: number): SetOptions {
     const word = wordOf(given[at]);
     if (TIMES.includes(word)) {
       ttlMs = timeToLive(word, given[++at], nowMs, "SET");
-      if (ttlMs <= 0 && !word.endsWith("AT")) throw new Refused("ERR invalid expire time in 'set' command");
+      if (wholeNumber(given[at]!) <= 0) throw new Refused("ERR invalid expire time in 'set' command");
     } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word))
       throw syntaxError(`SET knows no option ${JSON.stringify(word.slice(0, 40))}`);
-    if (words.has(word)) throw syntaxError(`${word} is there twice`);
     words.add(word);
   }
   const keepsTime = words.has("KEEPTTL");
@@ -225,9 +231,9 @@ async function setAsAsked({ values, changes, nowMs }: Store, given: readonly Buf
   const { ttlMs, condition, givesOld, keepsTime } = setOptions(given, nowMs());
   const write = timed(values.stringAt(key, value), ttlMs);
   if (!givesOld && !keepsTime) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
-  return changes.change(key, (held) => {
+  return changes.change(key, (held, name) => {
     const isMet = condition === undefined || (condition === PRESENT) === (held !== undefined);
-    const reply = givesOld ? read(held) : isMet ? OK : null;
+    const reply = givesOld ? readToChange(values, name, held) : isMet ? OK : null;
     return { write: isMet ? { ...write, ...(keepsTime ? keepTime(held) : {}) } : undefined, reply };
   });
 }
@@ -250,15 +256,16 @@ function setting(name: string, takes: string, unit: string): Command {
   };
 }
 
-function getAndTouch({ changes, nowMs }: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
+function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
   const word = wordOf(option);
   const persists = word === "PERSIST" && time === undefined;
   if (option !== undefined && !persists && !TIMES.includes(word))
     throw syntaxError("GETEX takes EX, PX, EXAT or PXAT with a time, or PERSIST");
   const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, nowMs(), "GETEX");
-  return changes.change(key!, (held) => {
+  if (ttlMs !== undefined && wholeNumber(time!) <= 0) throw new Refused("ERR invalid expire time in 'getex' command");
+  return changes.change(key!, (held, name) => {
     const write = ttlMs !== undefined && ttlMs <= 0 ? { value: undefined } : { value: undefined, touch: true, ttlMs };
-    return { write: held === undefined || option === undefined ? undefined : write, reply: read(held) };
+    return { write: held === undefined || option === undefined ? undefined : write, reply: readToChange(values, name, held) };
   });
 }
 
