@@ -1,5 +1,6 @@
 /** The commands of Redis at this node, and the way to the other nodes for what is published. */
 import type { Kv } from "../core/interface/kv.ts";
+import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
 import type { Policies } from "../core/policy/names.ts";
 import type { Transport } from "../core/wire/transport.ts";
@@ -9,6 +10,7 @@ import { createCommandRunner, type CommandRunner } from "../api/commands/runner.
 export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
   readonly transport: Transport;
   readonly kv: Kv;
+  readonly reserve: Reserve;
   readonly policies: Policies;
   readonly clock: Clock;
   readonly random: Random;
@@ -20,7 +22,7 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ kv, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+export function createCommands({ kv, reserve, policies, clock, random, log, ...others }: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     ...others,
     firstExchange: random.uint32(),
@@ -28,6 +30,6 @@ export function createCommands({ kv, policies, clock, random, log, ...others }: 
     onLost: (peer) => log.write("warn", `${peer} takes what is published here too slowly, and misses some of it`),
   });
   const nowMs = (): number => clock.now().wallMs;
-  const runner = createCommandRunner({ kv, policies, nowMs, toPeers: (publication) => broadcast.publish(publication) });
+  const runner = createCommandRunner({ kv, reserve, policies, nowMs, toPeers: (publication) => broadcast.publish(publication) });
   return { runner, broadcast };
 }

@@ -260,7 +260,8 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const members = () => replica.membership.members();
   const { policies } = store;
   const belonging = createMembers({ name, replica, clock, node: () => node, links });
-  const commands = createCommands({ ...parts, kv: clientsKv, policies, clock, members, later, transport: links.transport });
+  const { reserve } = node.reservations;
+  const commands = createCommands({ ...parts, kv: clientsKv, reserve, policies, clock, members, later, transport: links.transport });
   links.begin();
   let stopping: Promise<void> | undefined;
   const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");

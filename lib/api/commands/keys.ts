@@ -206,7 +206,7 @@ function expiring(name: string, time: string, unit: string): Command {
       const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
       if (unknown !== undefined) throw new Refused(`ERR Unsupported option ${unknown.slice(0, 40)}`);
       if (words.includes("GT") && words.includes("LT")) throw new Refused("ERR GT and LT options at the same time are not compatible");
-      if (words.includes("NX") && words.length > 1) {
+      if (words.includes("NX") && words.some((word) => word !== "NX")) {
         throw new Refused("ERR NX and XX, GT or LT options at the same time are not compatible");
       }
       return changes.change(key!, (held) => {

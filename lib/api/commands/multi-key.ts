@@ -61,6 +61,8 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
       runTogether(
         store,
         async (draft) => {
+          if (draft.values.get(source!) === undefined) return 0;
+          // Only to check the type.
           await runOn(draft, "SCARD", destination!);
           if ((await runOn(draft, "SREM", source!, element!)) === 0) return 0;
           await runOn(draft, "SADD", destination!, element!);

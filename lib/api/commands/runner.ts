@@ -4,6 +4,7 @@
  * A node has one of these, and all its faces share it. Changes of one key take turns by it, and of those who count each is told a number of its own.
  */
 import type { Kv } from "../../core/interface/kv.ts";
+import type { Reserve } from "../../core/interface/reserve.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { createChanges } from "./transactions/changes.ts";
 import { createChannels, type Publication } from "../redis/channels.ts";
@@ -19,6 +20,8 @@ import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
   readonly kv: Kv;
+  /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
+  readonly reserve?: Reserve;
   readonly policies: Policies;
   /** By the time that all nodes share. */
   readonly nowMs: () => number;
@@ -37,11 +40,11 @@ export interface CommandRunner {
   run(name: string, given: readonly (string | Uint8Array)[]): Promise<Reply>;
 }
 
-export function createCommandRunner({ kv, policies, nowMs, toPeers }: RunnerDeps): CommandRunner {
+export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
   const channels = createChannels(toPeers);
   const store: Store = {
-    ...{ values, changes: createChanges(values), counters: createCounters(kv), cursors: createCursors() },
+    ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, channels), scripts: new Scripts(kv), nowMs },
   };
   return {

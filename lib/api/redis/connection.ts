@@ -309,7 +309,8 @@ export class Connection implements Session, Listener {
       return true;
     }
     const effect = command === undefined ? "read" : effectOf(command, given);
-    if (effect !== "write" && this.#places.length > 0) return false;
+    const mayPipeline = effect === "write" && !this.#deps.store.changes.isReserving;
+    if (!mayPipeline && this.#places.length > 0) return false;
     try {
       const reply = command === undefined ? this.#runForSession(name, given) : this.#run(command, given);
       if (!(reply instanceof Promise)) this.#answer(reply);

@@ -22,6 +22,7 @@ import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { SpaceCheck } from "./space-check.ts";
 import { isSlow, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
+import { Reservations } from "./reservations.ts";
 
 /** Backpressure: further inputs are rejected as `overloaded`. At 1 KB each, a full inbox takes about 16 MB. */
 export const INBOX_MAX = 16_384;
@@ -59,6 +60,7 @@ export interface MessageListener {
 
 export class Node {
   readonly replica: Replica;
+  readonly reservations: Reservations;
   readonly #deps: NodeDeps;
   readonly #listeners: NodeListeners;
   readonly #pending = new PendingRequests();
@@ -79,6 +81,7 @@ export class Node {
     this.replica = deps.replica;
     this.#deps = deps;
     this.#listeners = listeners;
+    this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
     this.#space = new SpaceCheck(deps.replica.store.reader, deps.storage, (queued) => this.#enqueue(queued));
   }
 
@@ -94,7 +97,8 @@ export class Node {
 
   /** Resolves when the operations are durable on `copies` nodes, including this one, or when they are rejected. */
   write(operations: readonly Operation[], copies: number, local = false): Promise<WriteResult> {
-    return this.#request((ticket) => ({ type: "write", ticket, operations, copies, local }));
+    const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local }));
+    return this.reservations.delay(operations, submit) ?? submit();
   }
 
   /** Asks all peers which values of the key they hold. */
@@ -109,6 +113,11 @@ export class Node {
 
   /** A message from a peer. */
   receive(from: string, message: Message, reply?: Reply): void {
+    const submit = (): void => this.#receive(from, message, reply);
+    if (message.kind !== "push" || this.reservations.delay(message.entries, submit) === undefined) submit();
+  }
+
+  #receive(from: string, message: Message, reply: Reply | undefined): void {
     if (this.#rejection() !== undefined) return reply?.(undefined);
     if (message.kind === "publish" || message.kind === "publish-ack") return reply?.(this.#listeners.onPublish?.(from, message));
     const { messages } = this.#listeners;

@@ -2,14 +2,16 @@
  * Optimistic concurrency control for commands that read and then write.
  *
  * An attempt reads durable state and proposes operations. They are committed on condition that every key it read is unchanged. The node checks that in the
- * step that applies them, so the check covers every writer: other commands, HTTP, gRPC and peers. After a conflict the attempt is repeated.
+ * step that applies them, so the check covers every writer: other commands, HTTP, gRPC and peers. After a conflict the attempt is repeated:
+ * a writer with its keys reserved, a reader on a snapshot. Neither can then be invalidated through a key that it has read before.
  */
 import type { Condition } from "../../../core/data/condition.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
+import type { Exempt, Reserve } from "../../../core/interface/reserve.ts";
+import { KeyQueue } from "../../../core/key-queue.ts";
 import { keyOf, type Values } from "../values.ts";
 import { Refused, type Reply } from "../reply.ts";
-import { KeyQueue } from "./key-queue.ts";
 
 /** What a single-key command writes, if anything, and its reply. */
 export interface Next {
@@ -26,6 +28,8 @@ export interface Attempt<T> {
 }
 
 export interface Changes {
+  /** A retry has reserved keys, so a write may be delayed and overtaken by a later write of another key. */
+  readonly isReserving: boolean;
   /** Read-modify-write of one key. `next` may be called several times. */
   change(key: Buffer, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply>;
   /**
@@ -35,36 +39,52 @@ export interface Changes {
   transact<T>(keys: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T>;
 }
 
-const ATTEMPTS_MAX = 2_000;
+/** A third attempt is rare: the second has read other keys, or outlasted its reservation. */
+const ATTEMPTS_MAX = 16;
 
-export function createChanges(values: Values): Changes {
+/** Without `reserve`, retries hold back no other writer. */
+export function createChanges(values: Values, reserve?: Reserve): Changes {
   const { kv } = values;
   const queue = new KeyQueue();
+  let reserving = 0;
+
+  async function withReservation<T>(keys: readonly string[], task: (exempt?: Exempt) => Promise<T>): Promise<T> {
+    if (reserve === undefined || keys.length === 0) return task();
+    reserving++;
+    try {
+      return await reserve(keys, task);
+    } finally {
+      reserving--;
+    }
+  }
 
   async function transact<T>(declared: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T> {
-    const keys = new Set(declared);
+    const contended = new Set<string>();
     let snapshot: readonly string[] = [];
 
-    const tryOnce = async (): Promise<Attempt<T> | undefined> => {
+    const tryOnce = async (exempt: Exempt = (write) => write()): Promise<Attempt<T> | undefined> => {
       const proposal = await attempt(snapshot);
       const { reads, writes } = proposal;
       // It has only read keys as of one instant, and takes effect at that instant.
       if (writes.length === 0 && reads.size === snapshot.length) return proposal;
-      if (await commit(kv, proposal)) return proposal;
+      if (await exempt(() => commit(kv, proposal))) return proposal;
       // A reader retries on a snapshot, and so never makes others wait.
       if (writes.length === 0) snapshot = [...reads.keys()];
-      else for (const key of reads.keys()) keys.add(key);
+      else for (const key of reads.keys()) contended.add(key);
       return undefined;
     };
 
     for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
-      const committed = await queue.run([...keys], tryOnce);
+      const committed = await queue.run([...declared, ...contended], () => withReservation([...contended], tryOnce));
       if (committed !== undefined) return committed.result;
     }
     throw new Refused("BUSY other clients keep changing these keys; try again");
   }
 
   return {
+    get isReserving() {
+      return reserving > 0;
+    },
     transact,
     change(given, next) {
       const key = keyOf(given);

@@ -1,0 +1,192 @@
+/** Conflicts placed at exact points of a transaction: what is validated, how often a body runs, and who waits for whom. */
+import test, { type ExecutionContext } from "ava";
+import type { Store } from "../../../lib/api/commands/command.ts";
+import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
+import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
+import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
+import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
+import type { Kv } from "../../../lib/core/interface/kv.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
+import { createClock } from "../../support/chance.ts";
+import { createCluster, createHeldStorage, createTestNode, quiet, watched, type TestNode } from "../../support/driven-nodes.ts";
+import { startTestNode } from "../../support/nodes.ts";
+import { connectResp } from "./resp-client.ts";
+
+const bytesOf = (line: string): Buffer[] => line.split(" ").map((word) => Buffer.from(word));
+const put = (kv: Kv, key: string, value: number) => kv.write([{ key, value: Buffer.from(String(value)) }]);
+const read = (kv: Kv, key: string): string | undefined => kv.get(key) && Buffer.from(kv.get(key)!.value).toString();
+
+function storeOf({ node, kv }: TestNode, nowMs = (): number => 0): Store {
+  return createCommandRunner({ kv, reserve: node.reservations.reserve, policies: new Policies([]), nowMs, toPeers: () => undefined }).store;
+}
+
+async function run(store: Store, line: string): Promise<Reply> {
+  const [name, ...given] = bytesOf(line);
+  const reply = await COMMANDS.get(String(name))!.run(store, given);
+  return reply instanceof Uint8Array ? Buffer.from(reply).toString() : reply;
+}
+
+function watch(store: Store, key: string): () => Promise<Reply> {
+  const transaction = new Transaction(store);
+  transaction.watch(bytesOf(key));
+  transaction.begin();
+  transaction.queue(COMMANDS.get("SET")!, bytesOf("out 1"));
+  return () => transaction.execute();
+}
+
+test("WATCH notices a value that was put back, and an absent key that came and went", async (t) => {
+  const node = await createTestNode("a");
+  const store = storeOf(node);
+  await put(node.kv, "present", 1);
+  const [present, absent, untouched] = [watch(store, "present"), watch(store, "absent"), watch(store, "abs")];
+  await put(node.kv, "present", 1);
+  await put(node.kv, "absent", 1);
+  await run(store, "DEL absent");
+  t.is(await present(), NULL_ARRAY);
+  t.is(await absent(), NULL_ARRAY);
+  t.is(read(node.kv, "out"), undefined);
+  t.not(await untouched(), NULL_ARRAY);
+});
+
+test("a key that expires aborts WATCH and repeats a body that read it", async (t) => {
+  const clock = createClock();
+  const node = await createTestNode("a", { clock });
+  const store = storeOf(node, () => clock.now().wallMs);
+  await run(store, "SET lock me PX 100");
+  const exec = watch(store, "lock");
+  await runTogether(store, async (draft) => {
+    const holder = await run(draft, "GET lock");
+    clock.advance(200);
+    return run(draft, `SET holder ${holder as string}`);
+  });
+  t.is(read(node.kv, "holder"), "null");
+  t.is(await exec(), NULL_ARRAY);
+});
+
+/** `conflict` is accepted before `start`, but is not durable yet, so the first attempt cannot see it. */
+async function behindPendingWrite(before: readonly string[], conflict: string, start: (store: Store) => () => Promise<Reply>) {
+  const storage = createHeldStorage();
+  const opening = createTestNode("a", { storage });
+  const untilDone = async <T>(work: Promise<T>): Promise<T> => {
+    const done = watched(work.then(() => true).catch(() => true));
+    while (done.value !== true) await storage.release();
+    return work;
+  };
+  const store = storeOf(await untilDone(opening));
+  for (const line of before) await untilDone(run(store, line));
+  const begin = start(store);
+  const pending = run(store, conflict);
+  await quiet();
+  const [, reply] = await untilDone(Promise.all([pending, begin()]));
+  return { store, reply };
+}
+
+test("WATCH is checked against writes that are not durable yet", async (t) => {
+  t.is((await behindPendingWrite([], "SET x 1", (store) => watch(store, "x"))).reply, NULL_ARRAY);
+});
+
+const MULTI_KEY: readonly (readonly [command: string, before: string[], conflict: string, reply: Reply, check: string, result: Reply])[] = [
+  ["COPY a b", ["SET a old"], "SET a new", 1, "GET b", "new"],
+  ["RENAMENX a b", ["SET a 1"], "SET b 2", 0, "GET a", "1"],
+  ["SINTERSTORE out s t", ["SADD s 1 2", "SADD t 1 2"], "DEL t", 0, "EXISTS out", 0],
+  ["MSETNX a 1 b 1", [], "SET b 2", 0, "EXISTS a", 0],
+];
+
+for (const [command, before, conflict, expected, check, result] of MULTI_KEY) {
+  test(`${command} takes effect after an earlier ${conflict} that is not durable yet`, async (t) => {
+    const { store, reply } = await behindPendingWrite(before, conflict, (on) => () => run(on, command));
+    t.deepEqual([reply, await run(store, check)], [expected, result]);
+  });
+}
+
+test("fifty transactions on one key queue up, and each runs once", async (t) => {
+  const store = storeOf(await createTestNode("a"));
+  let runs = 0;
+  const increment = async (draft: Store): Promise<Reply> => {
+    runs++;
+    const count = Number(await run(draft, "GET n")) + 1;
+    await quiet();
+    await run(draft, `SET n ${count}`);
+    return count;
+  };
+  const counts = await Promise.all(Array.from({ length: 50 }, () => runTogether(store, increment, bytesOf("n"))));
+  t.deepEqual(
+    counts,
+    Array.from({ length: 50 }, (_, i) => i + 1),
+  );
+  t.is(runs, 50);
+});
+
+/** The body copies `hot`, which `writer` overwrites during every attempt. */
+async function outlastsWriter(t: ExecutionContext, node: TestNode, writer: Kv): Promise<void> {
+  let runs = 0;
+  await runTogether(storeOf(node), async (draft) => {
+    const value = await run(draft, "GET hot");
+    void put(writer, "hot", ++runs);
+    await quiet();
+    return run(draft, `SET copy ${value as string}`);
+  });
+  await quiet();
+  t.deepEqual([runs, read(node.kv, "copy"), read(node.kv, "hot")], [2, "1", "2"]);
+}
+
+test("a local writer cannot starve a transaction, and its delayed write is applied", async (t) => {
+  const node = await createTestNode("a");
+  await outlastsWriter(t, node, node.kv);
+});
+
+test("pushes from a peer cannot starve a transaction, and the delayed push is applied", async (t) => {
+  const { nodes } = await createCluster(["a", "b"]);
+  await outlastsWriter(t, nodes[0]!, nodes[1]!.kv);
+});
+
+test("a reader sees one instant, and does not delay writers", async (t) => {
+  const node = await createTestNode("a");
+  const store = storeOf(node);
+  let runs = 0;
+  const reply = await runTogether(store, async (draft) => {
+    const a = await run(draft, "GET a");
+    await run(store, `MSET a ${++runs} b ${runs}`);
+    return [a, await run(draft, "GET b")];
+  });
+  t.deepEqual([reply, runs], [["1", "1"], 2]);
+});
+
+test("a reservation ends at its time limit, and delayed writes keep their order", async (t) => {
+  const timers = new Map<number, () => void>();
+  const { node, kv } = await createTestNode("a", { timing: { later: (ms, task) => void timers.set(ms, task) } });
+  void node.reservations.reserve(["a"], () => new Promise(() => undefined));
+  const both = kv.write(["a", "b"].map((key) => ({ key, value: Buffer.from("1") })));
+  const later = put(kv, "b", 2);
+  await put(kv, "c", 3);
+  await quiet();
+  t.deepEqual([read(kv, "a"), read(kv, "b")], [undefined, undefined]);
+  timers.get(RESERVATION_MS_MAX)!();
+  await Promise.all([both, later]);
+  t.deepEqual([read(kv, "a"), read(kv, "b")], ["1", "2"]);
+});
+
+test("a body that fails writes nothing and frees its keys", async (t) => {
+  const store = storeOf(await createTestNode("a"));
+  const failing = (draft: Store) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));
+  await t.throwsAsync(runTogether(store, failing, bytesOf("a")), { message: "killed" });
+  t.is(await run(store, "APPEND a x"), 1);
+});
+
+test("after a failed SELECT no command touches database 0, until SELECT 0", async (t) => {
+  const { port, kv } = await startTestNode(t);
+  const send = await connectResp(t, port);
+  await send("SET", "a", "1");
+  const replies = await Promise.all(
+    ["SELECT 1", "FLUSHDB", "GET a", "MULTI", "DEL a", "EXEC", "PING", "PUBLISH c m"].map((line) => send(...line.split(" "))),
+  );
+  t.deepEqual(
+    replies.map((reply) => (reply as string).split(" ")[0]),
+    ["-ERR", "-ERR", "-ERR", "+OK", "-ERR", "-EXECABORT", "+PONG", ":0"],
+  );
+  t.regex(replies[1] as string, /the last SELECT failed/);
+  t.is(read(kv, "a"), "1");
+  t.deepEqual([await send("SELECT", "0"), await send("GET", "a")], ["+OK", "$1"]);
+});
