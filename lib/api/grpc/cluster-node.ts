@@ -1,6 +1,10 @@
 /** `clusterpb.ClusterNode`: the one table of commands (redis/commands.ts), one by one or many on a call, and a heartbeat. */
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { Pairs, Refused, Several, Status, type Reply } from "../commands/reply.ts";
+import type { Store } from "../commands/command.ts";
+import { COMMANDS } from "../commands/commands.ts";
+import { Pairs, Refused, refusedBy, Several, Status, type Reply } from "../commands/reply.ts";
+import type { CommandRunner } from "../commands/runner.ts";
+import { runTogether } from "../commands/transactions/atomic.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";
@@ -13,7 +17,7 @@ export function createClusterNode({ kv, commands, stopping }: GrpcDeps): Service
   const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<Answered> => {
     caller.mustBeAllowed(commands.roleFor(command) === "rw" ? "write" : "read");
     try {
-      const answered = answerOf(await commands.run(...withFieldTime(command, key === "" ? args : [key, ...args])));
+      const answered = answerOf(await runCommand(commands, command, key === "" ? args : [key, ...args]));
       if (answered.result?.case === "value") caller.willSend(answered.result.value);
       return answered;
     } catch (error) {
@@ -47,11 +51,28 @@ interface Answered {
 
 type Given = readonly (string | Uint8Array)[];
 
-/** `HSET key field value seconds`: for Redis this is another command. */
-function withFieldTime(command: string, given: Given): [name: string, given: Given] {
+/** This service has two forms that Redis lacks: `HSET key field value seconds`, where 0 means no expiry, and `HDEL key` for the whole hash. */
+function runCommand(commands: CommandRunner, command: string, given: Given): Promise<Reply> {
+  const name = command.toUpperCase();
   const [key, field, value, seconds] = given;
-  if (command.toUpperCase() !== "HSET" || given.length !== 4) return [command, given];
-  return ["HSETEX", [key!, "EX", seconds!, "FIELDS", "1", field!, value!]];
+  if (name === "HDEL" && given.length === 1) return deleteHash(commands.store, Buffer.from(key!));
+  if (name !== "HSET" || given.length !== 4) return commands.run(command, given);
+  const expiry = /^0+$/.test(Buffer.from(seconds!).toString("latin1")) ? [] : ["EX", seconds!];
+  return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!]);
+}
+
+/** Returns the number of fields, as HDEL does. HLEN refuses a key of another type. */
+async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
+  const body = async (draft: Store): Promise<Reply> => {
+    const count = await COMMANDS.get("HLEN")!.run(draft, [key]);
+    await COMMANDS.get("DEL")!.run(draft, [key]);
+    return count;
+  };
+  try {
+    return await runTogether(store, body, [key]);
+  } catch (error) {
+    throw refusedBy(error) ?? error;
+  }
 }
 
 function answerOf(reply: Reply): Answered {

@@ -60,6 +60,10 @@ export function createGrpcDoor(deps: GrpcDeps): GrpcDoor {
       outgoing.stream.once("close", () => count(pathOf(incoming), outgoing));
       if (isTooMuch && pathOf(incoming) !== HEALTH_CHECK)
         return refuseCall(outgoing, CALL_CODES.unavailable, "too many requests; try again");
+      if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
+        outgoing.setHeader("grpc-accept-encoding", "identity");
+        return refuseCall(outgoing, CALL_CODES.unimplemented, "compression is not supported: the only encoding is identity");
+      }
       if (calls !== undefined) return begin(incoming, outgoing, calls);
       load().then(
         (loaded) => begin(incoming, outgoing, loaded),

@@ -1,6 +1,7 @@
 /**
  * The services of gRPC, on connect-node. Each method says who may call it, and is a few lines over `Kv` or the one table of commands.
  */
+import type { DescService } from "@bufbuild/protobuf";
 import { Code, ConnectError, createConnectRouter, createContextValues, type Interceptor, type ServiceImpl } from "@connectrpc/connect";
 import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
@@ -33,6 +34,16 @@ const READING_BYTES_MAX = 256 * 1024 * 1024;
 /** Calls that stay open. A fourth of all, so that they cannot shut everybody else out. */
 const CONVERSATIONS_MAX = 200;
 
+/** They hold no data, so they need no token and answer before the node is ready. grpcurl uses reflection to call the health check. */
+const OPEN_SERVICES: readonly DescService[] = [Health, ServerReflection, ServerReflectionAlpha];
+const OPEN_LIMITS = { readMaxBytes: 64 * 1024 };
+
+/** Node fires a timer of more than 2^31 ms (24.8 days) at once. */
+const DEADLINE_HOURS_MAX = 24 * 24;
+
+/** The finer units cannot reach that limit with the eight digits that the header allows. */
+const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3_600 };
+
 export function createCalls(deps: GrpcDeps): Calls {
   const { valueBytesMax, meter, gate } = deps;
   const unread = new UnreadBudget();
@@ -48,11 +59,11 @@ export function createCalls(deps: GrpcDeps): Calls {
   });
   router.service(KvStore, createKvStore(deps));
   router.service(ClusterNode, createClusterNode(deps));
-  router.service(Health, createHealth(deps));
+  router.service(Health, createHealth(deps), OPEN_LIMITS);
   const serverReflectionInfo = createReflection(SERVICES);
-  router.service(ServerReflection, { serverReflectionInfo });
+  router.service(ServerReflection, { serverReflectionInfo }, OPEN_LIMITS);
   // The same messages by other names.
-  router.service(ServerReflectionAlpha, { serverReflectionInfo } as unknown as ServiceImpl<typeof ServerReflectionAlpha>);
+  router.service(ServerReflectionAlpha, { serverReflectionInfo } as unknown as ServiceImpl<typeof ServerReflectionAlpha>, OPEN_LIMITS);
   const handlers = new Map(
     router.handlers.map((handler) => [handler.requestPath, { handler, route: meter.route("POST", handler.requestPath) }]),
   );
@@ -69,10 +80,10 @@ export function createCalls(deps: GrpcDeps): Calls {
       }
       const caller = callerOf(deps, unread, incoming, outgoing);
       const request = universalRequestFromNodeRequest(incoming, outgoing, undefined, createContextValues().set(CALLER, caller));
+      clampDeadline(request.header);
       const body = isConversation ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
       const begin = async (): Promise<void> => {
-        // Whether the node can serve anybody may ask, also before it can.
-        const isOpen = handler.service === Health;
+        const isOpen = OPEN_SERVICES.includes(handler.service);
         const problem = conversations > CONVERSATIONS_MAX ? OVERFULL : isOpen ? undefined : whyNot(caller);
         if (problem === undefined && !isOpen && !gate.isOpen) await gate.opened;
         const answered = await handler({ ...request, body: problem === undefined ? body : failing(problem) });
@@ -86,6 +97,11 @@ export function createCalls(deps: GrpcDeps): Calls {
 
 /** In the order in which they are listed. */
 const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
+
+function clampDeadline(headers: Headers): void {
+  const [, count, unit] = /^(\d{1,8})([HMS])$/.exec(headers.get("grpc-timeout") ?? "") ?? [];
+  if (unit !== undefined && Number(count) > DEADLINE_HOURS_MAX * UNITS_PER_HOUR[unit]!) headers.set("grpc-timeout", `${DEADLINE_HOURS_MAX}H`);
+}
 
 function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {
   return {

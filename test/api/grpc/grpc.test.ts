@@ -1,6 +1,7 @@
 /** gRPC on the port of HTTP, asked by grpc-js. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { connect, type ClientHttp2Stream } from "node:http2";
 import { credentials, status, type ServiceError } from "@grpc/grpc-js";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
@@ -102,6 +103,42 @@ test("commands: one by one, many on a call, and what is wrong with one", async (
   t.deepEqual([heartbeat.node_id, heartbeat.hash], ["n1", node.kv.hash()]);
 });
 
+test("HSET with 0 seconds removes the expiry, and HDEL without fields deletes a hash and nothing else", async (t) => {
+  const { call } = clusterNode(t, await startTestNode(t));
+  const run = (command: string, key: string, ...args: string[]) => call("RunCommand", { command, key, args: bytes(...args) });
+  await run("HSET", "u", "name", "Ann", "1000");
+  await run("HSET", "u", "town", "Bern");
+  t.is((await run("HSET", "u", "name", "Bob", "0")).number, "1");
+  t.is(String((await run("HGET", "u", "name")).value), "Bob");
+  t.is(String((await run("HTTL", "u", "FIELDS", "1", "name")).list.values[0]), "-1");
+  t.is((await run("hdel", "u")).number, "2");
+  t.deepEqual([(await run("EXISTS", "u")).number, (await run("HDEL", "u")).number], ["0", "0"]);
+  await run("SET", "text", "x");
+  t.regex((await run("HDEL", "text")).error_message, /^WRONGTYPE/);
+  t.is(String((await run("GET", "text")).value), "x");
+});
+
+test("a deadline of years does not end a call at once, and a compressed call is told which encoding to use", async (t) => {
+  const node = await startTestNode(t);
+  const session = connect(node.url);
+  t.teardown(() => session.destroy());
+  // Over plain HTTP/2, because grpc-js caps deadlines and hides these headers.
+  const open = (method: string, headers: Record<string, string>): ClientHttp2Stream =>
+    session.request({ ":method": "POST", ":path": `/grpc.health.v1.Health/${method}`, "content-type": "application/grpc", ...headers });
+  const emptyMessage = Buffer.alloc(5);
+
+  const [refusal] = await once(open("Check", { "grpc-encoding": "gzip" }).end(emptyMessage), "response");
+  t.like(refusal, { "grpc-status": String(status.UNIMPLEMENTED), "grpc-accept-encoding": "identity" });
+  t.regex(refusal["grpc-message"] as string, /identity/);
+
+  const ended: string[] = [];
+  const watch = (timeout: string): Promise<unknown> =>
+    once(open("Watch", { "grpc-timeout": timeout }).end(emptyMessage).resume(), "trailers").then(() => ended.push(timeout));
+  for (const timeout of ["600H", "99999999H", "40000M", "2200000S"]) watch(timeout).catch(() => undefined);
+  await watch("1S");
+  t.deepEqual(ended, ["1S"]);
+});
+
 test("tokens in the metadata, over TLS", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const tls = certificates.paths("localhost");
@@ -119,6 +156,10 @@ test("tokens in the metadata, over TLS", async (t) => {
   t.is(await codeOf(commands.call("RunCommand", { command: "GET", key: "k" }, bearer(READ_TOKEN))), "OK");
   const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health", secure);
   t.is((await health.call("Check", {})).status, "SERVING");
+  // grpcurl asks for the description of a method before it calls it.
+  const info = grpcClient(t, node.port, "reflection.proto", "grpc.reflection.v1.ServerReflection", secure).stream("ServerReflectionInfo");
+  info.end({ file_containing_symbol: "grpc.health.v1.Health" });
+  t.regex(String((await once(info, "data"))[0].file_descriptor_response.file_descriptor_proto[0]), /HealthCheckRequest/);
 });
 
 test("health and reflection, methods that are not there, and what metrics tell", async (t) => {
