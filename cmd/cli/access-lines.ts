@@ -2,10 +2,11 @@
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 
-type Given = Pick<ServeOptions, "hostname" | "clusterKeyFile" | "tokenFile" | "tls" | "insecure" | "mqtt">;
+type Given = Pick<ServeOptions, "hostname" | "clusterKeyFile" | "tokenFile" | "tls" | "insecure" | "mqtt" | "mqttBridge">;
 
 /** The first is what the node believes of its doors; the others say what is open that may not be meant. */
-export function linesOfAccess({ hostname = "127.0.0.1", clusterKeyFile, tokenFile, tls, insecure = false, mqtt }: Given): string[] {
+export function linesOfAccess(given: Given): string[] {
+  const { hostname = "127.0.0.1", clusterKeyFile, tokenFile, tls, insecure = false, mqtt, mqttBridge = true } = given;
   const isReached = !isLoopback(hostname);
   if (clusterKeyFile === undefined && tls === undefined && !isReached) {
     return [
@@ -20,6 +21,9 @@ export function linesOfAccess({ hostname = "127.0.0.1", clusterKeyFile, tokenFil
   if (isReached && tls === undefined) {
     lines.push("what goes over the network can be read there, tokens and values alike: concord certs, and --tls-cert, encrypt it");
   }
-  if (mqtt !== undefined) lines.push("whoever may publish at the broker can write here, without a token");
+  if (mqtt !== undefined && mqttBridge)
+    lines.push("whoever may publish at the broker can write here, without a token; --no-mqtt-bridge prevents that");
+  else if (mqtt !== undefined)
+    lines.push(`clients of the broker can read${clusterKeyFile === undefined ? " and write" : ""} what nodes send each other`);
   return lines;
 }

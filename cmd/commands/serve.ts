@@ -147,6 +147,11 @@ export const SERVE_ARGS = {
     description:
       "An MQTT broker at which this node meets others, and stores that publish to kvstore/replication; embedded starts one. Then --peers may be left out.",
   },
+  "mqtt-bridge": {
+    type: "boolean",
+    description:
+      "Exchanges writes with other stores at kvstore/replication, without a token. On by default; --no-mqtt-bridge turns it off.",
+  },
   "mqtt-ca": {
     type: "string",
     valueHint: "ca.crt",
@@ -288,6 +293,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     tls,
     insecure,
     mqtt: values.mqtt === "" ? undefined : values.mqtt,
+    mqttBridge: values["mqtt-bridge"],
     mqttCaFile: values["mqtt-ca"],
     merge: readMerge("merge", values.merge),
     allowOrigins: values["allow-origin"].split(",").filter((origin) => origin !== ""),

@@ -9,7 +9,7 @@ import type { NodeOptions } from "./options.ts";
 
 export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs"> {
   readonly broker: BrokerAccess | undefined;
-  readonly options: Pick<NodeOptions, "folder" | "mqttCaFile">;
+  readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge">;
   readonly access: Pick<NodeAccess, "outgoing">;
   readonly replica: Pick<Replica, "self">;
   readonly store: Store;
@@ -24,6 +24,7 @@ export function linkToBroker({ broker, options, access, replica, store, clock, .
   return createBrokerLink({
     ...deps,
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
+    hasBridge: options.mqttBridge !== false,
     // A broker of the same CA may want to see who this is.
     tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),
     nowMs: () => clock.now().wallMs,

@@ -61,6 +61,8 @@ export interface NodeOptions {
   readonly mqtt?: string | undefined;
   /** PEM file: the CA of a broker at mqtts. Without it that of `tls`, or those that the system believes. */
   readonly mqttCaFile?: string | undefined;
+  /** False: no exchange with other stores at `kvstore/replication`, where any client of the broker can write. True by default. */
+  readonly mqttBridge?: boolean | undefined;
   /** How concurrent values of keys merge; the latest for all keys without. All nodes of a cluster should be told the same. */
   readonly merge?: readonly PolicyRule[] | undefined;
   /** Cron text: when all that is stored is looked over, in UTC. Never by default. */

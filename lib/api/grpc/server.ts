@@ -100,7 +100,8 @@ const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflecti
 
 function clampDeadline(headers: Headers): void {
   const [, count, unit] = /^(\d{1,8})([HMS])$/.exec(headers.get("grpc-timeout") ?? "") ?? [];
-  if (unit !== undefined && Number(count) > DEADLINE_HOURS_MAX * UNITS_PER_HOUR[unit]!) headers.set("grpc-timeout", `${DEADLINE_HOURS_MAX}H`);
+  if (unit !== undefined && Number(count) > DEADLINE_HOURS_MAX * UNITS_PER_HOUR[unit]!)
+    headers.set("grpc-timeout", `${DEADLINE_HOURS_MAX}H`);
 }
 
 function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {

@@ -8,6 +8,7 @@ import type { TlsTexts } from "../auth/tls-files.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { BrokerAddress } from "./broker-address.ts";
 import type { ConnectMqtt, MqttClient } from "./packages.ts";
+import { receiveConcurrently } from "./receiving.ts";
 
 export interface ConnectionOptions {
   readonly connect: ConnectMqtt;
@@ -18,6 +19,8 @@ export interface ConnectionOptions {
   readonly clientId: () => string;
   /** The broker keeps what comes with quality 1 while this node is away. */
   readonly isLasting: boolean;
+  /** Try MQTT 5 before 3.1.1. It lets the broker hold more messages for a slow subscriber. */
+  readonly prefersVersion5?: boolean;
   /** The quality with which each topic is read: 0 may be lost, 1 comes at least once. */
   readonly topics: () => Readonly<Record<string, 0 | 1>>;
   /** What the broker says when the connection breaks. */
@@ -26,8 +29,8 @@ export interface ConnectionOptions {
   onUp(): void;
   /** Told once until the next onUp. */
   onDown(why: string): void;
-  /** With quality 1 the broker sends the next few only when these have resolved. */
-  onMessage(topic: string, payload: Uint8Array): Promise<void> | void;
+  /** Called in order, also while earlier messages are pending. A QoS 1 message is acknowledged when this has resolved. */
+  onMessage(topic: string, payload: Uint8Array, isRetained: boolean): Promise<void> | void;
 }
 
 export interface Connection {
@@ -44,6 +47,14 @@ const RETRY_MS = 1_000;
 const KEEP_ALIVE_S = 15;
 
 const CONNECT_MS = 10_000;
+
+/** MQTT 5's maximum. The broker counts these apart from its queue, which mosquitto limits to 1,000 messages. */
+const UNACKNOWLEDGED_MAX = 65_535;
+
+const SESSION_NEVER_EXPIRES = 0xffff_ffff;
+
+/** Reason codes from here on are failures. */
+const FAILURE_CODE_MIN = 128;
 
 export function openConnection(options: ConnectionOptions): Connection {
   let client: MqttClient | undefined;
@@ -65,34 +76,41 @@ export function openConnection(options: ConnectionOptions): Connection {
     retry = setTimeout(open, RETRY_MS).unref();
   };
 
-  const open = (): void => {
+  const open = (isVersion5 = options.prefersVersion5 === true): void => {
     let why = "it closed the connection";
-    const opened = options.connect(clientOptions(options));
+    // Brokers refuse an unknown version in different ways, some by just closing the connection.
+    let mayFallBack = isVersion5;
+    const opened = options.connect(clientOptions(options, isVersion5));
     client = opened;
-    opened.handleMessage = ({ topic, payload }, done) => {
-      Promise.resolve(options.onMessage(topic, Buffer.from(payload))).then(
-        () => done(),
-        () => done(),
-      );
+    receiveConcurrently(opened, (topic, payload, isRetained) => options.onMessage(topic, payload, isRetained));
+    opened.on("error", (error) => {
+      why = reasonOf(error);
+      if ("syscall" in error && error.syscall !== "read") mayFallBack = false;
+    });
+    const onSubscribed = (): void => {
+      if (client !== opened || isClosed) return;
+      isUp = true;
+      toldDown = false;
+      options.onUp();
     };
-    opened.on("error", (error) => (why = reasonOf(error)));
     opened.on("connect", () => {
+      mayFallBack = false;
       const wanted = Object.entries(options.topics()).map(([topic, qos]) => [topic, { qos }] as const);
+      if (wanted.length === 0) return onSubscribed();
       opened.subscribe(Object.fromEntries(wanted), (error, granted = []) => {
-        const refused = granted.filter(({ qos }) => qos === 128).map(({ topic }) => topic);
+        const refused = granted.filter(({ qos }) => qos >= FAILURE_CODE_MIN).map(({ topic }) => topic);
         if (error && refused.length === 0) why = reasonOf(error);
         if (refused.length > 0) why = `it does not let this node read ${refused.join(" and ")}`;
         if (error || refused.length > 0) return void opened.end(true);
-        if (client !== opened || isClosed) return;
-        isUp = true;
-        toldDown = false;
-        options.onUp();
+        onSubscribed();
       });
     });
     opened.once("close", () => {
       // Its timers would keep the process.
       opened.end(true);
-      if (client === opened) onClose(why);
+      if (client !== opened) return;
+      if (mayFallBack && !isClosed) open(false);
+      else onClose(why);
     });
   };
   open();
@@ -131,12 +149,19 @@ export function openConnection(options: ConnectionOptions): Connection {
   };
 }
 
-function clientOptions({ broker, tls, clientId, isLasting, lastWords }: ConnectionOptions): Parameters<ConnectMqtt>[0] {
+function clientOptions(
+  { broker, tls, clientId, isLasting, lastWords }: ConnectionOptions,
+  isVersion5: boolean,
+): Parameters<ConnectMqtt>[0] {
   const { host, port, isSecure, username, password } = broker;
   const will = lastWords?.();
   return {
     ...{ protocol: isSecure ? "mqtts" : "mqtt", host, port, reconnectPeriod: 0, connectTimeout: CONNECT_MS, keepalive: KEEP_ALIVE_S },
     ...{ clientId: clientId(), clean: !isLasting, queueQoSZero: false, resubscribe: false, timerVariant: "native" },
+    ...(isVersion5 && {
+      protocolVersion: 5,
+      properties: { receiveMaximum: UNACKNOWLEDGED_MAX, sessionExpiryInterval: isLasting ? SESSION_NEVER_EXPIRES : 0 },
+    }),
     ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),
     ...(will !== undefined && { will: { topic: will.topic, payload: Buffer.from(will.payload), qos: 0, retain: false } }),

@@ -5,7 +5,7 @@
  *   comes late, or was away, repairs itself from the others as always. Nothing depends on a message that the broker had to keep.
  * - Writes to and from stores of other kinds, at the topic `kvstore/replication` (outside/speaker.ts).
  *
- * Each has a connection of its own. What the others publish must not be lost, so the broker keeps it while this node is away, and hears that it has arrived when
+ * They use separate connections. What the others publish must not be lost, so the broker keeps it while this node is away, and hears that it has arrived when
  * it is on the disk; the messages of nodes are for now, and must not wait behind that.
  *
  * A broker that is away or refuses stops nobody: the log and the status say so, and it is tried again.
@@ -58,6 +58,8 @@ export interface BrokerLinkDeps {
   readonly digestKey: DigestKey;
   /** Undefined keeps everything in memory. */
   readonly folder: string | undefined;
+  /** False: nothing is read from or published to `kvstore/replication`. */
+  readonly hasBridge: boolean;
   readonly keys: (() => ClusterKeys) | undefined;
   readonly tls: () => Partial<TlsTexts>;
   readonly pingEveryMs: number;
@@ -73,7 +75,7 @@ export interface BrokerLink extends Transport {
   view(): BrokerView;
   /** To be called once, when the node is there. */
   begin(): void;
-  /** Says good-bye, and ends both connections. */
+  /** Says good-bye, and ends all connections. */
   close(): Promise<void>;
 }
 
@@ -99,7 +101,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   let speaker: Speaker | undefined;
   const waiting = new WaitingKeys(deps.folder, nowMs());
   let own: Connection;
-  let outside: Connection;
+  let subscriber: Connection | undefined;
+  let publisher: Connection | undefined;
 
   const change = (to: typeof state, why?: string): void => {
     [state, sinceMs, whyDown] = [to, nowMs(), why];
@@ -158,12 +161,22 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       },
     });
   const topic = `${broker.prefix}kvstore/replication`;
-  const openOutside = (): Connection =>
+  const onBridgeDown = (why: string): void => {
+    if (state === "up") log.write("warn", `Broker ${broker.shown}: no connection for ${topic}: ${why}`);
+  };
+  const openSubscriber = (): Connection =>
     openConnection({
       // A node in memory has another id after each start, and nobody would fetch what the broker keeps for it.
       ...{ ...shared, isLasting: deps.folder !== undefined, clientId: () => `concord-${guest().id}-kv` },
-      ...{ topics: () => ({ [topic]: 1 }), onUp: () => undefined, onMessage: (_, payload) => speaker?.take(payload) },
-      onDown: (why) => state === "up" && log.write("warn", `Broker ${broker.shown}: no connection for ${topic}: ${why}`),
+      ...{ topics: () => ({ [topic]: 1 }), prefersVersion5: true, onUp: () => undefined },
+      onMessage: (_, payload, isRetained) => speaker?.take(payload, isRetained),
+      onDown: onBridgeDown,
+    });
+  // Separate and in MQTT 3.1.1: in MQTT 5, mosquitto 2.0.11 answers an oversized message with an invalid PUBACK, which ends the connection.
+  const openPublisher = (): Connection =>
+    openConnection({
+      ...{ ...shared, isLasting: false, clientId: () => `concord-${guest().instance}-out`, topics: () => ({}) },
+      ...{ onUp: () => undefined, onMessage: () => undefined, onDown: onBridgeDown },
     });
 
   return {
@@ -180,22 +193,24 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
         state,
         sinceMs,
         why: whyDown,
-        speaks: isSpeaker() === true,
-        waiting: isSpeaker() === false ? 0 : waiting.size,
+        speaks: deps.hasBridge && isSpeaker() === true,
+        waiting: !deps.hasBridge || isSpeaker() === false ? 0 : waiting.size,
       },
       ...(speaker?.counts ?? { published: 0, taken: 0, refused: 0 }),
     }),
     begin() {
+      own = openOwn();
+      timer = setInterval(tick, TICK_MS).unref();
+      if (!deps.hasBridge) return;
       speaker = new Speaker({
         ...{ kv: deps.kv(), held: new HeldValues(deps), waiting, isSpeaker, nowMs },
         heard: openHeard(deps.folder, (problem) => log.write("warn", `what was heard at ${topic} is not kept: ${problem}`)),
-        canPublish: () => outside.isUp,
-        publish: (text) => outside.publish(topic, text, 1),
+        canPublish: () => subscriber!.isUp && publisher!.isUp,
+        publish: (text) => publisher!.publish(topic, text, 1),
         onRefused: (problem) => onRefused(topic, problem),
       });
-      own = openOwn();
-      outside = openOutside();
-      timer = setInterval(tick, TICK_MS).unref();
+      subscriber = openSubscriber();
+      publisher = openPublisher();
     },
     async close() {
       clearInterval(timer);
@@ -203,7 +218,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       const { topic: words, payload } = peers.lastWords();
       if (own.isUp) await own.publish(words, payload, 0).catch(() => undefined);
       peers.close();
-      await Promise.all([own.close(), outside.close()]);
+      await Promise.all([own.close(), subscriber?.close(), publisher?.close()]);
       await access.embedded?.close();
     },
   };

@@ -85,6 +85,9 @@ export class Speaker {
   #isPublishing = false;
   #isClosed = false;
   #latestNs = 0n;
+  #arrivalNs = 0n;
+  /** For each key, the last message that is still being handled. */
+  readonly #lastTake = new Map<string, Promise<void>>();
   readonly #unwatch: () => void;
 
   constructor(deps: SpeakerDeps) {
@@ -101,17 +104,47 @@ export class Speaker {
   }
 
   /** Something was published at the topic, perhaps by this cluster. Resolves when it is safely stored, or left to another node. */
-  async take(payload: Uint8Array): Promise<void> {
-    const read = readEntry(Buffer.from(payload).toString("utf8"), this.#nowNs);
+  async take(payload: Uint8Array, isRetained = false): Promise<void> {
+    // Undated versions are ordered by this time, and several can arrive within a millisecond.
+    this.#arrivalNs = this.#nowNs > this.#arrivalNs ? this.#nowNs : this.#arrivalNs + 1n;
+    const read = readEntry(Buffer.from(payload).toString("utf8"), this.#arrivalNs);
     if (!read.ok) return this.#refuse(read.problem);
     const { key, versions } = read.entry;
-    for (const version of versions) {
-      const text = lettersOf(version.valueText);
-      const heard = heardOf(text, version.clock, version.writtenNs);
-      const replaced = this.#deps.heard.judge(key, heard);
-      if (version.writer === OWN_NAME) this.#onPublished(key, heard);
-      else if (replaced !== undefined) await this.#storeOrLeave({ key, version, text, heard, replaced, sinceMs: this.#deps.nowMs() });
+    // Messages for different keys are stored concurrently, those for one key in order.
+    const before = this.#lastTake.get(key);
+    const taken = (async () => {
+      await before;
+      for (const version of versions) await this.#takeVersion(key, version, isRetained);
+    })();
+    this.#lastTake.set(key, taken);
+    try {
+      await taken;
+    } finally {
+      if (this.#lastTake.get(key) === taken) this.#lastTake.delete(key);
     }
+  }
+
+  async #takeVersion(key: string, version: OutsideVersion, isRetained: boolean): Promise<void> {
+    const text = lettersOf(version.valueText);
+    const heard = heardOf(text, version.clock, version.writtenNs);
+    if (version.writer === OWN_NAME) return this.#onPublished(key, heard);
+    while (this.#deps.isSpeaker() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
+    if (this.#isClosed) return NEVER;
+    const speaks = this.#deps.isSpeaker() === true;
+    // The broker repeats a retained message at each connect. Without a date it can only be taken for a key that is new here.
+    if (isRetained && version.isUndated === true && (!speaks || this.#isKnown(key))) return;
+    const replaced = this.#deps.heard.judge(key, heard);
+    if (replaced === undefined) return;
+    const arrival = { key, version, text, heard, replaced, sinceMs: this.#deps.nowMs() };
+    if (speaks) return this.#store(arrival);
+    this.#deps.heard.hear(key, heard);
+    this.#left.push(arrival);
+    if (this.#left.length > LEFT_MAX) this.#left.shift();
+  }
+
+  /** A deleted key is known by the empty text that was published for it. */
+  #isKnown(key: string): boolean {
+    return this.#deps.heard.of(key).length > 0 || this.#heldOf(key)?.held.length !== 0;
   }
 
   /** To be called about once a second. */
@@ -158,15 +191,6 @@ export class Speaker {
     this.#deps.heard.hear(key, heard);
     const { waiting } = this.#deps;
     if (waiting.has(key) && markOf(this.#heldOf(key)?.text ?? "") === heard.mark) waiting.delete(key);
-  }
-
-  async #storeOrLeave(arrival: Arrival): Promise<void> {
-    while (this.#deps.isSpeaker() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
-    if (this.#isClosed) return NEVER;
-    if (this.#deps.isSpeaker() === true) return this.#store(arrival);
-    this.#deps.heard.hear(arrival.key, arrival.heard);
-    this.#left.push(arrival);
-    if (this.#left.length > LEFT_MAX) this.#left.shift();
   }
 
   /** Another node has stored it, or something newer has come since. */

@@ -19,6 +19,8 @@ export interface OutsideVersion {
   /** Nanoseconds since 1970; 0 if it does not say. */
   readonly writtenNs: bigint;
   readonly writer: string;
+  /** It came with neither a clock nor a timestamp. Its clock is the time of arrival, so a repeat looks like a new write. */
+  readonly isUndated?: boolean;
 }
 
 export interface OutsideEntry {
@@ -80,6 +82,7 @@ function readVersion(text: string, nowNs: bigint): OutsideVersion | string {
     clock,
     writtenNs,
     writer,
+    ...(clockText === "null" && writtenNs === 0n && { isUndated: true }),
   };
 }
 
