@@ -1,11 +1,12 @@
 /**
- * The one source of time that acts by itself: a tick every second, for ever. Everything periodic (pings, timeouts, sweeps) counts ticks.
+ * The ping scheduler: node-cron fires a tick every second, and each tick sends the pings that are due. The path is
+ * `createCronTicker` → `tick` in server/serve.ts → `Node.tick` → cluster/membership/pinger.ts, which pings each peer every `--pingfreq` seconds.
+ * Timeouts and sweeps run on the same tick. A pattern for the ping interval itself would not do: cron cannot express "every 7 seconds".
  *
- * node-cron follows the wall's clock. Set back, its ticks stop, and so they do in the hour of a change of summer time; set forward, or after a
- * sleep of the machine, it goes through every time that its pattern has missed, some 0.2 ms each, and for "every second" a day of them
- * holds up the node for some 15 seconds. So each tick is a task of its own whose pattern names the very second, with its date: of that one at most a
- * single time is missed. UTC avoids summer time, and a guard on the monotonic clock makes a new task and ticks itself when a tick is overdue.
- * Ticks may therefore come in pairs; who counts time by them reads the monotonic clock as well.
+ * node-cron follows the wall clock. When the clock is set back, or daylight saving time ends, a recurring task stops firing. When it is set
+ * forward, or the machine wakes from sleep, node-cron iterates over every missed second, which blocks for about 15 seconds per day missed. So
+ * each tick is its own task, for one specific second in UTC. A watchdog on the monotonic clock replaces a task that is overdue. Two ticks can
+ * therefore come close together, and code that measures time must read the monotonic clock.
  */
 import { schedule, validate, type ScheduledTask, type TaskContext } from "node-cron";
 
@@ -15,17 +16,18 @@ export interface Ticker {
 
 export type CreateTicker = (onTick: () => void) => Ticker;
 
-/** node-cron looks for times after the present second: a task made at its very end would miss the next one. */
+/** node-cron only matches times after the current second, so a task created at its very end would miss the next one. */
 const LEAD_MS = 1_100;
-const GUARD_EVERY_MS = 1_000;
-/** Two seconds and a half without a tick: one that came late is not yet overdue. */
+const WATCHDOG_EVERY_MS = 1_000;
+/** Long enough that a tick which is merely late does not trigger the watchdog. */
 const OVERDUE_MS = 2_500;
 
 /** `onTick` must not throw. */
 export const createCronTicker: CreateTicker = (onTick) => {
   let lastMs = performance.now();
   let task: ScheduledTask;
-  const start = (): ScheduledTask => schedule(patternOf(Date.now() + LEAD_MS), tick, { timezone: "UTC", suppressMissedWarning: true });
+  const start = (): ScheduledTask =>
+    schedule(patternOf(Date.now() + LEAD_MS), tick, { name: "concord-tick", timezone: "UTC", suppressMissedWarning: true });
   const tick = (): void => {
     lastMs = performance.now();
     void task.destroy();
@@ -33,12 +35,12 @@ export const createCronTicker: CreateTicker = (onTick) => {
     onTick();
   };
   task = start();
-  const guard = setInterval(() => {
+  const watchdog = setInterval(() => {
     if (performance.now() - lastMs >= OVERDUE_MS) tick();
-  }, GUARD_EVERY_MS);
+  }, WATCHDOG_EVERY_MS);
   return {
     stop() {
-      clearInterval(guard);
+      clearInterval(watchdog);
       void task.destroy();
     },
   };

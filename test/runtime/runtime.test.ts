@@ -1,5 +1,6 @@
 /** The system's clock, dice, ticker and log. */
 import test, { type ExecutionContext } from "ava";
+import { getTasks } from "node-cron";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
 import { createCronSchedule, patternsOf, createCronTicker, isCronText } from "../../lib/runtime/cron.ts";
 import { createLog } from "../../lib/runtime/log.ts";
@@ -43,6 +44,16 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
 
 /** Longer than two ticks are apart. */
 const SILENCE_MS = 2_200;
+
+test("cron: node-cron fires the ticks, not only the watchdog", async (t) => {
+  await new Promise<void>((fired) => {
+    const ticker = createCronTicker(() => {
+      for (const task of getTasks().values()) if (task.name === "concord-tick") task.once("execution:started", () => fired());
+    });
+    t.teardown(() => ticker.stop());
+  });
+  t.pass();
+});
 
 test("cron: ticks about once a second until it is stopped", async (t) => {
   const counted = countTicks(t, createCronTicker);

@@ -12,7 +12,7 @@ import { guardBrowsers } from "../../../lib/api/http/browsers.ts";
 import { answer, json, HttpError, errorAnswer, httpErrorOf, type Answer } from "../../../lib/api/http/exchange/answer.ts";
 import { callOf, createHono, rawUrl, type Call, type Handler } from "../../../lib/api/http/exchange/call.ts";
 import { createEventStreams, STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
-import { Problem, PROBLEM_KINDS } from "../../../lib/api/http/exchange/problem.ts";
+import { ApiError, PROBLEM_KINDS } from "../../../lib/api/http/exchange/problem.ts";
 import { respond } from "../../../lib/api/http/exchange/response.ts";
 import { createPageRoute } from "../../../lib/api/http/page-route.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
@@ -75,7 +75,7 @@ export async function startPageServer(crew: Crew, port: number, complain: (line:
 function describeError(error: Error): Answer {
   const known = httpErrorOf(error);
   if (known !== undefined) return errorAnswer(known.status, known.message, known.headers);
-  if (error instanceof Problem) return errorAnswer(PROBLEM_KINDS[error.kind].status, error.message);
+  if (error instanceof ApiError) return errorAnswer(PROBLEM_KINDS[error.kind].status, error.message);
   return errorAnswer(500, `this should not have happened: ${error.message}`);
 }
 

@@ -4,7 +4,7 @@
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { Refusal } from "../../../lib/api/http/exchange/answer.ts";
+import { HttpError } from "../../../lib/api/http/exchange/answer.ts";
 import type { ChildNode, Ended } from "./child.ts";
 import { reasonOf } from "./guide.ts";
 import { isTaken } from "./ports.ts";
@@ -30,9 +30,9 @@ export interface Crew {
   readonly isSteered: boolean;
   stateOf(name: string): NodeState;
   listen(listeners: CrewListeners): void;
-  /** Resolves when it is done. Rejects with Refusal, 409 when it cannot be. */
+  /** Resolves when it is done. Rejects with HttpError, 409 when it cannot be. */
   do(name: string, action: (typeof NODE_ACTIONS)[number]): Promise<void>;
-  /** `wire`: such as node1-node2. Throws Refusal. */
+  /** `wire`: such as node1-node2. Throws HttpError. */
   turnWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): void;
   /** Wires that are cut. */
   readonly cuts: ReadonlySet<string>;
@@ -84,12 +84,13 @@ export function createCrew({ plans, start, onLost, stop }: CrewOptions): Crew {
     child.cut(plans.filter((other) => cuts.has(wireOf(plan, other))).map(({ port }) => port));
   const restart = async (post: Post): Promise<void> => {
     const { name, port } = post.plan;
-    if (await isTaken(port)) throw new Refusal(409, `port ${port} is in use: ${name} may run in another terminal, where it can be stopped`);
+    if (await isTaken(port))
+      throw new HttpError(409, `port ${port} is in use: ${name} may run in another terminal, where it can be stopped`);
     post.child = start(post.plan);
     turn(post, "starting");
     begin(post);
     await Promise.race([post.child.listening, post.child.ended]);
-    if (post.child.hasEnded) throw new Refusal(409, `${name} does not start; its lines in the terminal say why`);
+    if (post.child.hasEnded) throw new HttpError(409, `${name} does not start; its lines in the terminal say why`);
   };
   const end = async (post: Post): Promise<void> => {
     turn(post, "stopping");
@@ -102,7 +103,7 @@ export function createCrew({ plans, start, onLost, stop }: CrewOptions): Crew {
     },
     async pause(post) {
       refuseUnless(post, "up");
-      if (!post.child.kill("SIGSTOP")) throw new Refusal(409, "a process cannot be halted on this system");
+      if (!post.child.kill("SIGSTOP")) throw new HttpError(409, "a process cannot be halted on this system");
       turn(post, "paused");
     },
     async start(post) {
@@ -145,8 +146,8 @@ export function createCrew({ plans, start, onLost, stop }: CrewOptions): Crew {
     listen: (given) => void (listeners = given),
     async do(name, action) {
       const post = posts.get(name);
-      if (post === undefined) throw new Refusal(404, `there is no ${JSON.stringify(name)} here`);
-      if (post.isBusy) throw new Refusal(409, `${name} is being stopped or started already`);
+      if (post === undefined) throw new HttpError(404, `there is no ${JSON.stringify(name)} here`);
+      if (post.isBusy) throw new HttpError(409, `${name} is being stopped or started already`);
       isSteered = post.isBusy = true;
       try {
         await actions[action](post);
@@ -157,9 +158,9 @@ export function createCrew({ plans, start, onLost, stop }: CrewOptions): Crew {
     turnWire(wire, action) {
       const ends = [...posts.values()].filter(({ plan }) => wire.split("-").includes(plan.name));
       if (ends.length !== 2 || wire !== wireOf(ends[0]!.plan, ends[1]!.plan))
-        throw new Refusal(404, `there is no wire ${JSON.stringify(wire)} here`);
+        throw new HttpError(404, `there is no wire ${JSON.stringify(wire)} here`);
       const isCut = action === "cut";
-      if (cuts.has(wire) === isCut) throw new Refusal(409, `the wire ${wire} is ${isCut ? "cut" : "whole"} already`);
+      if (cuts.has(wire) === isCut) throw new HttpError(409, `the wire ${wire} is ${isCut ? "cut" : "whole"} already`);
       if (isCut) cuts.add(wire);
       else cuts.delete(wire);
       for (const post of ends) tellCuts(post);
@@ -173,18 +174,18 @@ export function wireOf(a: Pick<NodePlan, "name" | "port">, b: Pick<NodePlan, "na
   return a.port < b.port ? `${a.name}-${b.name}` : `${b.name}-${a.name}`;
 }
 
-/** Throws Refusal. */
+/** Throws HttpError. */
 function refuseUnless({ plan, state }: Post, ...states: readonly NodeState[]): void {
-  if (!states.includes(state)) throw new Refusal(409, `${plan.name} is ${state}`);
+  if (!states.includes(state)) throw new HttpError(409, `${plan.name} is ${state}`);
 }
 
 /** It says that the data in a folder is a node's (lib/storage/folder.ts). */
 const MARKER = "concord-format.json";
 
-/** Throws Refusal. Only the files of a data folder, and nothing that a person may have put below it. */
+/** Throws HttpError. Only the files of a data folder, and nothing that a person may have put below it. */
 async function emptyFolder(folder: string): Promise<void> {
   const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
   if (entries.length === 0) return;
-  if (!entries.some(({ name }) => name === MARKER)) throw new Refusal(409, `${folder} is not a node's data folder; nothing was deleted`);
+  if (!entries.some(({ name }) => name === MARKER)) throw new HttpError(409, `${folder} is not a node's data folder; nothing was deleted`);
   for (const entry of entries) if (entry.isFile()) await rm(join(folder, entry.name), { force: true });
 }

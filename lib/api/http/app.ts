@@ -15,7 +15,7 @@ import { createClientFileRoutes } from "./client-file.ts";
 import { errorAnswer, HttpError, httpErrorOf, type Answer } from "./exchange/answer.ts";
 import { createBodies } from "./exchange/body.ts";
 import { callOf, createHono, InvalidUrlError, type Call, type Handler, type HttpEnv } from "./exchange/call.ts";
-import { Problem, problemAnswer, problemOf } from "./exchange/problem.ts";
+import { ApiError, problemAnswer, problemOf } from "./exchange/problem.ts";
 import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Upkeep } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
@@ -183,7 +183,7 @@ function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatc
   if (isV1(path) || (first !== undefined && "operation" in first)) {
     const problem = problemOf(error);
     if (problem === undefined) return undefined;
-    return problemAnswer(error instanceof InvalidUrlError ? new Problem(problem.kind, problem.message, { field: "URL" }) : problem);
+    return problemAnswer(error instanceof InvalidUrlError ? new ApiError(problem.kind, problem.message, { field: "URL" }) : problem);
   }
   const known = httpErrorOf(error);
   const field = route !== undefined && "refusesWith" in route ? route.refusesWith : undefined;

@@ -1,7 +1,7 @@
 /** GET /client.js: the client for programs as one file, for pages: `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import { answer, refusal } from "./exchange/answer.ts";
+import { answer, errorAnswer } from "./exchange/answer.ts";
 import type { Handler } from "./exchange/call.ts";
 import { isAmong } from "./v1/conditions.ts";
 
@@ -29,7 +29,7 @@ function createRoute(name: Name, log: Log): Handler {
       return answer(text, { ...headers, "content-type": TYPES[name] });
     } catch (error) {
       log.write("warn", `cannot serve /${name}: ${error instanceof Error ? error.message : String(error)}`);
-      return refusal(503, `${name} has not been built: run npm run build`);
+      return errorAnswer(503, `${name} has not been built: run npm run build`);
     }
   };
 }

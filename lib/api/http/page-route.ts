@@ -8,7 +8,7 @@ import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import { answer, refusal, type Answer } from "./exchange/answer.ts";
+import { answer, errorAnswer, type Answer } from "./exchange/answer.ts";
 import type { Call, Handler } from "./exchange/call.ts";
 import { isAmong } from "./v1/conditions.ts";
 
@@ -28,7 +28,7 @@ export function createPageRoute(log: Log, textFor: (base: string) => string = co
       return isAmong(known, page.tag) ? { ...page.answer, status: 304, body: undefined } : page.answer;
     } catch (error) {
       log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
-      return refusal(503, "the page has not been built: run npm run build");
+      return errorAnswer(503, "the page has not been built: run npm run build");
     }
   };
 }

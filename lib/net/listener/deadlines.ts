@@ -11,36 +11,36 @@ import { arrivalMsMax } from "../../api/http/exchange/body.ts";
 interface Watched {
   /** The last request, until its end was seen. */
   incoming: IncomingMessage | undefined;
-  /** Looks at which that had not come, and what the connection had brought at the first of them. */
-  arrivingLooks: number;
+  /** Checks at which that had not come, and what the connection had brought at the first of them. */
+  arrivingChecks: number;
   bytesBefore: number;
   outgoing: ServerResponse | undefined;
   /** A request came before the one ahead of it was answered. */
   isPipelining: boolean;
-  bytesTaken: number;
-  /** Looks since the socket was last seen to move, or to have a request. */
-  looks: number;
+  bytesWritten: number;
+  /** Checks since the socket was last seen to move, or to have a request. */
+  checks: number;
 }
 
 const UNUSED: Watched = {
   incoming: undefined,
-  arrivingLooks: 0,
+  arrivingChecks: 0,
   bytesBefore: 0,
   outgoing: undefined,
   isPipelining: false,
-  bytesTaken: 0,
-  looks: 0,
+  bytesWritten: 0,
+  checks: 0,
 };
 
 export interface Deadlines {
   /** A request has come. */
   watch(outgoing: ServerResponse): void;
   /** From now on each answer is the last on its connection, and says so, except to peers. A client that sends ahead gets all its answers. */
-  sayGoodbye(): void;
+  beginShutdown(): void;
   /** Each open connection, with the response under way on it. */
   each(visit: (socket: Socket, outgoing: ServerResponse | undefined) => void): void;
   /** Answers what is under way, and is closed then; at once when there is nothing. */
-  part(socket: Socket): void;
+  closeWhenIdle(socket: Socket): void;
   /** The response under way on this socket. */
   answering(socket: Socket): ServerResponse | undefined;
   /** Open sockets. */
@@ -48,7 +48,7 @@ export interface Deadlines {
   stop(): void;
 }
 
-const LOOK_EVERY_MS = 1_000;
+const CHECK_EVERY_MS = 1_000;
 
 /** A client that has taken nothing of its answer for so long has stopped reading, or has a line on which the rest would not arrive either. */
 const STALLED_MS = 8_000;
@@ -56,8 +56,8 @@ const STALLED_MS = 8_000;
 /** What a request may take to arrive beside what its bytes buy: more than whoever reads its body waits (body.ts), and can say so. */
 const ARRIVAL_MS = 10_500;
 
-/** Looks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
-const IDLE_LOOKS_MAX = 2;
+/** Checks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
+const IDLE_CHECKS_MAX = 2;
 
 const LATE = '{"error":"the request took too long; what it wrote, if anything, may be stored"}';
 const LATE_ANSWER = [
@@ -73,53 +73,53 @@ const LATE_ANSWER = [
 export function createDeadlines(server: Server, limitMs: number, crowdFrom = Infinity): Deadlines {
   const sockets = new Map<Socket, Watched>();
   const stalledMs = Math.min(limitMs, STALLED_MS);
-  let isLeaving = false;
+  let isShuttingDown = false;
   server.on("connection", (socket: Socket) => {
     sockets.set(socket, { ...UNUSED });
     socket.once("close", () => sockets.delete(socket));
   });
 
-  const look = (): void => {
+  const check = (): void => {
     for (const [socket, watched] of sockets) {
       if (watched.incoming !== undefined && isArriving(server, socket, watched)) continue;
       if (watched.outgoing === undefined) {
-        if (++watched.looks > IDLE_LOOKS_MAX && sockets.size >= crowdFrom) socket.destroy();
+        if (++watched.checks > IDLE_CHECKS_MAX && sockets.size >= crowdFrom) socket.destroy();
         continue;
       }
       // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
-      const bytesTaken = socket.bytesWritten;
-      if (watched.outgoing.writableFinished) Object.assign(watched, { outgoing: undefined, looks: 0 });
-      else if (bytesTaken !== watched.bytesTaken) Object.assign(watched, { bytesTaken, looks: 0 });
-      else if (++watched.looks * LOOK_EVERY_MS > (watched.outgoing.headersSent ? stalledMs : limitMs)) cut(socket, watched.outgoing);
+      const bytesWritten = socket.bytesWritten;
+      if (watched.outgoing.writableFinished) Object.assign(watched, { outgoing: undefined, checks: 0 });
+      else if (bytesWritten !== watched.bytesWritten) Object.assign(watched, { bytesWritten, checks: 0 });
+      else if (++watched.checks * CHECK_EVERY_MS > (watched.outgoing.headersSent ? stalledMs : limitMs)) cut(socket, watched.outgoing);
     }
   };
-  const timer = setInterval(look, LOOK_EVERY_MS);
+  const timer = setInterval(check, CHECK_EVERY_MS);
   return {
     watch(outgoing) {
       const watched = sockets.get(outgoing.req.socket);
       if (watched === undefined) return;
       watched.incoming = outgoing.req;
-      watched.arrivingLooks = 0;
+      watched.arrivingChecks = 0;
       if (outgoing.socket === null) {
         // It gets its socket when the answers before it are on their way: none of those may be the last.
         watched.isPipelining = true;
-        if (isLeaving && watched.outgoing !== undefined) watched.outgoing.shouldKeepAlive = true;
+        if (isShuttingDown && watched.outgoing !== undefined) watched.outgoing.shouldKeepAlive = true;
         return;
       }
-      Object.assign(watched, { outgoing, looks: 0 });
-      if (isLeaving) partWith(watched);
+      Object.assign(watched, { outgoing, checks: 0 });
+      if (isShuttingDown) closeAfterResponse(watched);
     },
-    sayGoodbye() {
-      isLeaving = true;
-      for (const watched of sockets.values()) partWith(watched);
+    beginShutdown() {
+      isShuttingDown = true;
+      for (const watched of sockets.values()) closeAfterResponse(watched);
     },
     each(visit) {
       for (const [socket, { outgoing }] of sockets) visit(socket, outgoing?.writableFinished === true ? undefined : outgoing);
     },
-    part(socket) {
+    closeWhenIdle(socket) {
       const watched = sockets.get(socket);
       if (watched?.outgoing === undefined || watched.outgoing.writableFinished) socket.destroy();
-      else partWith(watched);
+      else closeAfterResponse(watched);
     },
     answering: (socket) => sockets.get(socket)?.outgoing,
     get connections() {
@@ -129,7 +129,7 @@ export function createDeadlines(server: Server, limitMs: number, crowdFrom = Inf
   };
 }
 
-function partWith({ outgoing, isPipelining }: Watched): void {
+function closeAfterResponse({ outgoing, isPipelining }: Watched): void {
   if (outgoing !== undefined && !isPipelining) outgoing.shouldKeepAlive = false;
 }
 
@@ -137,12 +137,12 @@ function partWith({ outgoing, isPipelining }: Watched): void {
 function isArriving(server: Server, socket: Socket, watched: Watched): boolean {
   if (watched.incoming?.complete !== false) {
     // The handler's time begins now.
-    if (watched.arrivingLooks > 0) watched.looks = 0;
+    if (watched.arrivingChecks > 0) watched.checks = 0;
     watched.incoming = undefined;
     return false;
   }
-  if (watched.arrivingLooks++ === 0) watched.bytesBefore = socket.bytesRead;
-  if (watched.arrivingLooks * LOOK_EVERY_MS <= arrivalMsMax(ARRIVAL_MS, socket.bytesRead - watched.bytesBefore))
+  if (watched.arrivingChecks++ === 0) watched.bytesBefore = socket.bytesRead;
+  if (watched.arrivingChecks * CHECK_EVERY_MS <= arrivalMsMax(ARRIVAL_MS, socket.bytesRead - watched.bytesBefore))
     return watched.outgoing?.headersSent !== true;
   timeOut(server, socket);
   return true;

@@ -177,7 +177,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");
       (listener as TlsServer).setSecureContext(secureContextOf(renewed));
       // Only peers are disconnected: clients present no certificate, and could lose a request.
-      deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.part(socket));
+      deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.closeWhenIdle(socket));
       for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
     cut(isOut) {
@@ -306,8 +306,8 @@ function createListener(tls: TlsTexts | undefined, connectionsMax: number, { det
 /** Stops accepting connections, lets running requests finish, and closes whatever is left at the deadline. */
 async function drain(listener: Server, { http1, http2, deadlines, detector }: Servers, deadlineMs: number): Promise<void> {
   // Announced to clients, or they would send their next request on a connection that is being closed.
-  deadlines.sayGoodbye();
-  http2.sayGoodbye();
+  deadlines.beginShutdown();
+  http2.beginShutdown();
   const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
   const startedMs = performance.now();
   const sweep = (): void => {

@@ -79,5 +79,3 @@ export function httpErrorOf(error: unknown): HttpError | undefined {
   if (!(error instanceof ConcordError)) return undefined;
   return new HttpError(STATUSES[error.code], error.message, RETRYABLE.has(error.code) ? RETRY : {});
 }
-
-export { errorAnswer as refusal, HttpError as Refusal };

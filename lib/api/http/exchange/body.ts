@@ -93,11 +93,11 @@ function largeBytesOf({ headers }: IncomingMessage, bytesMax: number): number {
   return bytes <= SMALL_BYTES ? 0 : bytes;
 }
 
-function textIn(read: BodyText | BodyRefusal): string {
+function textIn(read: BodyText | BodyError): string {
   return okOf(read).text;
 }
 
-function okOf<T extends { readonly ok: true }>(read: T | BodyRefusal): T {
+function okOf<T extends { readonly ok: true }>(read: T | BodyError): T {
   if (read.ok) return read;
   throw new HttpError(read.status, read.problem, read.close ? CLOSE : {});
 }
@@ -129,7 +129,7 @@ export interface BodyText {
   readonly ok: true;
   readonly text: string;
 }
-export interface BodyRefusal {
+export interface BodyError {
   readonly ok: false;
   readonly status: 400 | 408 | 413 | 415;
   /** A sentence for a person. */
@@ -149,7 +149,7 @@ const doubledBytesMax = 512 * 1024;
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** The body as text: strict UTF-8, less the byte order mark that it may begin with. No body is the empty text. */
-export async function readBody(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyText | BodyRefusal> {
+export async function readBody(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyText | BodyError> {
   const unwanted = begin(incoming, limits) ?? refuseCharset(incoming);
   await Promise.resolve();
   const read = readAtOnce(incoming, limits, unwanted) ?? (await gather(incoming, limits, unwanted));
@@ -165,31 +165,31 @@ export async function readBody(incoming: IncomingMessage, limits: BodyLimits): P
 }
 
 /** The body as it is. No body is no bytes. */
-export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyBytes | BodyRefusal> {
+export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyBytes | BodyError> {
   const unwanted = begin(incoming, limits);
   await Promise.resolve();
   return readAtOnce(incoming, limits, unwanted) ?? gather(incoming, limits, unwanted);
 }
 
 /** Returns why the body is refused whatever it holds. What came with the headers can be read when this turn's promises go on. */
-function begin(incoming: IncomingMessage, { bytesMax }: BodyLimits): BodyRefusal | undefined {
+function begin(incoming: IncomingMessage, { bytesMax }: BodyLimits): BodyError | undefined {
   assert(!incoming.readableDidRead || incoming.destroyed, "a body is read once, and by nobody else");
   return refuseEarly(incoming, bytesMax);
 }
 
 /** Undefined when there is something to wait for. */
-function readAtOnce(incoming: IncomingMessage, { bytesMax }: BodyLimits, unwanted?: BodyRefusal): BodyBytes | BodyRefusal | undefined {
+function readAtOnce(incoming: IncomingMessage, { bytesMax }: BodyLimits, unwanted?: BodyError): BodyBytes | BodyError | undefined {
   if (incoming.destroyed) return broken;
   const whole = unwanted === undefined ? wholeBody(incoming, bytesMax) : undefined;
   return whole === undefined ? undefined : signed(incoming, whole);
 }
 
-function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyRefusal): Promise<BodyBytes | BodyRefusal> {
+function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyError): Promise<BodyBytes | BodyError> {
   const declared = Number(incoming.headers["content-length"] ?? 0);
   return new Promise((resolve) => {
     let held: Uint8Array = new Uint8Array(0);
     let size = 0;
-    let refusal: BodyRefusal | undefined;
+    let refusal: BodyError | undefined;
     const beganMs = performance.now();
     const onDeadline = (): void => {
       const leftMs = arrivalMsMax(limits.timeMs, size) - (performance.now() - beganMs);
@@ -198,12 +198,12 @@ function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyRe
     };
     let timer = setTimeout(onDeadline, limits.timeMs);
 
-    const conclude = (outcome: BodyBytes | BodyRefusal): void => {
+    const conclude = (outcome: BodyBytes | BodyError): void => {
       clearTimeout(timer);
       incoming.off("data", onData).off("end", onEnd).off("close", onBroken).off("error", onBroken);
       resolve(outcome);
     };
-    const refuse = (why: BodyRefusal): void => {
+    const refuse = (why: BodyError): void => {
       refusal = why;
       held = new Uint8Array(0);
       size = 0;
@@ -244,24 +244,24 @@ function wholeBody(incoming: IncomingMessage, bytesMax: number): Uint8Array | un
   return bytes ?? new Uint8Array(0);
 }
 
-const broken: BodyRefusal = { ok: false, status: 400, problem: "the connection broke before the body was complete", close: true };
+const broken: BodyError = { ok: false, status: 400, problem: "the connection broke before the body was complete", close: true };
 
-function signed(incoming: IncomingMessage, bytes: Uint8Array): BodyBytes | BodyRefusal {
+function signed(incoming: IncomingMessage, bytes: Uint8Array): BodyBytes | BodyError {
   return isExpectedBody(incoming, bytes) ? { ok: true, bytes } : notSigned;
 }
 
-const notSigned: BodyRefusal = { ok: false, status: 400, problem: "the body is not the one that was signed", close: false };
+const notSigned: BodyError = { ok: false, status: 400, problem: "the body is not the one that was signed", close: false };
 
-function late(timeMs: number): BodyRefusal {
+function late(timeMs: number): BodyError {
   return { ok: false, status: 408, problem: `the body took longer than ${timeMs} ms`, close: true };
 }
 
-function tooLarge(bytesMax: number): BodyRefusal {
+function tooLarge(bytesMax: number): BodyError {
   return { ok: false, status: 413, problem: `the body is larger than ${bytesMax} bytes`, close: true };
 }
 
 /** What the headers alone rule out. */
-function refuseEarly({ headers }: IncomingMessage, bytesMax: number): BodyRefusal | undefined {
+function refuseEarly({ headers }: IncomingMessage, bytesMax: number): BodyError | undefined {
   if (Number(headers["content-length"] ?? 0) > bytesMax) return tooLarge(bytesMax);
   const framing = headers["transfer-encoding"]?.trim().toLowerCase() ?? "chunked";
   // Node takes an empty one for none, and so for no body; what follows is then read as the next request.
@@ -278,7 +278,7 @@ function refuseEarly({ headers }: IncomingMessage, bytesMax: number): BodyRefusa
 }
 
 /** Text is UTF-8 here; whoever says that theirs is not would have it stored as something else. */
-function refuseCharset({ headers }: IncomingMessage): BodyRefusal | undefined {
+function refuseCharset({ headers }: IncomingMessage): BodyError | undefined {
   const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(headers["content-type"] ?? "")?.[1];
   if (charset === undefined || /^(utf-?8|us-ascii)$/i.test(charset)) return undefined;
   return { ok: false, status: 415, problem: `the body's charset is ${JSON.stringify(charset)}; send it as UTF-8`, close: true };

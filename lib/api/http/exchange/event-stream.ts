@@ -8,7 +8,7 @@ import type { Context } from "hono";
 import { streamSSE, type SSEStreamingApi } from "hono/streaming";
 import { answer, type Answer } from "./answer.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
-import { Problem } from "./problem.ts";
+import { ApiError } from "./problem.ts";
 
 /** Shorter than what proxies take for silence, and than the server's own deadline (server.ts), which counts from the last byte. */
 const HEARTBEAT_MS = 5_000;
@@ -48,7 +48,7 @@ export interface StreamOptions<E extends LoggedEvent> {
 }
 
 export interface EventStreams {
-  /** Throws Problem. */
+  /** Throws ApiError. */
   open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): Answer;
 }
 
@@ -62,8 +62,8 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
     open(c, options) {
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
       if (c.req.method === "HEAD") return answer(undefined, headers);
-      if (stopping.aborted) throw new Problem("stopping", "this node is stopping");
-      if (closers.size >= limits.watchersMax) throw new Problem("overloaded", `${limits.watchersMax} watch already`);
+      if (stopping.aborted) throw new ApiError("stopping", "this node is stopping");
+      if (closers.size >= limits.watchersMax) throw new ApiError("overloaded", `${limits.watchersMax} watch already`);
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
       return answer(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },

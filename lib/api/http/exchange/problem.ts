@@ -1,5 +1,5 @@
 /**
- * Refusals of the API under /v1, as problems of RFC 9457: what kind, what exactly, which field, and what to do about it.
+ * Errors of the /v1 API as RFC 9457 problem documents: the kind, the details, the field at fault, and a hint.
  *
  * The kinds are one closed table. Each has its place on the docs page, to which `type` leads.
  */
@@ -72,20 +72,20 @@ export interface ProblemDetails {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Thrown, from however deep, and answered in one place. */
-export class Problem extends Error {
+/** Rejects a /v1 request; app.ts formats it as a problem document. */
+export class ApiError extends Error {
   readonly kind: ProblemName;
   readonly details: ProblemDetails;
 
   constructor(kind: ProblemName, detail: string, details: ProblemDetails = {}) {
     super(detail);
-    this.name = "Problem";
+    this.name = "ApiError";
     this.kind = kind;
     this.details = details;
   }
 }
 
-export function problemAnswer({ kind, message, details }: Problem): Answer {
+export function problemAnswer({ kind, message, details }: ApiError): Answer {
   const { status, title, hint } = PROBLEM_KINDS[kind];
   const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field: details.field });
   const headers = { ...(RETRYABLE.has(kind) ? RETRY : {}), ...details.headers, "content-type": "application/problem+json" };
@@ -93,20 +93,20 @@ export function problemAnswer({ kind, message, details }: Problem): Answer {
 }
 
 /** Undefined for an error that is not meant for the client. */
-export function problemOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): Problem | undefined {
-  if (error instanceof Problem) return error;
-  if (error instanceof HttpError) return new Problem(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
+export function problemOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): ApiError | undefined {
+  if (error instanceof ApiError) return error;
+  if (error instanceof HttpError) return new ApiError(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
   if (!(error instanceof ConcordError)) return undefined;
   const field = error.operation === undefined ? undefined : fieldOf(error.operation);
   const [token, ...others] = error.tokens ?? [];
   const headers = token === undefined || others.length > 0 ? undefined : { "concord-token": token };
-  return new Problem(KIND_OF_CODE[error.code], error.message, { field, ...(headers && { headers }) });
+  return new ApiError(KIND_OF_CODE[error.code], error.message, { field, ...(headers && { headers }) });
 }
 
-/** What is refused before a route is found, in the form that its path has for refusals. */
+/** An error raised before the handler runs, in the format that the path uses for errors. */
 export function errorAnswerAt(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
   if (!path.startsWith("/v1/")) return errorAnswer(status, text, headers);
-  return problemAnswer(new Problem(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
+  return problemAnswer(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
 }
 
 const RETRYABLE: ReadonlySet<ProblemName> = new Set(["overloaded", "stopping", "behind", "damaged"]);

@@ -16,7 +16,7 @@ export interface Target {
   readonly segments: readonly string[];
   readonly query: ReadonlyMap<string, string>;
 }
-export interface TargetRefusal {
+export interface TargetError {
   readonly ok: false;
   readonly status: 400 | 414;
   /** A sentence for a person. */
@@ -24,7 +24,7 @@ export interface TargetRefusal {
 }
 
 /** Takes `incoming.url` of node:http: the target as it stood on the wire, one character a byte. */
-export function parseTarget(target: string): Target | TargetRefusal {
+export function parseTarget(target: string): Target | TargetError {
   if (target.length > targetBytesMax) return { ok: false, status: 414, problem: `the URL is longer than ${targetBytesMax} bytes` };
   const unescaped = /[\u0000-\u0020\u007f-\uffff#]/.exec(target);
   if (unescaped !== null) return refuse(`the URL holds ${JSON.stringify(unescaped[0])}, which must be a percent escape`);
@@ -41,7 +41,7 @@ export function parseTarget(target: string): Target | TargetRefusal {
 }
 
 /** Like parseTarget, but also rejects a backslash in the path: some proxies turn it into a slash, which names another key. */
-export function checkUrl(url: string): Target | TargetRefusal {
+export function checkUrl(url: string): Target | TargetError {
   return pathOf(url).includes("\\") ? refuse('the URL holds "\\", which must be a percent escape') : parseTarget(url);
 }
 
@@ -61,7 +61,7 @@ function withoutHost(target: string): string {
 }
 
 /** As forms and URLSearchParams write it: `+` is a space here, though not in the path. */
-function parseQuery(text: string): Map<string, string> | TargetRefusal {
+function parseQuery(text: string): Map<string, string> | TargetError {
   const query = new Map<string, string>();
   for (const parameter of text.split("&")) {
     if (parameter === "") continue;
@@ -77,7 +77,7 @@ function parseQuery(text: string): Map<string, string> | TargetRefusal {
   return query;
 }
 
-function decode(raw: string, where: string): string | TargetRefusal {
+function decode(raw: string, where: string): string | TargetError {
   if (!raw.includes("%")) return raw;
   const broken = /%(?![0-9a-fA-F]{2}).{0,2}/.exec(raw);
   if (broken !== null) return refuse(`bad percent escape ${JSON.stringify(broken[0])} in ${where}`);
@@ -98,6 +98,6 @@ function cutAt(text: string, separator: string): readonly [string, string] {
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
 }
 
-function refuse(problem: string): TargetRefusal {
+function refuse(problem: string): TargetError {
   return { ok: false, status: 400, problem };
 }

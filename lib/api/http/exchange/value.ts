@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
 import { HttpError } from "./answer.ts";
-import { Problem } from "./problem.ts";
+import { ApiError } from "./problem.ts";
 
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
@@ -17,24 +17,24 @@ const BYTES_TYPE = "application/octet-stream";
 /** type/subtype and parameters, as RFC 9110 has them, in the characters that a header may hold. */
 const MEDIA_TYPE = /^[!#$%&'*+.^_`|~\w-]+\/[!#$%&'*+.^_`|~\w-]+(?:\s*;[\x20-\x7e]*)?$/;
 
-/** "" for JSON. Throws Problem. */
+/** "" for JSON. Throws ApiError. */
 export function contentTypeOf(header: string | undefined, field = "content-type"): string {
   const type = (header ?? BYTES_TYPE).trim();
   if (!MEDIA_TYPE.test(type) || type.length > NAME_BYTES_MAX) {
     const hint = `Such as ${JSON_TYPE} or text/plain; charset=utf-8, with ${NAME_BYTES_MAX} characters at most.`;
-    throw new Problem("invalid", `${JSON.stringify(type.slice(0, 60))} is not a media type`, { field, hint });
+    throw new ApiError("invalid", `${JSON.stringify(type.slice(0, 60))} is not a media type`, { field, hint });
   }
   const [essence = "", ...parameters] = type.toLowerCase().split(";");
   if (essence.trim() !== JSON_TYPE) return type;
   const charset = parameters.find((parameter) => parameter.trim().startsWith("charset="))?.replace(/["\s]|.*=/g, "");
   if (charset === undefined || charset === "utf-8" || charset === "utf8") return "";
-  throw new Problem("invalid", `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
+  throw new ApiError("invalid", `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
 }
 
-/** Throws Problem. What else there is to say of JSON, the store says. */
+/** Throws ApiError. What else there is to say of JSON, the store says. */
 export function checkUtf8(contentType: string, bytes: Uint8Array): void {
   if (contentType !== "" || isUtf8(bytes)) return;
-  throw new Problem("invalid", `${notUtf8("the body", bytes)}, which JSON has to be`, {
+  throw new ApiError("invalid", `${notUtf8("the body", bytes)}, which JSON has to be`, {
     field: "body",
     hint: "Send another Content-Type for bytes.",
   });

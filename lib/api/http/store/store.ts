@@ -1,8 +1,8 @@
 /**
- * The base protocol, as short as curl can type it: /store, /store/key and /store/hash for clients; /replicate and /ping for nodes that
- * speak no other.
+ * The handlers of the base protocol: /store, /store/key and /store/hash for clients, and /ping and /replicate for nodes that speak only this
+ * protocol. ../routes.ts maps the paths to them.
  *
- * Large arrays are written a thousand pairs at a time, so that other requests get their turn in between.
+ * Large arrays are written a thousand pairs at a time, so that other requests can run in between.
  */
 import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
@@ -58,21 +58,6 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
     return value === undefined ? NOT_FOUND : valueAnswer(value);
   };
 
-  const write: Handler = async ({ incoming, outgoing, query }) => {
-    const options = writeOptions(query);
-    const ttl = query.get("ttl");
-    const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
-    const { operations, isList, ignored } = operationsIn(await bodies.text(incoming), bodies.valueBytesMax, ttlMs);
-    if (isList) {
-      const copies = await writePairs(kv, operations, options, outgoing);
-      return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
-    }
-    const [operation] = operations as [KvOperation];
-    const { copies, tokens } = await handedOver(outgoing, kv.write([withToken(operation, query.get("token"))], options));
-    const more = ignoredField(ignored, query, PAIR_QUERY);
-    return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
-  };
-
   const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Placed): Promise<Answer> => {
     const operation = { key, value: undefined, token: query.get("token") };
     const { changed, copies, tokens } = await handedOver(outgoing, kv.write([operation], writeOptions(query)));
@@ -82,6 +67,26 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
   };
 
   return {
+    // GET /ping
+    ping: () => json('{"message":"pong"}'),
+
+    // POST /store
+    async write({ incoming, outgoing, query }) {
+      const options = writeOptions(query);
+      const ttl = query.get("ttl");
+      const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
+      const { operations, isList, ignored } = operationsIn(await bodies.text(incoming), bodies.valueBytesMax, ttlMs);
+      if (isList) {
+        const copies = await writePairs(kv, operations, options, outgoing);
+        return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
+      }
+      const [operation] = operations as [KvOperation];
+      const { copies, tokens } = await handedOver(outgoing, kv.write([withToken(operation, query.get("token"))], options));
+      const more = ignoredField(ignored, query, PAIR_QUERY);
+      return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
+    },
+
+    // GET /store/key
     readKey({ incoming, query }) {
       const inQuery = query.get("key");
       if (inQuery === undefined) return keyInBody(bodies, incoming).then(answerKey);
@@ -89,25 +94,25 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
       return answerKey(inQuery);
     },
 
-    write,
-
+    // DELETE /store/key
     async removeKey({ incoming, outgoing, query }) {
       const inQuery = query.get("key");
       if (inQuery !== undefined) checkKey(inQuery, 414);
       return remove(inQuery ?? (await keyInBody(bodies, incoming)), query, outgoing);
     },
 
+    // GET /store
     readAll: () => answer(streamAll(kv), { "content-type": "application/json" }),
 
+    // GET /store/hash
     hash: () => json(`{"hash":"${kv.hash()}"}`),
 
+    // POST /replicate
     async replicate({ incoming }) {
       const { pairs } = pairsIn(await bodies.text(incoming), bodies.valueBytesMax);
       await takePairs(pairs);
       return json('{"message":"Key-value pair replicated successfully"}');
     },
-
-    ping: () => json('{"message":"pong"}'),
   };
 }
 

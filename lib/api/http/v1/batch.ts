@@ -11,7 +11,7 @@ import type { KvOperation } from "../../../core/interface/kv.ts";
 import { json } from "../exchange/answer.ts";
 import { handedOver } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { Problem, problemOf } from "../exchange/problem.ts";
+import { ApiError, problemOf } from "../exchange/problem.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -101,19 +101,19 @@ export function createBatch({ kv, bodies }: OperationDeps): Operation {
   });
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 function operationsIn(text: string): KvOperation[] {
   const checked = validateJson(text);
   if (!checked.ok)
-    throw new Problem("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`, { field: "body" });
+    throw new ApiError("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`, { field: "body" });
   const members = membersOf(checked.text);
   const list = elementsOf(members?.get("operations") ?? "");
   if (list === undefined || members?.size !== 1) {
     const hint = 'Such as {"operations":[{"op":"put","key":"a","value":1}]}.';
-    throw new Problem("invalid", "the body is to be an object with operations, and nothing else", { field: "operations", hint });
+    throw new ApiError("invalid", "the body is to be an object with operations, and nothing else", { field: "operations", hint });
   }
   if (list.length === 0 || list.length > OPERATIONS_MAX) {
-    throw new Problem(list.length === 0 ? "invalid" : "too-large", `${list.length} operations where 1 to ${OPERATIONS_MAX} are taken`, {
+    throw new ApiError(list.length === 0 ? "invalid" : "too-large", `${list.length} operations where 1 to ${OPERATIONS_MAX} are taken`, {
       field: "operations",
     });
   }
@@ -126,7 +126,7 @@ function operationOf(text: string, at: string): KvOperation {
   try {
     checkKey(key);
   } catch (error) {
-    throw new Problem("invalid", (error as Error).message, { field: `${at}.key` });
+    throw new ApiError("invalid", (error as Error).message, { field: `${at}.key` });
   }
   const condition = conditionOf(parsed.ifMatch, parsed.ifNoneMatch);
   const ttlMs = "ttl" in parsed && parsed.ttl !== undefined ? parsed.ttl * 1000 : undefined;
@@ -135,21 +135,21 @@ function operationOf(text: string, at: string): KvOperation {
   if (parsed.op === "delete") return { key, value: undefined, token: parsed.token, condition };
   const { contentType, encoding, token } = parsed;
   const valueText = membersOf(text)?.get("value");
-  if (valueText === undefined) throw new Problem("invalid", "the value is missing", { field: `${at}.value` });
+  if (valueText === undefined) throw new ApiError("invalid", "the value is missing", { field: `${at}.value` });
   const type = contentType === undefined && encoding === undefined ? "" : contentTypeOf(contentType, `${at}.contentType`);
   const value = encoding === undefined && type === "" ? Buffer.from(valueText, "utf8") : bytesOf(parsed.value, encoding, at);
   checkUtf8(type, value);
   return { key, value, contentType: type, token, ttlMs, condition };
 }
 
-/** Of a text, or of base64. Throws Problem. */
+/** Of a text, or of base64. Throws ApiError. */
 function bytesOf(value: unknown, encoding: "base64" | undefined, at: string): Buffer {
   if (encoding === undefined) {
     if (typeof value === "string") return Buffer.from(value, "utf8");
     const hint = 'Leave the type away for JSON; bytes are sent as base64, with "encoding":"base64".';
-    throw new Problem("invalid", "a content type, and a value that is no text", { field: `${at}.contentType`, hint });
+    throw new ApiError("invalid", "a content type, and a value that is no text", { field: `${at}.contentType`, hint });
   }
   const bytes = base64Bytes(value);
   if (bytes !== undefined) return bytes;
-  throw new Problem("invalid", "the value is not base64", { field: `${at}.value`, hint: "Base64 with padding, in one line." });
+  throw new ApiError("invalid", "the value is not base64", { field: `${at}.value`, hint: "Base64 with padding, in one line." });
 }

@@ -4,7 +4,7 @@ import { validateJson } from "../../../core/json/json.ts";
 import { json, withHeaders } from "../exchange/answer.ts";
 import { handedOver } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { Problem, problemOf } from "../exchange/problem.ts";
+import { ApiError, problemOf } from "../exchange/problem.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -51,17 +51,17 @@ export function createIncrement({ kv, bodies }: OperationDeps): Operation {
   });
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 function byIn(text: string): number {
   if (text.trim() === "") return 1;
   const checked = validateJson(text);
   const field = "body";
-  if (!checked.ok) throw new Problem("invalid", `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
   return parse(body, JSON.parse(checked.text), (path) => ({ field: path === "" ? field : path, hint: 'Such as {"by":1}, or no body.' })).by;
 }
 
-function withHint(problem: Problem | undefined): Problem | undefined {
+function withHint(problem: ApiError | undefined): ApiError | undefined {
   if (problem?.kind !== "invalid" || problem.details.hint !== undefined) return problem;
   const hint = "Only whole numbers are incremented: read the key, and write a number to it first if it is to be one.";
-  return new Problem("invalid", problem.message, { ...problem.details, hint });
+  return new ApiError("invalid", problem.message, { ...problem.details, hint });
 }

@@ -9,7 +9,7 @@ import * as v from "valibot";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { json } from "../exchange/answer.ts";
 import { etagOf } from "./conditions.ts";
-import { Problem } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/problem.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -117,12 +117,12 @@ export function encodeCursor(key: string, prefix: string): string {
   return Buffer.concat([markOf(prefix), Buffer.from(key, "utf8")]).toString("base64url");
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 export function decodeCursor(text: string, prefix: string): string {
   const bytes = Buffer.from(text, "base64url");
   const key = bytes.toString("utf8", 4);
   if (key !== "" && encodeCursor(key, prefix) === text) return key;
-  throw new Problem("invalid", "the cursor is not one of a page of this list", {
+  throw new ApiError("invalid", "the cursor is not one of a page of this list", {
     field: "cursor",
     hint: "Send the cursor of the page before, and the same prefix and range; without a cursor the list begins anew.",
   });

@@ -11,7 +11,7 @@ import type { Policies } from "../../../core/policy/names.ts";
 import type { Answer } from "../exchange/answer.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Call, Handler } from "../exchange/call.ts";
-import { Problem } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/problem.ts";
 import type { NodeEvents } from "./node-events.ts";
 
 export interface OperationDeps {
@@ -66,12 +66,12 @@ export interface OperationOptions<Q extends Fields, H extends Fields> {
   readonly problems: readonly number[];
   /** What to type. */
   readonly example: string;
-  /** Throws Problem. */
+  /** Throws ApiError. */
   handle(request: Checked<Q, H>): Answer | Promise<Answer>;
 }
 
 export interface Operation extends Omit<OperationOptions<Fields, Fields>, "handle"> {
-  /** Throws Problem. */
+  /** Throws ApiError. */
   readonly handle: Handler;
 }
 
@@ -100,7 +100,7 @@ function queryField(name: string, known: Fields): Place {
   return { field: name, hint: names.length === 0 ? "This route takes no query parameters." : `This route takes ${names.join(", ")}.` };
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 export function parse<T extends v.GenericSchema<unknown, unknown>>(
   schema: T,
   input: unknown,
@@ -112,7 +112,7 @@ export function parse<T extends v.GenericSchema<unknown, unknown>>(
   const path = v.getDotPath(issue) ?? "";
   const place = placeOf(path);
   const name = JSON.stringify(place.field);
-  throw new Problem("invalid", detailOf(name, issue), place);
+  throw new ApiError("invalid", detailOf(name, issue), place);
 }
 
 function detailOf(name: string, { type, expected, message }: v.BaseIssue<unknown>): string {

@@ -3,7 +3,7 @@ import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import { answer, type Answer } from "../exchange/answer.ts";
 import { etagOf, isAmong } from "./conditions.ts";
-import { Problem } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/problem.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
@@ -61,12 +61,12 @@ export function createRead({ kv }: OperationDeps): Operation {
       const seen = query.token ?? headers["concord-token"];
       if (query.r > 1 || seen !== undefined) await kv.refresh(key, { copies: query.r, token: seen });
       const value = kv.get(key);
-      if (value === undefined) throw new Problem("key-not-found", `${JSON.stringify(key)} is not there`);
+      if (value === undefined) throw new ApiError("key-not-found", `${JSON.stringify(key)} is not there`);
       const about = headersOf(value);
       // In this order (RFC 9110, 13.2.2).
       const ifMatch = headers["if-match"];
       if (ifMatch !== undefined && !isAmong(ifMatch, value.tag)) {
-        throw new Problem("condition-failed", "the key does not hold what If-Match names", { field: "if-match", headers: about });
+        throw new ApiError("condition-failed", "the key does not hold what If-Match names", { field: "if-match", headers: about });
       }
       if (isAmong(headers["if-none-match"], value.tag)) return answer(undefined, about, 304);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {

@@ -8,7 +8,7 @@ import { answer, type Answer } from "../exchange/answer.ts";
 import { BODY_BYTES_MAX } from "../exchange/body.ts";
 import { handedOver, type Placed } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { Problem, problemOf } from "../exchange/problem.ts";
+import { ApiError, problemOf } from "../exchange/problem.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -93,8 +93,8 @@ async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: P
   return answer(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
 }
 
-function missing(key: string): Problem {
-  return new Problem("key-not-found", `${JSON.stringify(key)} is not there`);
+function missing(key: string): ApiError {
+  return new ApiError("key-not-found", `${JSON.stringify(key)} is not there`);
 }
 
 /** The header that a condition came by; undefined for both. */
@@ -103,9 +103,9 @@ function fieldOf(condition: Condition | undefined): string | undefined {
   return condition.kind === "matching" || condition.kind === "present" ? "if-match" : "if-none-match";
 }
 
-/** A body where none belongs is a request that means something else than it says. Throws Problem. */
+/** A body where none belongs is a request that means something else than it says. Throws ApiError. */
 function refuseBody({ headers }: IncomingMessage): void {
   if (headers["transfer-encoding"] === undefined && Number(headers["content-length"] ?? 0) === 0) return;
   const hint = "The key is in the path and the rest in the query.";
-  throw new Problem("invalid", "a body does not belong here", { field: "body", hint, headers: { connection: "close" } });
+  throw new ApiError("invalid", "a body does not belong here", { field: "body", hint, headers: { connection: "close" } });
 }

@@ -36,19 +36,19 @@ interface Watched {
   turn: Turn;
   /** Bytes that wait for the client to take them. */
   waiting: number;
-  looks: number;
+  checks: number;
 }
 
 interface Connected {
-  /** Looks in a row at which it had no request. */
-  idleLooks: number;
+  /** Checks in a row at which it had no request. */
+  idleChecks: number;
   /** And those at which it had one. */
-  busyLooks: number;
+  busyChecks: number;
   /** The client has answered the last ping. */
   isThere: boolean;
 }
 
-const LOOK_EVERY_MS = 1_000;
+const CHECK_EVERY_MS = 1_000;
 
 /** As over HTTP/1.1 (http/deadlines.ts). */
 const STALLED_MS = 8_000;
@@ -57,22 +57,22 @@ const ARRIVAL_MS = 10_500;
 /** Clients of gRPC keep their connection for the next call. Being told that it ends costs them nothing but a new one. */
 const IDLE_MS = 300_000;
 
-/** Looks between two pings. A client may have gone without a word, with its line, and calls that stay open would wait for it. */
-const PING_LOOKS = 30;
+/** Checks between two pings. A client may have gone without a word, with its line, and calls that stay open would wait for it. */
+const PING_CHECKS = 30;
 
-/** Looks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
-const IDLE_LOOKS_MAX = 2;
+/** Checks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
+const IDLE_CHECKS_MAX = 2;
 
 export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2DeadlinesOptions): Http2Deadlines {
   const sessions = new Map<Http2Session, Connected>();
   const open = new Set<Watched>();
   let timer: NodeJS.Timeout | undefined;
 
-  const lookAtRequest = (watched: Watched): void => {
+  const checkRequest = (watched: Watched): void => {
     const { incoming, outgoing } = watched;
     const [turn, waiting] = [turnOf(watched), outgoing.stream.writableLength];
-    if (turn !== watched.turn || waiting !== watched.waiting) return void Object.assign(watched, { turn, waiting, looks: 0 });
-    const ms = ++watched.looks * LOOK_EVERY_MS;
+    if (turn !== watched.turn || waiting !== watched.waiting) return void Object.assign(watched, { turn, waiting, checks: 0 });
+    const ms = ++watched.checks * CHECK_EVERY_MS;
     if (turn === "reader" && ms > STALLED_MS) outgoing.stream.close(constants.NGHTTP2_CANCEL);
     if (turn === "node" && ms > handlerMsMax)
       refuse(incoming, outgoing, 503, "the request took too long; what it wrote, if anything, may be stored");
@@ -81,26 +81,26 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
       else refuse(incoming, outgoing, 408, "the request took too long to arrive");
     }
   };
-  const look = (): void => {
+  const check = (): void => {
     const busy = new Set<Http2Session | undefined>();
     for (const watched of open) {
       busy.add(watched.outgoing.stream.session);
-      lookAtRequest(watched);
+      checkRequest(watched);
     }
     for (const [session, connected] of sessions) {
       if (busy.has(session)) {
-        connected.idleLooks = 0;
-        if (++connected.busyLooks % PING_LOOKS === 0) askWhetherThere(session, connected);
+        connected.idleChecks = 0;
+        if (++connected.busyChecks % PING_CHECKS === 0) askWhetherThere(session, connected);
         continue;
       }
-      const looks = ++connected.idleLooks;
-      if (looks * LOOK_EVERY_MS > IDLE_MS || (looks > IDLE_LOOKS_MAX && isCrowded())) session.close();
+      const checks = ++connected.idleChecks;
+      if (checks * CHECK_EVERY_MS > IDLE_MS || (checks > IDLE_CHECKS_MAX && isCrowded())) session.close();
     }
   };
   return {
     begin(session) {
-      sessions.set(session, { idleLooks: 0, busyLooks: 0, isThere: true });
-      timer ??= setInterval(look, LOOK_EVERY_MS);
+      sessions.set(session, { idleChecks: 0, busyChecks: 0, isThere: true });
+      timer ??= setInterval(check, CHECK_EVERY_MS);
       session.once("close", () => {
         sessions.delete(session);
         if (sessions.size > 0) return;
@@ -109,9 +109,9 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
       });
     },
     watch(incoming, outgoing) {
-      const watched: Watched = { incoming, outgoing, turn: "node", waiting: 0, looks: 0 };
+      const watched: Watched = { incoming, outgoing, turn: "node", waiting: 0, checks: 0 };
       open.add(watched);
-      outgoing.stream.on("drain", () => (watched.looks = 0));
+      outgoing.stream.on("drain", () => (watched.checks = 0));
       outgoing.stream.once("close", () => open.delete(watched));
     },
     cut(isOut) {

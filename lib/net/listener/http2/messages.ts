@@ -50,7 +50,7 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
 
   constructor(stream: ServerHttp2Stream) {
     super(stream);
-    stream.once("finish", () => this.#partWith(stream));
+    stream.once("finish", () => this.#stopUpload(stream));
   }
 
   /** Does nothing for a handler that finishes after its deadline or after its client has left. */
@@ -61,7 +61,7 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
   }
 
   /** A client that is answered and goes on sending is told to stop. */
-  #partWith(stream: ServerHttp2Stream): void {
+  #stopUpload(stream: ServerHttp2Stream): void {
     if (stream.closed || stream.readableEnded) return;
     this.req.resume();
     const timer = setTimeout(() => stream.close(constants.NGHTTP2_NO_ERROR), REST_MS).unref();

@@ -24,7 +24,7 @@ export interface Http2Server {
   /** Open ones. */
   readonly connections: number;
   /** Clients finish what they have asked for, and ask elsewhere from now on. */
-  sayGoodbye(): void;
+  beginShutdown(): void;
   /** Cuts the answers under way to these requests. */
   cut(isOut: (incoming: Http2Request) => boolean): void;
   /** Ends what has not ended. */
@@ -41,7 +41,7 @@ export function createHttp2(options: Http2Options): Http2Server {
   const { headersBytesMax, requestsMax, isOver, onRequest } = options;
   const deadlines = createHttp2Deadlines(options);
   const sockets = new WeakMap<Http2Session, Socket>();
-  let isLeaving = false;
+  let isShuttingDown = false;
   const server = createServer({
     settings: { maxConcurrentStreams: STREAMS_MAX, enablePush: false },
     Http2ServerRequest: Http2Request,
@@ -51,7 +51,7 @@ export function createHttp2(options: Http2Options): Http2Server {
     server.once("session", (session: Http2Session) => {
       sockets.set(session, socket);
       deadlines.begin(session);
-      if (isLeaving) partWith(session);
+      if (isShuttingDown) closeAfterResponse(session);
     });
     server.emit("connection", socket);
   };
@@ -77,9 +77,9 @@ export function createHttp2(options: Http2Options): Http2Server {
     get connections() {
       return deadlines.connections;
     },
-    sayGoodbye() {
-      isLeaving = true;
-      for (const session of deadlines.sessions) partWith(session);
+    beginShutdown() {
+      isShuttingDown = true;
+      for (const session of deadlines.sessions) closeAfterResponse(session);
     },
     cut: (isOut) => deadlines.cut(isOut),
     end() {
@@ -89,7 +89,7 @@ export function createHttp2(options: Http2Options): Http2Server {
 }
 
 /** In two steps (RFC 9113, section 6.8), so that a request which is on its way now is still answered. */
-function partWith(session: Http2Session): void {
+function closeAfterResponse(session: Http2Session): void {
   if (session.closed || session.destroyed) return;
   session.goaway(constants.NGHTTP2_NO_ERROR, LAST_STREAM);
   session.ping(() => session.close());

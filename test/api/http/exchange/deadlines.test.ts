@@ -56,12 +56,12 @@ for (const [when, leavesAt] of [
     const { port, url, deadlines } = await startWith(
       t,
       (incoming, outgoing) => {
-        if (incoming.url === leavesAt) deadlines.sayGoodbye();
+        if (incoming.url === leavesAt) deadlines.beginShutdown();
         setTimeout(() => outgoing.end(`answer to ${incoming.url}`), 50);
       },
       5_000,
     );
-    if (leavesAt === undefined) deadlines.sayGoodbye();
+    if (leavesAt === undefined) deadlines.beginShutdown();
     const text = await sendAhead(port, ["/1", "/2"]);
     t.regex(text, /answer to \/1.*answer to \/2/s);
     const { headers } = await send(url, "GET", "/");

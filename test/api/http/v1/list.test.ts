@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { decodeCursor, encodeCursor } from "../../../../lib/api/http/v1/list.ts";
-import { Problem } from "../../../../lib/api/http/exchange/problem.ts";
+import { ApiError } from "../../../../lib/api/http/exchange/problem.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { holds } from "../../../support/property.ts";
@@ -17,7 +17,7 @@ test("a cursor comes back as its key with its own prefix, and with no other", (t
       const cursor = encodeCursor(last, prefix);
       assert.match(cursor, /^[\w-]+$/);
       assert.equal(decodeCursor(cursor, prefix), last);
-      if (other !== prefix) assert.throws(() => decodeCursor(cursor, other), Problem);
+      if (other !== prefix) assert.throws(() => decodeCursor(cursor, other), ApiError);
     }),
   );
 });
@@ -26,7 +26,7 @@ test("whatever else is sent as a cursor is refused", (t) => {
   holds(
     t,
     fc.property(fc.oneof(fc.base64String(), fc.string()), (text) => {
-      assert.throws(() => decodeCursor(text, "p"), Problem);
+      assert.throws(() => decodeCursor(text, "p"), ApiError);
     }),
   );
 });

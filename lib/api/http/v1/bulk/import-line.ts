@@ -9,7 +9,7 @@ import { parsePair, plainPair, validateJson } from "../../../../core/json/json.t
 import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
 import { decimalOf } from "../../../../core/policy/decimal.ts";
 import { policyProblem } from "../../../../core/policy/policy.ts";
-import { Refusal } from "../../exchange/answer.ts";
+import { HttpError } from "../../exchange/answer.ts";
 import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
 import { isMerge, type Merge } from "./export.ts";
 
@@ -50,7 +50,7 @@ export interface LineOptions {
   readonly onIgnored: (name: string) => void;
 }
 
-/** Throws Refusal, or Problem. */
+/** Throws HttpError, or ApiError. */
 export function readLine(line: string, options: LineOptions): WantedKey {
   const plain = plainPair(line);
   if (plain !== undefined) {
@@ -59,19 +59,19 @@ export function readLine(line: string, options: LineOptions): WantedKey {
   }
   const members = new Map<string, string>();
   const parsed = parsePair(line, { onMember: (_, name, text) => members.set(name, text) });
-  if (!parsed.ok) throw new Refusal(400, `${parsed.problem} (at character ${parsed.at + 1})`);
+  if (!parsed.ok) throw new HttpError(400, `${parsed.problem} (at character ${parsed.at + 1})`);
   checkKey(parsed.key);
   members.set("value", parsed.valueText);
   const siblings = members.get("siblings");
   const others = siblings === undefined ? [] : elementsOf(siblings);
-  if (others === undefined) throw new Refusal(400, '"siblings" is to be an array of values');
+  if (others === undefined) throw new HttpError(400, '"siblings" is to be an array of values');
   const all = [members, ...others.map(siblingIn)];
   return { key: parsed.key, values: all.map((each) => valueIn(each, options)) };
 }
 
 function siblingIn(text: string): Members {
   const members = membersOf(text);
-  if (members?.has("value") !== true) throw new Refusal(400, 'each of "siblings" is to be an object with a value');
+  if (members?.has("value") !== true) throw new HttpError(400, 'each of "siblings" is to be an object with a value');
   return members;
 }
 
@@ -79,7 +79,7 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
-  if (bytes !== undefined) throw new Refusal(413, `the value has ${bytes} bytes; ${valueBytesMax} are the most here`);
+  if (bytes !== undefined) throw new HttpError(413, `the value has ${bytes} bytes; ${valueBytesMax} are the most here`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
@@ -93,38 +93,38 @@ function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   const given = stringIn(members, "contentType");
   const contentType = given === undefined && encoding === undefined ? "" : contentTypeOf(given);
   if (encoding !== undefined) {
-    if (encoding !== '"base64"') throw new Refusal(400, `"encoding" is ${encoding.slice(0, 60)}; there is only "base64"`);
+    if (encoding !== '"base64"') throw new HttpError(400, `"encoding" is ${encoding.slice(0, 60)}; there is only "base64"`);
     const value = base64Bytes(JSON.parse(valueText));
-    if (value === undefined) throw new Refusal(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
+    if (value === undefined) throw new HttpError(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
     if (contentType === "") checkJson(value);
     return { contentType, value };
   }
   if (contentType === "") return { contentType, value: Buffer.from(valueText, "utf8") };
   const text: unknown = JSON.parse(valueText);
-  if (typeof text !== "string") throw new Refusal(400, `"contentType" is ${contentType}, and "value" is no text`);
+  if (typeof text !== "string") throw new HttpError(400, `"contentType" is ${contentType}, and "value" is no text`);
   return { contentType, value: Buffer.from(text, "utf8") };
 }
 
 function checkJson(value: Uint8Array): void {
-  if (!isUtf8(value)) throw new Refusal(400, notUtf8('"value" is to be JSON and', value));
+  if (!isUtf8(value)) throw new HttpError(400, notUtf8('"value" is to be JSON and', value));
   const checked = validateJson(Buffer.from(value).toString("utf8"));
-  if (!checked.ok) throw new Refusal(400, `"value" is not the JSON that its "contentType" says: ${checked.problem}`);
+  if (!checked.ok) throw new HttpError(400, `"value" is not the JSON that its "contentType" says: ${checked.problem}`);
 }
 
 function stringIn(members: Members, name: string): string | undefined {
   const value: unknown = JSON.parse(members.get(name) ?? "null");
   if (value === null) return undefined;
   if (typeof value === "string") return value;
-  throw new Refusal(400, `"${name}" is to be a text`);
+  throw new HttpError(400, `"${name}" is to be a text`);
 }
 
 function mergeIn(members: Members, value: Pick<WantedValue, "contentType" | "value">): Merge | undefined {
   const merge = stringIn(members, "merge");
   if (merge === undefined) return undefined;
-  if (!isMerge(merge)) throw new Refusal(400, `"merge" is ${JSON.stringify(merge.slice(0, 60))}; there are counter, fields and union`);
+  if (!isMerge(merge)) throw new HttpError(400, `"merge" is ${JSON.stringify(merge.slice(0, 60))}; there are counter, fields and union`);
   const isNumber = value.contentType === "" && decimalOf(Buffer.from(value.value).toString("utf8")) !== undefined;
   const problem = merge === "counter" && isNumber ? undefined : policyProblem(merge, value);
-  if (problem !== undefined) throw new Refusal(400, problem);
+  if (problem !== undefined) throw new HttpError(400, problem);
   return merge;
 }
 
@@ -132,6 +132,6 @@ function fieldTtlsIn(members: Members): ReadonlyMap<string, number> | undefined 
   const ttls = members.get("fieldTtls");
   if (ttls === undefined) return undefined;
   const each = membersOf(ttls);
-  if (each === undefined) throw new Refusal(400, '"fieldTtls" is to be an object of seconds');
+  if (each === undefined) throw new HttpError(400, '"fieldTtls" is to be an object of seconds');
   return new Map([...each].map(([name, seconds]) => [name, millisecondsOf(JSON.parse(seconds))]));
 }

@@ -11,8 +11,8 @@ import type { Kv, KvOperation, SeparateWrites } from "../../../../core/interface
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { policyProblem } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutMark } from "../../../../core/json/text.ts";
-import { json, Refusal } from "../../exchange/answer.ts";
-import { Problem } from "../../exchange/problem.ts";
+import { json, HttpError } from "../../exchange/answer.ts";
+import { ApiError } from "../../exchange/problem.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { planKey } from "./import-plan.ts";
@@ -85,7 +85,7 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
   const checkPolicy = ({ key, values }: WantedKey): WantedKey => {
     const policy = policies.of(keyToBytes(key));
     const problem = values.map((value) => policyProblem(policy, value)).find((one) => one !== undefined);
-    if (problem !== undefined) throw new Refusal(400, problem);
+    if (problem !== undefined) throw new HttpError(400, problem);
     return { key, values };
   };
 
@@ -127,12 +127,12 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
   });
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 function linesIn(bytes: Uint8Array): string[] {
-  if (!isUtf8(bytes)) throw new Problem("invalid", notUtf8("the body", bytes), { field: "body" });
+  if (!isUtf8(bytes)) throw new ApiError("invalid", notUtf8("the body", bytes), { field: "body" });
   const lines = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8").split("\n");
   if (lines.length <= LINES_MAX + 1) return lines;
-  throw new Problem("too-large", `${lines.length} lines where ${LINES_MAX} are taken`, {
+  throw new ApiError("too-large", `${lines.length} lines where ${LINES_MAX} are taken`, {
     field: "body",
     hint: "Send them in several requests.",
   });
@@ -143,7 +143,7 @@ function readOr(tally: Tally, line: number, text: string, read: (text: string) =
   try {
     return read(text);
   } catch (error) {
-    if (!(error instanceof Refusal || error instanceof Problem)) throw error;
+    if (!(error instanceof HttpError || error instanceof ApiError)) throw error;
     const [, quoted] = /^\s*\{\s*"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(text.slice(0, KEY_SEARCH_CHARS)) ?? [];
     tally.refused.push({ line, key: keyIn(quoted), why: error.message });
     return undefined;

@@ -8,7 +8,7 @@ import { validateJson } from "../../../../core/json/json.ts";
 import { json } from "../../exchange/answer.ts";
 import { checkKey } from "../../exchange/value.ts";
 import { entry, entryText, PAGE_BYTES } from "../list.ts";
-import { Problem, problemOf } from "../../exchange/problem.ts";
+import { ApiError, problemOf } from "../../exchange/problem.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
 import { sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
@@ -91,18 +91,18 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
           const problem = problemOf(error);
           throw problem === undefined
             ? error
-            : new Problem(problem.kind, problem.message, { ...problem.details, field: `keys[${position}]` });
+            : new ApiError(problem.kind, problem.message, { ...problem.details, field: `keys[${position}]` });
         }
       }
     },
   });
 }
 
-/** Throws Problem. */
+/** Throws ApiError. */
 function wantedIn(text: string): v.InferOutput<typeof body> {
   const checked = validateJson(text);
   const hint = 'Such as {"keys":["a","b"]}.';
-  if (!checked.ok) throw new Problem("invalid", `the body is not JSON: ${checked.problem}`, { field: "body", hint });
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field: "body", hint });
   const wanted = parse(body, JSON.parse(checked.text), (path) => ({
     field: path === "" ? "body" : path.replace(/\.(\d+)/, "[$1]"),
     hint,
@@ -111,7 +111,7 @@ function wantedIn(text: string): v.InferOutput<typeof body> {
     try {
       checkKey(key);
     } catch (error) {
-      throw new Problem("invalid", (error as Error).message, { field: `keys[${i}]` });
+      throw new ApiError("invalid", (error as Error).message, { field: `keys[${i}]` });
     }
   }
   return wanted;
