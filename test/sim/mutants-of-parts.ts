@@ -30,4 +30,11 @@ export const PARTS_MUTANTS: readonly Mutant[] = [
     find: "const latest = bases.toSorted(compareBases).at(-1);",
     replace: "const latest = bases.toSorted(compareBases).at(0);",
   },
+  {
+    name: "a counter delta is stored without the shares that it omits",
+    from: 1,
+    file: "lib/core/policy/counter-delta.ts",
+    find: "return value && { ...sibling, contentType: COUNTER_TYPE, value };",
+    replace: "return value && { ...sibling, digest: contentHash(digestKey, key, DELTA_TYPE, sibling.value) };",
+  },
 ];

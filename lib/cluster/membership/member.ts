@@ -19,6 +19,8 @@ export class Member {
   name = "";
   /** The number of the newest message that it can read (wire/message.ts); 0 if it has not told one. */
   reads = 0;
+  /** Whether it accepts counters as deltas in pushes. */
+  takesDeltas = false;
   /** Its status when it was last told. Only changes are told. */
   status: MemberStatus = "unknown";
   /** Since when, by this machine's clock. */

@@ -249,6 +249,7 @@ export class Pinger {
     member.name = pong.name;
     member.toldAddress = pong.address;
     member.reads = pong.extras?.reads ?? 0;
+    member.takesDeltas = pong.extras?.takesDeltas === true;
     outputs.push(...this.#updateStatus(member, "", now));
     if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
     const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;
@@ -314,7 +315,7 @@ export class Pinger {
 
   #message(kind: Ping["kind"], exchange: number, summary: Summary): Ping {
     const { name, address, instance, id } = this.#self;
-    return { kind, exchange, name, address, instance, summary, extras: { id, reads: NEWEST_MESSAGE } };
+    return { kind, exchange, name, address, instance, summary, extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true }) } };
   }
 
   /** Returns true if this node should repair from the peer. A peer that holds other keys is not compared. */

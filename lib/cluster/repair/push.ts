@@ -7,8 +7,13 @@
  *
  * The queue is limited. When it is full it is emptied, and the peer gets those writes by the next repair. Sending writes at once only
  * saves time; that nothing is missing in the end is the repair's task.
+ *
+ * A batch carries only a part of the sender's context, because the whole has an incarnation for every restart in the cluster's history.
+ * A smaller context is always safe: the receiver may keep a replaced value until the next repair, but never drops a live one.
  */
-import { includesDot, type Dot } from "../../core/data/dot.ts";
+import { CounterDeltas } from "../../core/policy/counter-delta.ts";
+import { includesDot, type Dot, type Incarnation } from "../../core/data/dot.ts";
+import type { Context } from "../../core/data/context.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Push, WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -42,16 +47,28 @@ interface Waiting {
   gone: readonly Dot[];
   /** Clients that wait until the peer holds this key as it is now. */
   tickets: number[] | undefined;
+  /** The peer has refused a batch with deltas, so this key goes in full. */
+  isInFull?: boolean;
 }
 
 /** A key's record, as the store holds it at this moment. */
 export type RecordOf = (key: EntryKey) => Uint8Array;
+
+export interface BatchOptions {
+  readonly recordOf?: RecordOf;
+  /** The incarnations that the batch's context covers, besides those of the sender and of the replaced writes. */
+  readonly recent?: Iterable<Incarnation>;
+  /** Whether the peer accepts counters as deltas. */
+  readonly takesDeltas?: boolean | undefined;
+}
 
 export interface InFlight {
   readonly exchange: number;
   /** When it was sent, or was last seen to be on its way. */
   movedMs: number;
   readonly tickets: readonly number[];
+  /** The keys of a batch with deltas, to be sent again if the peer refuses it; otherwise empty. */
+  readonly retry: ReadonlyMap<EntryKey, Waiting>;
 }
 
 export class PushQueue {
@@ -111,8 +128,10 @@ export class PushQueue {
   }
 
   /** The next batch, when there is one and none is under way. */
-  next(store: Store, nextExchange: () => number, monotonicMs: number, recordOf = recordsOf(store)): Push | undefined {
+  next(store: Store, nextExchange: () => number, monotonicMs: number, options: BatchOptions = {}): Push | undefined {
     if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
+    const { recordOf = recordsOf(store), recent = [], takesDeltas = false } = options;
+    const taken = new Map<EntryKey, Waiting>();
     const entries: WireEntry[] = [];
     const tickets: number[] = [];
     let bytes = 0;
@@ -126,6 +145,7 @@ export class PushQueue {
       }
       bytes += key.length + entry.record.length + 16 * entry.gone.length;
       entries.push(entry);
+      taken.set(key, waiting);
       if (waiting.tickets !== undefined) tickets.push(...waiting.tickets);
     }
     if (this.#waiting.size === 0) this.#urgent = false;
@@ -133,8 +153,20 @@ export class PushQueue {
     const exchange = nextExchange();
     this.#sentMs = monotonicMs;
     this.#sentKeys = entries.length;
-    this.#inFlight = { exchange, movedMs: monotonicMs, tickets };
-    return { kind: "push", exchange, entries, context: store.context.lowerBound(PUSH_EXCEPTIONS).clone() };
+    const context = contextFor(store, entries, recent);
+    const deltas = new CounterDeltas(context);
+    const sent = entries.map((entry) => {
+      const record = takesDeltas && taken.get(entry.key)!.isInFull !== true ? deltas.shorten(entry.record) : entry.record;
+      return record === entry.record ? entry : { ...entry, record };
+    });
+    if (sent.every((entry, i) => entry === entries[i])) taken.clear();
+    this.#inFlight = { exchange, movedMs: monotonicMs, tickets, retry: taken };
+    return { kind: "push", exchange, entries: sent, context };
+  }
+
+  /** The peer has refused this batch. If it had deltas, its keys are queued again, to go in full. */
+  retryInFull({ retry }: InFlight): void {
+    for (const [key, waiting] of retry) this.#take(key, { ...waiting, isInFull: true });
   }
 
   /** The batch under way was answered, or given up. Returns it when the exchange is the right one. */
@@ -145,9 +177,10 @@ export class PushQueue {
     return finished;
   }
 
-  #take(key: EntryKey, { gone, tickets = [] }: Waiting): void {
+  #take(key: EntryKey, { gone, tickets = [], isInFull }: Waiting): void {
     if (tickets.length === 0) this.add(key, gone, undefined);
     for (const ticket of tickets) this.add(key, gone, ticket);
+    if (isInFull === true) this.#waiting.get(key)!.isInFull = true;
   }
 
   /** Forgets what waits; returns how many keys that were. */
@@ -158,6 +191,13 @@ export class PushQueue {
     this.#urgent = false;
     return keys;
   }
+}
+
+function contextFor(store: Store, entries: readonly WireEntry[], recent: Iterable<Incarnation>): Context {
+  const incarnations = new Set(recent);
+  if (store.incarnation !== undefined) incarnations.add(store.incarnation);
+  for (const { gone } of entries) for (const { incarnation } of gone) incarnations.add(incarnation);
+  return store.context.only(incarnations).lowerBound(PUSH_EXCEPTIONS);
 }
 
 export function recordsOf(store: Store): RecordOf {

@@ -4,7 +4,7 @@
  * A client that asks for two copies is answered when one peer has confirmed that the write is on its disk. If that takes too long, the
  * client is told how many nodes hold the write for certain. The write is not undone, and reaches the other nodes later.
  */
-import type { Dot } from "../../core/data/dot.ts";
+import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { PushAck } from "../../core/wire/message.ts";
@@ -16,7 +16,7 @@ import { PushQueue, recordsOf, type RecordOf } from "./push.ts";
 
 /** The list of peers, as far as it is needed here. */
 export interface PushPeers {
-  members(): readonly { readonly address: string; readonly isUp: boolean }[];
+  members(): readonly { readonly address: string; readonly isUp: boolean; readonly takesDeltas?: boolean }[];
 }
 
 export interface PusherOptions {
@@ -52,6 +52,13 @@ export class Pusher {
   readonly #nextExchange: () => number;
   readonly #queues = new Map<string, PushQueue>();
   readonly #waiting = new Map<number, WaitingWrite>();
+  /**
+   * The incarnations whose values were added or removed here most recently, the latest last. Pushes from different nodes overtake each
+   * other, and with these in its context a push also removes the predecessors that its receiver still holds.
+   */
+  readonly #recent = new Set<Incarnation>();
+  /** One for each node and one for the writer of an old value. */
+  #recentMax = 2;
   /** When the node will wake this replica for the next batch. In the past if it was not asked to. */
   #wakeMs = -Infinity;
 
@@ -61,6 +68,7 @@ export class Pusher {
     this.#placement = placement;
     this.#options = options;
     this.#nextExchange = nextExchange;
+    store.listen(({ incarnation }) => this.#noteRecent(incarnation));
   }
 
   get queuedKeys(): number {
@@ -119,11 +127,13 @@ export class Pusher {
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
     const recordOf = once(recordsOf(this.#store));
     let nextMs = Infinity;
-    for (const { address, isUp } of this.#peers.members()) {
+    const members = this.#peers.members();
+    this.#recentMax = members.length + 2;
+    for (const { address, isUp, takesDeltas } of members) {
       for (const queue of isUp ? this.#lanesOf(address) : NO_LANES) {
         const dueMs = queue.dueMs(this.#options.pushEveryMs) ?? Infinity;
         if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
-        const push = dueMs > now.monotonicMs ? undefined : queue.next(this.#store, this.#nextExchange, now.monotonicMs, recordOf);
+        const push = dueMs > now.monotonicMs ? undefined : queue.next(this.#store, this.#nextExchange, now.monotonicMs, { recordOf, recent: this.#recent, takesDeltas });
         if (push !== undefined) outputs.push({ type: "send", to: address, message: push });
       }
     }
@@ -135,6 +145,7 @@ export class Pusher {
 
   onAck(from: string, ack: PushAck, now: Now): Output[] {
     const [finished] = this.#lanesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
+    if (finished !== undefined && !ack.accepted) this.#queue(from).retryInFull(finished);
     if (finished === undefined || !ack.accepted) return [];
     const outputs: Output[] = [];
     for (const ticket of finished.tickets) {
@@ -166,6 +177,15 @@ export class Pusher {
       if (batch !== undefined && now.monotonicMs - batch.movedMs >= this.#options.pushTimeoutMs) queue.finish(batch.exchange);
     }
     return this.#giveUpLate(now);
+  }
+
+  #noteRecent(incarnation: Incarnation): void {
+    this.#recent.delete(incarnation);
+    this.#recent.add(incarnation);
+    for (const oldest of this.#recent) {
+      if (this.#recent.size <= this.#recentMax) break;
+      this.#recent.delete(oldest);
+    }
   }
 
   #addFor(address: string, key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[]): void {

@@ -12,6 +12,7 @@ import { faultOf, PeerFault } from "../../core/wire/fault.ts";
 import type { Push } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Store } from "../../core/store/store.ts";
+import { CounterDeltas } from "../../core/policy/counter-delta.ts";
 import { refusedOf } from "../repair/puller.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Context } from "../../core/data/context.ts";
@@ -27,8 +28,14 @@ export function takePush({ store, ownDots, reports }: PushDeps, from: string, pu
   const outputs: Output[] = refused ?? [];
   const merged: MergeOutcome[] = [];
   let accepted = refused === undefined;
-  for (const entry of accepted ? push.entries : []) {
+  const deltas = new CounterDeltas(push.context);
+  let lacksShares = false;
+  for (const sent of accepted ? push.entries : []) {
     try {
+      const record = deltas.restore(store.options.digestKey, sent.key, sent.record, () => store.read(sent.key));
+      lacksShares ||= record === undefined;
+      if (record === undefined) continue;
+      const entry = record === sent.record ? sent : { ...sent, record };
       checkDiskRoom(store.reader, entry);
       merged.push(store.merge(entry, push.context, nowMs));
     } catch (error) {
@@ -39,6 +46,7 @@ export function takePush({ store, ownDots, reports }: PushDeps, from: string, pu
       if (!(error instanceof DamagedRecordError) && faultOf(error) !== "no-room") break;
     }
   }
+  accepted &&= !lacksShares;
   outputs.push(...reports.describe(from, merged), { type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted } });
   return outputs;
 }

@@ -134,6 +134,16 @@ export class Context {
     return copy;
   }
 
+  /** A copy with the writes of these writers only. */
+  only(incarnations: Iterable<Incarnation>): Context {
+    const part = new Context();
+    for (const incarnation of incarnations) {
+      const ranges = this.#ranges.get(incarnation);
+      if (ranges !== undefined) part.#replace(incarnation, ranges.slice());
+    }
+    return part;
+  }
+
   /** The writes that are in this context and not in the other. */
   minus(other: Context): Context {
     const rest = new Context();

@@ -109,6 +109,7 @@ const GENERATION_MAX = 9_999_999_999;
 /** The base is stored as two shares with one generation, which older versions therefore keep or replace together. */
 const ORDER = "0000000000000000";
 const BALANCE = "0000000000000001";
+export const BASE_SHARES = [ORDER, BALANCE];
 
 /** `{"shares":{"<name>":[<counter>,<sum>],…}}`. The sums add up to the counter's value. */
 export function encodeCounter({ shares, base, origins }: Counter): string {
@@ -134,7 +135,7 @@ export function decodeCounter(text: string): Counter | undefined {
     if (!NAME.test(quoted) || !COUNTER.test(counter) || number === undefined || more.length > 0) return undefined;
     const name = quoted.slice(1, -1);
     const isOrigin = name.length > 16 && Number(name.slice(17)) < SHARE_NAMES_FROM;
-    (name === ORDER || name === BALANCE ? register : isOrigin ? origins : shares).set(name, { counter: Number(counter), sum: number });
+    (BASE_SHARES.includes(name) ? register : isOrigin ? origins : shares).set(name, { counter: Number(counter), sum: number });
   }
   if (register.size + origins.size === 0) return { shares, base: undefined, origins };
   const { counter: generation = 1, sum: order = ZERO } = register.get(ORDER) ?? {};

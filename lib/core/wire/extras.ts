@@ -21,6 +21,8 @@ export interface Extras {
   readonly time?: ToldTime | undefined;
   /** Of a ping: the sender can read messages up to this number (message.ts). Without it: those of the first release, up to 7. */
   readonly reads?: number | undefined;
+  /** Of a pong: the sender accepts counters as deltas in pushes (policy/counter-delta.ts). */
+  readonly takesDeltas?: boolean | undefined;
   /** Of a ping: which cluster the sender belongs to. */
   readonly cluster?: ToldCluster | undefined;
   /** Of a ping: whom the sender takes for members of it. */
@@ -49,6 +51,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   hasJustMet: { number: 4, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   time: { number: 8, write: writeTime, read: readTime },
   reads: { number: 16, write: (writer, reads) => writer.uint8(reads), read: (reader) => reader.uint8() },
+  takesDeltas: { number: 17, write: (writer, takes) => writer.uint8(takes ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

@@ -84,7 +84,7 @@ test("the context of a batch does not grow with later writes, and is a lower bou
   const queue = new PushQueue(100);
   for (let n = 1; n <= 100; n++) store.merge({ key: "x", record: new Uint8Array(), gone: dots("bbbbbbbb", 2 * n) }, store.context, NOW);
   put(store, queue, "k", "1");
-  const push = queue.next(store, createExchanges(), 0)!;
+  const push = queue.next(store, createExchanges(), 0, { recent: ["bbbbbbbb"] })!;
   t.is(push.context.exceptionCount, 16);
   t.true(store.context.covers(push.context));
   const plain = (await openTestStore("b")).store;
@@ -102,7 +102,7 @@ test("one batch is under way at a time; the next goes when it was answered or gi
   t.is(queue.next(store, exchanges, 5)?.exchange, 1);
   put(store, queue, "l", "1");
   t.is(queue.next(store, exchanges, 6), undefined);
-  t.deepEqual(queue.inFlight, { exchange: 1, movedMs: 5, tickets: [] });
+  t.deepEqual(queue.inFlight, { exchange: 1, movedMs: 5, tickets: [], retry: new Map() });
   t.is(queue.finish(9), undefined, "a late answer to something else");
   t.is(queue.next(store, exchanges, 6), undefined);
   t.is(queue.finish(1)?.exchange, 1);
