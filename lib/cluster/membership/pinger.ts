@@ -315,7 +315,15 @@ export class Pinger {
 
   #message(kind: Ping["kind"], exchange: number, summary: Summary): Ping {
     const { name, address, instance, id } = this.#self;
-    return { kind, exchange, name, address, instance, summary, extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true }) } };
+    return {
+      kind,
+      exchange,
+      name,
+      address,
+      instance,
+      summary,
+      extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true }) },
+    };
   }
 
   /** Returns true if this node should repair from the peer. A peer that holds other keys is not compared. */

@@ -133,7 +133,10 @@ export class Pusher {
       for (const queue of isUp ? this.#lanesOf(address) : NO_LANES) {
         const dueMs = queue.dueMs(this.#options.pushEveryMs) ?? Infinity;
         if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
-        const push = dueMs > now.monotonicMs ? undefined : queue.next(this.#store, this.#nextExchange, now.monotonicMs, { recordOf, recent: this.#recent, takesDeltas });
+        const push =
+          dueMs > now.monotonicMs
+            ? undefined
+            : queue.next(this.#store, this.#nextExchange, now.monotonicMs, { recordOf, recent: this.#recent, takesDeltas });
         if (push !== undefined) outputs.push({ type: "send", to: address, message: push });
       }
     }

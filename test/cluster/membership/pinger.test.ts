@@ -115,7 +115,7 @@ test("a ping says who we are and what we hold; a ping is answered by the same", 
         address: "a",
         instance: instanceOf("a"),
         summary: MINE,
-        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE },
+        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, takesDeltas: true },
       },
     },
   ]);
