@@ -1,6 +1,7 @@
 /** The session of README.md, the programs of the look-up pages and the table of flags, held by machine. The lessons have files of their own (examples/). */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
+import { takenBy } from "./released/flags.ts";
 import { transform } from "esbuild";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
@@ -59,11 +60,10 @@ test.serial("cmd/README.md: every flag of serve and up is in the table, with its
   const clone = await cloneFor(t, { compiles: false });
   const page = readText("cmd/README.md");
   for (const command of ["serve", "up"]) {
-    const help = (await clone.run(`node --import=tsx cmd/main.ts ${command} --help`)).join(" ").replace(/\s+/g, " ");
-    const flags = [...help.matchAll(/ --([\w-]+)(?:=\S+)? [A-Z].*?(?= --[\w-]+(?:=\S+)? [A-Z]|$)/g)].filter(([, name]) => name !== "help");
+    const help = await clone.run(`node --import=tsx cmd/main.ts ${command} --help`);
+    const flags = Object.entries(takenBy(help.join("\n")).flags);
     t.true(flags.length >= 6, `${command}: ${flags.length} flags`);
-    for (const [text, name = ""] of flags) {
-      const value = / Default: (\S+)\. /.exec(`${text} `)?.[1] ?? "";
+    for (const [name, { default: value = "" }] of flags) {
       const row = page.split("\n").find((line) => isRowOf(line, name, command, value));
       t.truthy(row, `${command} --${name}, default ${value || "none"}`);
     }

@@ -1,16 +1,13 @@
-/**
- * One command: its flags, its help and what it does, over citty, which parses what arguments.ts has put in order.
- *
- * A command answers with its exit code and ends the process never: only cmd/main.ts does.
- */
-import { defineCommand, runCommand, type ArgsDef } from "citty";
+/** Defines a command on top of citty. A command returns its exit code; only cmd/main.ts ends the process. */
+import { parseArgs, type ArgDef, type ArgsDef } from "citty";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
-import { environmentName, flagNames, normalise, type ArgumentRules, type Environment } from "./arguments.ts";
-import { Failure } from "./exit.ts";
-import { renderHelp, type HelpText } from "./help.ts";
+import { checkFlags, checkValue, exampleOf, flagNames, HELP_FLAG, type ArgumentRules, type Checked } from "./arguments.ts";
+import { environmentName, readVariable, type Environment } from "./environment.ts";
+import { Failure, usageFailure } from "./exit.ts";
+import { renderHelp, type Example } from "./help.ts";
 import type { Output } from "./terminal.ts";
 
-/** What a command may touch of the process. */
+/** The parts of the process that a command may use. */
 export interface Terminal {
   readonly stdin: AsyncIterable<Uint8Array> & { readonly isTTY?: boolean; readonly fd?: number };
   readonly stdout: Output;
@@ -20,7 +17,7 @@ export interface Terminal {
   readonly exit: (exitCode: number) => void;
 }
 
-/** The values of the flags and of what stands without a flag. */
+/** The values of a command's flags and positionals. */
 export type Values<T extends ArgsDef> = {
   readonly [K in keyof T]: T[K] extends { readonly type: "boolean" }
     ? boolean
@@ -29,65 +26,107 @@ export type Values<T extends ArgsDef> = {
       : string | undefined;
 };
 
-export interface CommandOptions<T extends ArgsDef> extends ArgumentRules, Omit<HelpText, "args"> {
+export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
+  readonly name: string;
+  readonly summary: string;
+  /** Paragraphs for the help. */
+  readonly details?: readonly string[] | undefined;
+  readonly examples: readonly Example[];
   readonly args: T;
+  /** Pairs of flags that exclude each other. */
+  readonly conflicts?: readonly (readonly [string, string])[] | undefined;
+  /** Required flags that may be left out when one of the listed flags is given. */
+  readonly unless?: Readonly<Record<string, readonly string[]>> | undefined;
+  /** Values for flags from other variables, used when neither the flag nor its own variable is set. */
+  readonly otherVariables?: ((env: Environment) => Readonly<Record<string, string | undefined>>) | undefined;
+  /** Flags that are never read from a variable, because one meant for another command could make this one delete data. */
+  readonly typed?: readonly string[] | undefined;
   run(values: Values<T>, terminal: Terminal): Promise<number>;
 }
 
 export interface Command {
   readonly flags: readonly string[];
-  /** Takes what follows the command's name; resolves with the exit code. */
+  /** `argv`: what follows the command's name. Resolves with the exit code. */
   run(argv: readonly string[], terminal: Terminal): Promise<number>;
 }
 
 export function createCommand<const T extends ArgsDef>(options: CommandOptions<T>): Command {
+  const { name, summary, details = [], examples, args } = options;
+  const flags = flagNames(args);
   return {
-    flags: flagNames(options.args),
+    flags,
     async run(argv, terminal) {
-      const { help, argv: rawArgs, fromEnvironment } = normalise(argv, options, terminal.env);
-      if (help) {
-        terminal.stdout.write(renderHelp(options, terminal.stdout));
+      if (argv.slice(0, argv.includes("--") ? argv.indexOf("--") : undefined).some((word) => HELP_FLAG.test(word))) {
+        const flag = flags.find((one) => options.typed?.includes(one) !== true) ?? "node";
+        const variables = `Flags can also be set by variables (--${flag} by ${environmentName(flag)}). A typed flag wins.`;
+        const command = { meta: { name: `concord ${name}`, description: summary }, args };
+        terminal.stdout.write(await renderHelp(command, [...details, variables], examples, terminal.stdout));
         return 0;
       }
-      let exitCode = 0;
-      const command = defineCommand({
-        args: options.args,
-        run: async ({ args }) => {
-          const values = valuesOf(options.args, args);
-          const note = noteOnToken(values);
-          if (note !== undefined) terminal.stderr.write(`concord ${options.name}: ${note}\n`);
-          exitCode = await options.run(values, terminal);
-        },
-      });
+      const { values, fromEnvironment } = parse(argv, options, terminal.env);
+      const warning = plainTokenWarning(values);
+      if (warning !== undefined) terminal.stderr.write(`concord ${name}: ${warning}\n`);
       try {
-        await runCommand(command, { rawArgs: [...rawArgs] });
+        return await options.run(values, terminal);
       } catch (error) {
-        throw naming(error, fromEnvironment);
+        // A message starts with the flag that is wrong. If a variable set that flag, name the variable.
+        const flag = error instanceof Failure ? /^--([\w-]+)/.exec(error.message)?.[1] : undefined;
+        if (!(error instanceof Failure) || flag === undefined || !fromEnvironment.has(flag)) throw error;
+        throw new Failure(error.exitCode, error.message.replace(`--${flag}`, environmentName(flag)), error);
       }
-      return exitCode;
     },
   };
 }
 
-/** Of every command that asks a node: a token that others may read on its way is worth a word. */
-function noteOnToken({ node, "token-file": tokenFile }: Readonly<Record<string, unknown>>): string | undefined {
+/** Variables reach citty as the flags' defaults, so a typed flag wins. */
+function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptions<T>, env: Environment) {
+  const { args, conflicts = [], unless = {} } = options;
+  const checked = checkFlags(argv, options);
+  const { typed } = checked;
+  const others = options.otherVariables?.(env) ?? {};
+  const fromEnvironment = new Map<string, string | boolean>();
+  const isOn = (flag: string, given: ReadonlyMap<string, unknown>): boolean => given.has(flag) && String(given.get(flag)) !== "false";
+  for (const flag of flagNames(args)) {
+    const value = readVariable(env, environmentName(flag)) ?? others[flag];
+    const isOverruled = typed.has(flag) || conflicts.some((pair) => pair.includes(flag) && pair.some((one) => isOn(one, typed)));
+    if (value === undefined || isOverruled || options.typed?.includes(flag) === true) continue;
+    fromEnvironment.set(flag, checkValue(environmentName(flag), args[flag]!, value));
+  }
+  const given = new Map([...typed, ...fromEnvironment]);
+  const conflict = conflicts.find((pair) => pair.every((flag) => isOn(flag, given)));
+  if (conflict !== undefined) throw usageFailure(`--${conflict[0]} and --${conflict[1]} exclude each other: leave one out`);
+  const definitions = Object.entries(args).map(([name, arg]) => {
+    const isWaived = unless[name]?.some((other) => given.has(other)) === true;
+    return [name, { ...arg, default: fromEnvironment.get(name) ?? (isWaived ? "" : arg.default) } as ArgDef] as const;
+  });
+  const parsed = parseOrExplain(checked, Object.fromEntries(definitions));
+  // citty leaves a missing boolean undefined.
+  const values = definitions.map(([name, { type }]) => [name, type === "boolean" ? parsed[name] === true : parsed[name]]);
+  return { values: Object.fromEntries(values) as Values<T>, fromEnvironment };
+}
+
+function parseOrExplain({ rawArgs, typed }: Checked, args: ArgsDef): Readonly<Record<string, unknown>> {
+  let parsed;
+  try {
+    parsed = parseArgs(rawArgs, args);
+  } catch (error) {
+    const missing = /^Missing required.*: (.+)$/.exec((error as Error).message)?.[1];
+    if (missing?.startsWith("--") !== true) throw missing === undefined ? error : usageFailure(`the ${missing} is missing`);
+    // citty stops at the first missing flag.
+    const flags = flagNames(args).filter((flag) => args[flag]!.required === true && args[flag]!.default === undefined && !typed.has(flag));
+    const examples = flags.map((flag) => exampleOf(flag, args[flag]!)).join(" ");
+    throw usageFailure(`--${flags.join(" and --")} ${flags.length === 1 ? "is" : "are"} missing: add ${examples}`);
+  }
+  const expected = Object.keys(args).length - flagNames(args).length;
+  if (parsed._.length <= expected) return parsed;
+  const advice = expected === 0 ? "this command takes only flags" : "put quotes around what holds spaces";
+  throw usageFailure(`unexpected argument ${JSON.stringify(parsed._[expected])}: ${advice}`);
+}
+
+function plainTokenWarning({ node, "token-file": tokenFile }: Readonly<Record<string, unknown>>): string | undefined {
   if (typeof node !== "string" || typeof tokenFile !== "string") return undefined;
   const urls = node.split(",").flatMap((one) => (URL.canParse(one) ? [new URL(one)] : []));
   const open = urls.find(({ protocol, hostname }) => protocol === "http:" && !isLoopback(hostname.replace(/^\[(.*)\]$/, "$1")));
   if (open === undefined) return undefined;
   return `the token goes to ${open.hostname} unencrypted, and can be read on the way; nodes with --tls-cert are asked at https://`;
-}
-
-/** Messages begin with the flag that is wrong. When its value came from the environment, that is where to mend it. */
-function naming(error: unknown, fromEnvironment: ReadonlySet<string>): unknown {
-  if (!(error instanceof Failure)) return error;
-  const [typed, flag = ""] = /^--([\w-]+)/.exec(error.message) ?? [];
-  if (typed === undefined || !fromEnvironment.has(flag)) return error;
-  return new Failure(error.exitCode, error.message.replace(typed, environmentName(flag)), error);
-}
-
-/** citty's types promise a value for every flag, and leave a missing boolean undefined. */
-function valuesOf<T extends ArgsDef>(definitions: T, parsed: Readonly<Record<string, unknown>>): Values<T> {
-  const entries = Object.entries(definitions).map(([name, { type }]) => [name, type === "boolean" ? parsed[name] === true : parsed[name]]);
-  return Object.fromEntries(entries) as Values<T>;
 }

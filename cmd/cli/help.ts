@@ -1,83 +1,46 @@
-/**
- * Help as a page of plain text: what it is for, how to call it, each flag in a sentence, and examples that work as they stand.
- */
-import type { ArgDef, ArgsDef } from "citty";
-import { environmentName, flagNames, positionalNames } from "./arguments.ts";
+/** Help pages: citty's usage text, wrapped to the terminal's width and followed by explanations and examples. */
+import { stripVTControlCharacters } from "node:util";
+import { renderUsage, type CommandDef } from "citty";
 import { createPaint, wrap, type Output } from "./terminal.ts";
 
-export interface HelpText {
-  readonly name: string;
-  /** A line. */
-  readonly summary: string;
-  /** Paragraphs between the usage and the flags. */
-  readonly details?: readonly string[] | undefined;
-  readonly args: ArgsDef;
-  /** What to type, and what it does. */
-  readonly examples: readonly (readonly [line: string, what: string])[];
-}
+export type Example = readonly [commandLine: string, description: string];
 
-/** Lines longer than this are hard to read, however wide the window. */
-const WIDTH_MAX = 100;
-const WIDTH_MIN = 40;
-/** Without a terminal, or when it does not know its size and says 0. */
-const WIDTH_UNKNOWN = 90;
-
+/** 100 columns at most, because longer lines are hard to read. A terminal that does not know its size reports 0. */
 export function widthOf(output: Output): number {
-  return Math.max(WIDTH_MIN, Math.min(WIDTH_MAX, output.columns || WIDTH_UNKNOWN));
+  return Math.max(40, Math.min(100, output.columns || 90));
 }
 
-export function renderHelp(help: HelpText, output: Output): string {
-  const paint = createPaint(output);
-  const width = widthOf(output);
-  const title = (text: string): string => paint("bold", text);
-  const lines = [`${paint("cyan", `concord ${help.name}`)}: ${help.summary}`, "", title("Usage"), `  ${usageOf(help)}`];
-  for (const paragraph of help.details ?? []) lines.push("", ...wrap(paragraph, width));
-  lines.push("", title("Flags"), ...definitions(flagRows(help.args), width));
-  const example = flagNames(help.args)[0] ?? "node";
-  lines.push(
-    "",
-    ...wrap(`Each flag can also come from the environment (--${example} as ${environmentName(example)}); what is typed wins.`, width),
-  );
-  lines.push("", title("Examples"));
-  for (const [line, what] of help.examples) {
-    lines.push(...wrap(what, width - "  # ".length).map((part) => `  ${paint("gray", `# ${part}`)}`), `  ${line}`);
-  }
-  return `${lines.join("\n")}\n`;
+export async function renderHelp(
+  command: CommandDef,
+  notes: readonly string[],
+  examples: readonly Example[],
+  output: Output,
+): Promise<string> {
+  const [paint, width] = [createPaint(output), widthOf(output)];
+  // citty colours its output even in a pipe, prints empty defaults, and lists every command in the usage line.
+  const usage = stripVTControlCharacters(await renderUsage(command))
+    .replaceAll(" (Default: )", "")
+    .replace(/^(USAGE \S+) \w+\|.*/m, "$1 <command> [OPTIONS]");
+  const blocks = [...usage.trim().split("\n\n"), ...notes, "EXAMPLES"].map((block) => {
+    if (/^[A-Z]+$/.test(block)) return [paint("bold", block)];
+    const rows = Array.from(block.matchAll(/^ +(\S.*?) {4}(.*)$/gm), ([, name, text]) => [name!, text!.trim()] as const);
+    return rows.length > 0 ? definitions(rows, width) : wrap(block.trim(), width);
+  });
+  const comment = (text: string): string[] => wrap(text, width - 4).map((line) => `  ${paint("gray", `# ${line}`)}`);
+  blocks.push(examples.flatMap(([commandLine, description]) => [...comment(description), `  ${commandLine}`]));
+  return `${blocks.map((lines) => lines.join("\n")).join("\n\n")}\n`;
 }
 
-/** A longer name stands on a line of its own. */
+/** A longer name gets a line of its own. */
 const NAME_WIDTH_MAX = 30;
 
-/** Two columns: a name, and what it is, broken over as many lines as it takes. */
-export function definitions(rows: readonly (readonly [name: string, what: string])[], width: number): string[] {
+/** Two columns: a name and its wrapped description. */
+export function definitions(rows: readonly (readonly [name: string, description: string])[], width: number): string[] {
   const nameWidth = Math.max(...rows.map(([name]) => (name.length > NAME_WIDTH_MAX ? 0 : name.length)));
   const indent = nameWidth + 4;
-  return rows.flatMap(([name, what]) => {
-    const lines = wrap(what, Math.max(30, width - indent));
+  return rows.flatMap(([name, description]) => {
+    const lines = wrap(description, Math.max(30, width - indent));
     const [first = "", ...others] = name.length > NAME_WIDTH_MAX ? ["", ...lines] : lines;
     return [`  ${name.padEnd(nameWidth)}  ${first}`.trimEnd(), ...others.map((line) => " ".repeat(indent) + line)];
   });
-}
-
-function usageOf({ name, args }: HelpText): string {
-  const required = flagNames(args).filter((flag) => args[flag]?.required === true);
-  const flags = required.map((flag) => `--${flag}=${args[flag]?.valueHint ?? "VALUE"}`);
-  const positionals = positionalNames(args).map((positional) =>
-    args[positional]?.required === false ? `[${positional.toUpperCase()}]` : positional.toUpperCase(),
-  );
-  return ["concord", name, ...positionals, ...flags, "[flags]"].join(" ");
-}
-
-function flagRows(args: ArgsDef): (readonly [string, string])[] {
-  const rows = flagNames(args).map((name) => [spellingOf(name, args[name] ?? {}), sentenceOf(args[name] ?? {})] as const);
-  return [...rows, ["--help", "Shows this."]];
-}
-
-function spellingOf(name: string, definition: ArgDef): string {
-  return definition.type === "boolean" ? `--${name}` : `--${name}=${definition.valueHint ?? "VALUE"}`;
-}
-
-function sentenceOf({ description = "", default: value, required }: ArgDef): string {
-  if (required === true) return `${description} Required.`;
-  return value === undefined || value === "" || typeof value === "boolean" ? description : `${description} Default: ${value}.`;
 }

@@ -3,7 +3,7 @@
  * node here as well. Flags, and variables that begin with CONCORD_, win.
  */
 import { dirname, join } from "node:path";
-import type { Environment } from "./arguments.ts";
+import type { Environment } from "./environment.ts";
 
 type Flags = Readonly<Record<string, string | undefined>>;
 

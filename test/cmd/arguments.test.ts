@@ -1,10 +1,17 @@
+/** From a command line and the environment to the values that a command receives. */
 import { homedir } from "node:os";
 import test from "ava";
-import { environmentName, linesOfStrangers, normalise, type ArgumentRules } from "../../cmd/cli/arguments.ts";
-import { Failure } from "../../cmd/cli/exit.ts";
+import type { ArgsDef } from "citty";
+import { createCommand, type CommandOptions } from "../../cmd/cli/command.ts";
+import { unknownVariables } from "../../cmd/cli/environment.ts";
+import { usageFailure } from "../../cmd/cli/exit.ts";
 import { editDistance, suggest } from "../../cmd/cli/suggest.ts";
+import { runCommand } from "./terminal.ts";
 
-const rules: ArgumentRules = {
+type Rules = Pick<CommandOptions<ArgsDef>, "args"> & Partial<CommandOptions<ArgsDef>>;
+type Env = Readonly<Record<string, string>>;
+
+const serve: Rules = {
   args: {
     port: { type: "string", valueHint: "8001", required: true },
     peers: { type: "string", valueHint: "URL" },
@@ -17,31 +24,46 @@ const rules: ArgumentRules = {
   lists: ["peers"],
 };
 
-const put: ArgumentRules = {
+const put: Rules = {
   args: { key: { type: "positional", required: true }, value: { type: "positional", required: false }, json: { type: "boolean" } },
 };
 
-const accepted: readonly (readonly [argv: string, normalised: string])[] = [
-  ["--port=8001", "--port=8001 --"],
-  ["--port 8001", "--port=8001 --"],
-  ["-port=8001", "--port=8001 --"],
-  ["-port 8001 -memory", "--port=8001 --memory=true --"],
-  ["--port=1 --peers=", "--port=1 --peers= --"],
-  ["--port=1 --peers=a --peers=b,c", "--port=1 --peers=a,b,c --"],
-  ["--port=1 --data=a=b", "--port=1 --data=a=b --"],
-  ["--memory --port=1 file", "--memory=true --port=1 -- file"],
-  ["--memory=false --port=1 --data=d", "--memory=false --port=1 --data=d --"],
-  ["--no-memory --port=1", "--memory=false --port=1 --"],
-  ["--port=1 -- --memory", "--port=1 -- --memory"],
-];
-
-for (const [argv, normalised] of accepted) {
-  test(`accepted: ${argv}`, (t) => {
-    t.is(normalise(argv.split(" "), rules, {}).argv.join(" "), normalised);
+/** Runs a command that prints the values it receives, without those that are unset or false. Returns that, or the failure. */
+async function run(line: string, env: Env = {}, rules = serve): Promise<string> {
+  const command = createCommand({
+    name: "demo",
+    summary: "prints its values",
+    examples: [["concord demo --port=1", "an example"]],
+    async run(values, { stdout }) {
+      const set = Object.entries<unknown>(values).filter(([, value]) => value !== undefined && value !== false);
+      stdout.write(set.map(([name, value]) => `${name}=${String(value)}`).join(" "));
+      return 0;
+    },
+    ...rules,
   });
+  const { exitCode, stdout, failure } = await runCommand(command, line === "" ? [] : line.split(" "), { env });
+  return exitCode === 0 ? stdout : `${exitCode}: ${failure}`;
 }
 
-const refused: readonly (readonly [argv: string, message: RegExp])[] = [
+const accepted: readonly (readonly [line: string, values: string])[] = [
+  ["--port=8001", "port=8001"],
+  ["--port 8001", "port=8001"],
+  ["-port=8001", "port=8001"],
+  ["-port 8001 -memory", "port=8001 memory=true"],
+  ["--port=1 --peers=", "port=1 peers="],
+  ["--port=1 --peers=a --peers b,c", "port=1 peers=a,b,c"],
+  ["--port=1 --data=a=b", "port=1 data=a=b"],
+  ["--port -1 --peers --no-thing", "port=-1 peers=--no-thing"],
+  ["--memory file --port=1", "port=1 memory=true file=file"],
+  ["--memory=off --port=1 --data=d", "port=1 data=d"],
+  ["--no-memory --port=1", "port=1"],
+  ["--port=1 -- --no-memory", "port=1 file=--no-memory"],
+  ["--port=1 -- --help", "port=1 file=--help"],
+];
+
+for (const [line, values] of accepted) test(`accepted: ${line}`, async (t) => t.is(await run(line), values));
+
+const refused: readonly (readonly [line: string, message: RegExp])[] = [
   ["", /^--port is missing: add --port=8001$/],
   ["--port", /^--port needs a value, such as --port=8001$/],
   ["--port --memory", /^--port needs a value/],
@@ -60,57 +82,69 @@ const refused: readonly (readonly [argv: string, message: RegExp])[] = [
   ["--port=1 a b", /^unexpected argument "b"/],
 ];
 
-for (const [argv, message] of refused) {
-  test(`refused: ${argv}`, (t) => {
-    const error = t.throws(() => normalise(argv === "" ? [] : argv.split(" "), rules, {}), { instanceOf: Failure, message });
-    t.is(error?.exitCode, 2);
+for (const [line, message] of refused) {
+  test(`refused: ${line}`, async (t) => {
+    const result = await run(line);
+    t.is(result.slice(0, 3), "2: ");
+    t.regex(result.slice(3), message);
   });
 }
 
-test("a key and a value: negative numbers are values, a dash is standard input, a missing key is said", (t) => {
-  t.deepEqual(normalise(["temperature", "-5.5"], put, {}).argv, ["--", "temperature", "-5.5"]);
-  t.deepEqual(normalise(["k", "-"], put, {}).argv, ["--", "k", "-"]);
-  t.deepEqual(normalise(["--json", "--", "-k", "--v"], put, {}).argv, ["--json=true", "--", "-k", "--v"]);
-  t.throws(() => normalise([], put, {}), { message: "the KEY is missing" });
-  t.throws(() => normalise(["k", "big", "world"], put, {}), {
-    message: 'unexpected argument "world": put quotes around what holds spaces',
-  });
+test("positionals: a negative number is a value, a dash is standard input, a missing one is named", async (t) => {
+  t.is(await run("temperature -5.5", {}, put), "key=temperature value=-5.5");
+  t.is(await run("k -", {}, put), "key=k value=-");
+  t.is(await run("--json -- -k --v", {}, put), "key=-k value=--v json=true");
+  t.is(await run("", {}, put), "2: the KEY is missing");
+  t.is(await run("k big world", {}, put), '2: unexpected argument "world": put quotes around what holds spaces');
 });
 
-test("help is found before anything is judged", (t) => {
-  for (const flag of ["--help", "-h", "-help"]) t.true(normalise([flag, "--prot=1"], rules, {}).help);
-  t.true(normalise(["--port=1", "--help"], rules, {}).help);
+test("a default gives way to a variable, and a variable to a typed flag", async (t) => {
+  const rules: Rules = { args: { "max-size": { type: "string", default: "1" }, "dry-run": { type: "boolean", default: true } } };
+  const env = { CONCORD_MAX_SIZE: "2", CONCORD_DRY_RUN: "no" };
+  t.is(await run("", {}, rules), "max-size=1 dry-run=true");
+  t.is(await run("--no-dry-run", {}, rules), "max-size=1");
+  t.is(await run("", env, rules), "max-size=2");
+  t.is(await run("--max-size=1 --dry-run", env, rules), "max-size=1 dry-run=true");
 });
 
-test("a variable may have kept its quotes or the end of a Windows line; a ~ leads home in paths alone; a path has no control characters", (t) => {
-  const from = (argv: readonly string[], env: Readonly<Record<string, string>> = {}): string => normalise(argv, rules, env).argv.join(" ");
-  t.is(from([], { CONCORD_PORT: "8001\r", CONCORD_DATA: '"/data"' }), "--port=8001 --data=/data --");
-  t.is(from(["--port=1", "--data=~/x"]), `--port=1 --data=${homedir()}/x --`);
-  t.is(from(["--port=1", "--peers=~/x", "--data=a~"]), "--port=1 --peers=~/x --data=a~ --");
-  t.throws(() => from(["--port=1", "--data=x\r"]), { message: '--data="x\\r" holds a control character, which no path needs' });
-  t.true(normalise(["--help=x"], rules, {}).help);
+test("help is shown before anything is checked", async (t) => {
+  for (const line of ["--help --prot=1", "-h", "--port=1 -help", "--help=x"])
+    t.regex(await run(line), /^USAGE concord demo \[OPTIONS\] --port=<8001> \[FILE\]$[^]*CONCORD_PORT[^]*# an example\n {2}concord demo/m);
 });
 
-test("variables that belong to no flag are named, those of Kubernetes are passed over", (t) => {
-  const env = { CONCORD_PINGFRQ: "3", CONCORD_ZZ: "1", CONCORD_DATA: "d", CONCORD_SERVICE_HOST: "10.0.0.1", HOME: "/" };
-  t.deepEqual(linesOfStrangers({ ...env, CONCORD_PORT_8001_TCP: "tcp://10.0.0.1:8001" }, ["port", "pingfreq", "data"]), [
-    "the variable CONCORD_PINGFRQ belongs to no flag and is left out; did you mean CONCORD_PINGFREQ?",
-    "the variable CONCORD_ZZ belongs to no flag and is left out",
-  ]);
-  t.throws(() => normalise([], rules, { CONCORD_PORT: "tcp://10.0.0.1:8001" }), { message: /^--port is missing/ });
+test("quotes and a Windows line end are removed from a variable; ~ is expanded in paths only; a path has no control characters", async (t) => {
+  t.is(await run("", { CONCORD_PORT: "8001\r", CONCORD_DATA: '"/data"' }), "port=8001 data=/data");
+  t.is(await run("--port=1 --data=~/x"), `port=1 data=${homedir()}/x`);
+  t.is(await run("--port=1", { CONCORD_DATA: "~" }), `port=1 data=${homedir()}`);
+  t.is(await run("--port=1 --peers=~/x --data=a~"), "port=1 peers=~/x data=a~");
+  t.is(await run("--port=1 --data=x\r"), '2: --data="x\\r" holds a control character, which no path needs');
 });
 
-test("the environment fills what was not typed, and is checked alike", (t) => {
-  t.is(environmentName("ping-freq"), "CONCORD_PING_FREQ");
-  const from = (argv: string[], env: Record<string, string>): string => normalise(argv, rules, env).argv.join(" ");
-  t.is(from([], { CONCORD_PORT: "1", CONCORD_PEERS: "" }), "--port=1 --peers= --");
-  t.is(from(["--port=2"], { CONCORD_PORT: "1" }), "--port=2 --");
-  t.is(from(["--port=2"], { CONCORD_MEMORY: "1" }), "--port=2 --memory=true --");
-  t.is(from(["--port=2", "--memory"], { CONCORD_DATA: "d" }), "--port=2 --memory=true --", "what is typed beats what it excludes");
-  t.is(from(["--port=2", "--data=d"], { CONCORD_MEMORY: "yes" }), "--port=2 --data=d --");
-  t.deepEqual(normalise(["--port=2"], { ...rules, typed: ["data"] }, { CONCORD_DATA: "d" }).argv, ["--port=2", "--"]);
-  t.throws(() => from(["--port=2"], { CONCORD_MEMORY: "perhaps" }), { message: /^CONCORD_MEMORY is either true or false/ });
-  t.throws(() => from(["--port=2"], { CONCORD_MEMORY: "1", CONCORD_DATA: "d" }), { message: /exclude each other/ });
+test("variables that belong to no flag are found, and those of Kubernetes are ignored", async (t) => {
+  const kubernetes = {
+    CONCORD_SERVICE_HOST: "10.0.0.1",
+    CONCORD_PORT_8001_TCP: "tcp://10.0.0.1:8001",
+    CONCORD_PORT: "tcp://10.0.0.1:8001",
+  };
+  const env = { CONCORD_PINGFRQ: "3", CONCORD_ZZ: "1", CONCORD_DATA: "d", HOME: "/", ...kubernetes };
+  t.deepEqual(unknownVariables(env, ["pingfreq", "data"]), ["CONCORD_PINGFRQ", "CONCORD_ZZ"]);
+  t.regex(await run("", kubernetes), /--port is missing/);
+});
+
+test("variables fill in what was not typed, and are checked like flags", async (t) => {
+  t.is(await run("", { CONCORD_PORT: "1", CONCORD_PEERS: "" }), "port=1 peers=");
+  t.is(await run("--port=2", { CONCORD_PORT: "1", CONCORD_MEMORY: "1" }), "port=2 memory=true");
+  t.is(await run("--port=2 --memory", { CONCORD_DATA: "d" }), "port=2 memory=true", "a typed flag overrules the one that it excludes");
+  t.is(await run("--port=2 --data=d", { CONCORD_MEMORY: "yes" }), "port=2 data=d");
+  t.is(await run("--port=2", { CONCORD_DATA: "d" }, { ...serve, typed: ["data"] }), "port=2");
+  t.regex(await run("--port=2", { CONCORD_MEMORY: "perhaps" }), /^2: CONCORD_MEMORY is either true or false/);
+  t.regex(await run("--port=2", { CONCORD_MEMORY: "1", CONCORD_DATA: "d" }), /exclude each other/);
+});
+
+test("a command's complaint about a flag names the variable that set it", async (t) => {
+  const rules: Rules = { ...serve, run: () => Promise.reject(usageFailure("--port is not a number")) };
+  t.is(await run("", { CONCORD_PORT: "x" }, rules), "2: CONCORD_PORT is not a number");
+  t.is(await run("--port=x", { CONCORD_PORT: "1" }, rules), "2: --port is not a number");
 });
 
 test("suggestions: near names, none for far ones", (t) => {
@@ -132,13 +166,14 @@ test("edit distance: one for each insertion, deletion, replacement and swap", (t
   t.is(editDistance("kitten", "sitting"), 3);
 });
 
-test("a required flag is not missed when another one stands in for it, typed or in the environment", (t) => {
-  const serve: ArgumentRules = {
-    args: { peers: { type: "string", valueHint: "URL", required: true }, mqtt: { type: "string", valueHint: "mqtt://localhost" } },
+test("all missing flags are named, except one that another flag or variable stands in for", async (t) => {
+  const rules: Rules = {
+    args: { port: serve.args["port"]!, peers: { type: "string", valueHint: "URL", required: true }, mqtt: { type: "string" } },
     unless: { peers: ["mqtt"] },
   };
-  t.throws(() => normalise([], serve, {}), { message: "--peers is missing: add --peers=URL" });
-  t.deepEqual(normalise(["--mqtt=embedded"], serve, {}).argv, ["--mqtt=embedded", "--peers=", "--"]);
-  t.deepEqual(normalise([], serve, { CONCORD_MQTT: "embedded" }).argv, ["--mqtt=embedded", "--peers=", "--"]);
-  t.deepEqual(normalise(["--mqtt=embedded", "--peers=a"], serve, {}).argv, ["--mqtt=embedded", "--peers=a", "--"]);
+  t.is(await run("", {}, rules), "2: --port and --peers are missing: add --port=8001 --peers=URL");
+  t.is(await run("--port=1", {}, rules), "2: --peers is missing: add --peers=URL");
+  t.is(await run("--port=1 --mqtt=embedded", {}, rules), "port=1 peers= mqtt=embedded");
+  t.is(await run("--port=1", { CONCORD_MQTT: "embedded" }, rules), "port=1 peers= mqtt=embedded");
+  t.is(await run("--port=1 --mqtt=embedded --peers=a", {}, rules), "port=1 peers=a mqtt=embedded");
 });

@@ -141,8 +141,8 @@ test("help is printed, with examples, and names the environment", async (t) => {
   for (const [name, command] of Object.entries(commands)) {
     const { exitCode, stdout } = await runCommand(command, ["--help"]);
     t.is(exitCode, 0);
-    t.regex(stdout, new RegExp(`^concord ${name}: `));
-    t.regex(stdout, /\nExamples\n {2}# .+\n {2}concord /);
+    t.regex(stdout, new RegExp(`^USAGE concord ${name} `, "m"));
+    t.regex(stdout, /\nEXAMPLES\n\n {2}# .+\n {2}concord /);
     t.regex(stdout, /CONCORD_/);
     t.false(stdout.split("\n").some((line) => line.length > 100));
   }

@@ -38,16 +38,24 @@ test("--version, --help: on standard output, plain, exit code 0", async (t) => {
 test("a misspelt variable is named at the start, one of another command is not", async (t) => {
   const { stderr } = await shell(`${concord} keygen /nowhere/key`, { CONCORD_TOKNS: "1", CONCORD_PINGFREQ: "3" });
   t.deepEqual(stderr.trimEnd().split("\n"), [
-    "concord keygen: the variable CONCORD_TOKNS belongs to no flag and is left out; did you mean CONCORD_TOKENS?",
+    "concord keygen: the variable CONCORD_TOKNS belongs to no flag and is ignored; did you mean CONCORD_TOKENS?",
     "concord keygen: /nowhere/key cannot be written: ENOENT",
   ]);
+});
+
+test("a command loads no other command, and the list of commands loads none", async (t) => {
+  const loaded = async (argv: string): Promise<string[]> => {
+    const { stderr } = await shell(`${concord} ${argv}`, { NODE_DEBUG: "esm", CONCORD_PINGFREQ: "3" });
+    return [...new Set(Array.from(stderr.matchAll(/Storing file:\S*\/cmd\/commands\/([\w/-]+)/g), ([, name]) => name!))];
+  };
+  t.deepEqual(await Promise.all([loaded("keygen --help"), loaded("--help")]), [["keygen"], []]);
 });
 
 test("no command: the help, on standard error, exit code 2", async (t) => {
   const { code, stdout, stderr } = await shell(concord);
   t.is(code, 2);
   t.is(stdout, "");
-  t.regex(stderr, /\nUsage\n/);
+  t.regex(stderr, /\nUSAGE concord <command>/);
 });
 
 const refused: readonly (readonly [argv: string, line: string])[] = [
@@ -55,6 +63,7 @@ const refused: readonly (readonly [argv: string, line: string])[] = [
   ["set k v", 'concord: unknown command "set"; did you mean put? (concord --help)'],
   ["rm k", 'concord: unknown command "rm"; did you mean del? (concord --help)'],
   ["toString", /* no property of an object */ 'concord: unknown command "toString"; there are up, serve,'],
+  ["get k -_", "concord get: unknown flag -_;"],
   ["-prt=8001", "concord: unknown flag -prt=8001: a command comes first; there are up, serve,"],
   ["-port=8001 --peers= --pingfrq=3", "concord serve: unknown flag --pingfrq; did you mean --pingfreq? (concord serve --help)"],
   ["--port=8001 --cli-only --ide=n1", "concord console: unknown flag --ide; did you mean --id? (concord console --help)"],

@@ -50,7 +50,7 @@ async function commandsOfToday(): Promise<Commands> {
   );
   const commands = modules.flatMap((module) => Object.values(module)).filter(isCommand);
   const helps = await Promise.all(commands.map(helpOf));
-  return Object.fromEntries(helps.map((help) => [/^concord (\S+):/.exec(help)?.[1], takenBy(help)]));
+  return Object.fromEntries(helps.map((help) => [/^USAGE concord (\S+)/m.exec(help)?.[1], takenBy(help)]));
 }
 
 function isCommand(value: unknown): value is Command {

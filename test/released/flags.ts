@@ -16,24 +16,24 @@ export interface Flag {
 /** By the command's name. */
 export type Commands = Readonly<Record<string, Taken>>;
 
+/** Reads citty's layout, and the layout of 0.1.0 and 0.2.0. */
 export function takenBy(help: string): Taken {
-  const [, usage = ""] = /^Usage\n +concord \S+(.*)$/m.exec(help) ?? [];
-  const [, list = ""] = /^Flags\n([^]*?)\n\n/m.exec(help) ?? [];
-  // A flag begins near the margin; what is said of it goes on further to the right.
-  const flags = list.split(/\n? {2}(?=--)/).slice(1).map((text) => text.replace(/\s+/g, " ")); // prettier-ignore
+  const [, usage = ""] = /^(?:Usage\n +|USAGE )concord \S+([^]*?)\n\n/m.exec(help) ?? [];
+  const [, list = ""] = /^(?:Flags\n|OPTIONS\n\n)([^]*?)\n\n/m.exec(help) ?? [];
+  // A flag starts near the margin, and its description continues further to the right.
+  const flags = list.split(/^ {2}(?=--)/m).map((text) => text.replace(/\s+/g, " "));
+  const words = usage.split(/\s/).map((word) => word.replace(/^<(.*)>$/, "$1"));
   return {
-    words: usage.split(" ").filter((word) => /^\[?[A-Z]+\]?$/.test(word)),
-    flags: Object.fromEntries(flags.map(flagIn).filter(([name]) => name !== "help")),
+    words: words.filter((word) => /^\[?[A-Z]+\]?$/.test(word) && word !== "[OPTIONS]"),
+    flags: Object.fromEntries(flags.map(flagIn).filter(([name]) => name !== "" && name !== "help")),
   };
 }
 
 function flagIn(text: string): [name: string, flag: Flag] {
   const [, name = "", equals] = /^--([\w-]+)(=)?/.exec(text) ?? [];
-  const value = /Default: (\S+)\.( |$)/.exec(text)?.[1];
-  return [
-    name,
-    { hasValue: equals !== undefined, required: / Required\.( |$)/.test(text), ...(value !== undefined && { default: value }) },
-  ];
+  const value = equals && /Default: (\S+)[.)]( |$)/.exec(text)?.[1];
+  const required = / (?:Required\.|\(Required\))( |$)/.test(text);
+  return [name, { hasValue: equals !== undefined, required, ...(value !== undefined && { default: value }) }];
 }
 
 /** What a command line that worked then would stumble over. */

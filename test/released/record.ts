@@ -161,7 +161,7 @@ async function answersOf(program: readonly string[], name: string): Promise<Reco
 }
 
 function commandsOf(program: readonly string[]): Commands {
-  const [, list = ""] = /^Commands\n([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
+  const [, list = ""] = /^(?:Commands\n|COMMANDS\n\n)([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
   const names = Array.from(list.matchAll(/^ {2}(\w+)/gm), ([, name = ""]) => name);
   return Object.fromEntries(names.map((name) => [name, takenBy(run(program, name, "--help"))]));
 }

@@ -3,7 +3,7 @@ import { FORMATS, FORMAT_NAMES } from "../../../lib/client/formats/formats.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { isRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
-import { environmentName } from "../../cli/arguments.ts";
+import { environmentName } from "../../cli/environment.ts";
 import { SEVERAL_NODES, withClientOfSeveral } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";

@@ -7,7 +7,7 @@
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Readable } from "node:stream";
-import type { Environment } from "../../cli/arguments.ts";
+import type { Environment } from "../../cli/environment.ts";
 import type { NodePlan, Program } from "./plan.ts";
 import type { CutPorts } from "./wire-cutter.ts";
 

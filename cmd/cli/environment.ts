@@ -1,0 +1,24 @@
+/** Every flag can also be set by a variable: --pingfreq by CONCORD_PINGFREQ. */
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export function environmentName(flag: string): string {
+  return `CONCORD_${flag.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** Env files that no shell has read leave quotes and Windows line ends in their values. */
+export function readVariable(env: Environment, variable: string): string | undefined {
+  const text = env[variable]?.replace(/\r$/, "");
+  return text === undefined || isFromKubernetes(variable, text) ? undefined : text.replace(/^(["'])(.*)\1$/s, "$2");
+}
+
+/** For a service named concord, Kubernetes sets variables such as CONCORD_PORT=tcp://10.0.0.1:8001 in every container. */
+function isFromKubernetes(variable: string, value: string): boolean {
+  return /^CONCORD_(?:SERVICE_(?:HOST|PORT)|PORT_[0-9])/.test(variable) || (variable === "CONCORD_PORT" && /^(?:tcp|udp):/.test(value));
+}
+
+/** The CONCORD_ variables that belong to none of these flags. */
+export function unknownVariables(env: Environment, flags: readonly string[]): string[] {
+  const known = flags.map(environmentName);
+  return Object.keys(env).filter((name) => name.startsWith("CONCORD_") && !known.includes(name) && readVariable(env, name) !== undefined);
+}
