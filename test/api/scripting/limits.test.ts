@@ -1,0 +1,141 @@
+/** No script can stall or exhaust a node, whatever its token. The nodes run in this process, so a blocked node would block the test. */
+import { execFile } from "node:child_process";
+import { hash } from "node:crypto";
+import { symlink, writeFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import test, { type ExecutionContext } from "ava";
+import { build } from "esbuild";
+import type { Store } from "../../../lib/api/commands/command.ts";
+import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { Status } from "../../../lib/api/commands/reply.ts";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
+import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
+import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
+import { temporaryFolder } from "../../e2e/support.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { connectResp, itemsOf, type Resp } from "../redis/resp-client.ts";
+
+/** So that a slow machine cannot reach the time limit before the limit under test. */
+async function storeWithoutTimeLimit(t: ExecutionContext): Promise<Store> {
+  const { kv } = await startTestNode(t);
+  const { store } = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  return { ...store, scripts: new Scripts(kv, 3_600_000) };
+}
+
+/** Returns the start of each reply or error as text. */
+function runnerOn(store: Store): (name: string, ...words: string[]) => Promise<string> {
+  return async (name, ...words) => {
+    const given = words.map((word) => Buffer.from(word));
+    try {
+      const reply = await COMMANDS.get(name)!.run(store, given);
+      return reply instanceof Status ? reply.text : (reply as Buffer | number).toString().slice(0, 200);
+    } catch (error) {
+      return (error as Error).message;
+    }
+  };
+}
+
+const BACKTRACKING = "return ('a'):rep(200):find(('a*'):rep(30) .. 'b')";
+
+test.serial("a reader's runaway script ends at the time limit, while the node answers and others write its keys", async (t) => {
+  const { url, port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
+  const [reader, writer] = [await connectResp(t, port), await connectResp(t, port)];
+  await Promise.all([reader("AUTH", READ_TOKEN), writer("AUTH", WRITE_TOKEN)]);
+  const increment = (): Promise<Resp> => writer("EVAL", "return redis.call('INCR', KEYS[1])", "1", "hot");
+  await Promise.all([increment(), reader("EVAL_RO", "return 1", "0")]);
+
+  for (const script of [BACKTRACKING, "while true do pcall(function() while true do redis.call('GET', KEYS[1]) end end) end"]) {
+    // In a transaction, because that is how a reader could queue on a key.
+    for (const words of [["MULTI"], ["EVAL_RO", script, "1", "hot"], ["EVAL_RO", "return 1", "0"]]) await reader(...words);
+    const running = reader("EXEC");
+    const others = (async () => {
+      t.is((await fetch(`${url}/livez`)).status, 200);
+      t.regex((await increment()) as string, /^:/);
+      return "others were served first";
+    })();
+    t.is(await Promise.race([running, others]), "others were served first");
+    const timedOut = "-ERR the script ran for more than 5 seconds; it has written nothing";
+    t.deepEqual(itemsOf(await running), [timedOut, timedOut]);
+  }
+  t.is(await reader("EVAL_RO", "return 1", "0"), ":1");
+});
+
+test.serial("SCRIPT KILL stops a script inside a library call, and its writes are dropped", async (t) => {
+  const run = runnerOn(await storeWithoutTimeLimit(t));
+  const sha1 = await run("SCRIPT", "LOAD", `redis.call('SET', 'k', 'v') ${BACKTRACKING}`);
+  const running = run("EVALSHA", sha1, "0");
+  await until(t, "the script is killed", async () => (await run("SCRIPT", "KILL")) === "OK");
+  t.regex(await running, /^ERR Script killed by user/);
+  t.is(await run("EVAL", "return redis.call('EXISTS', 'k')", "0"), "0");
+});
+
+const MEGABYTE = "local s = ('x'):rep(1e3):rep(1e3)";
+
+test.serial("memory, stack, replies and writes are bounded, and a script that exceeds a bound writes nothing", async (t) => {
+  const run = runnerOn(await storeWithoutTimeLimit(t));
+  for (const [script, message] of [
+    ["local s = 'x' while true do pcall(function() s = s .. s end) end", /more than 64 MiB of memory/],
+    ["return #('x'):rep(1e3):rep(1e6)", /more than 64 MiB of memory/],
+    ["return ('a'):rep(3e5):find(('a?'):rep(3e5))", /overflowed the stack/],
+    ["local t = {} t[1] = t return t", /nests more than 32 tables/],
+    ["local t = {} for i = 1, 30 do t = {t, t} end return t", /reply is larger than/],
+    [`${MEGABYTE} while true do redis.pcall('PUBLISH', 'c', s) end`, /writes and reply are larger than/],
+    [`${MEGABYTE} redis.call('SET', 's', s) for i = 1, 1e9 do redis.pcall('COPY', 's', i) end`, /holds \d+ bytes of values at most/],
+  ] as const) {
+    t.regex(await run("EVAL", `redis.call('SET', 'k', 'v') ${script}`, "0"), message, script);
+    t.is(await run("DBSIZE"), "0", script);
+  }
+});
+
+test.serial("a reader cannot multiply a large value, leave garbage for the next script, or fill the script cache", async (t) => {
+  const store = await storeWithoutTimeLimit(t);
+  const run = runnerOn(store);
+  await run("SET", "large", "x".repeat(1e6));
+  const many = "local keys = {} for i = 1, 500 do keys[i] = 'large' end return redis.call('MGET', unpack(keys))";
+  t.regex(await run("EVAL_RO", many, "0"), /^ERR a reply to a script has \d+ bytes at most/);
+
+  await runTogether(store, async (draft) => {
+    const replies: string[] = [];
+    for (let i = 0; i < 4; i++) replies.push(await runnerOn(draft)("EVAL_RO", "return redis.call('GET', 'large'):rep(9)", "0"));
+    t.deepEqual(
+      replies.map((reply) => reply.slice(0, 3)),
+      ["xxx", "xxx", "xxx", "ERR"],
+      "the scripts of a transaction share one budget",
+    );
+    return null;
+  });
+
+  const greedy = `${MEGABYTE} local t = {} for i = 1, 35 do t[i] = s .. i end collectgarbage('stop') string.rep = nil return #t`;
+  for (let i = 0; i < 3; i++) t.is(await run("EVAL_RO", greedy, "0"), "35");
+  t.is(await run("EVAL_RO", "return string.rep('a', 2)", "0"), "aa");
+
+  const scripts = Array.from({ length: 35 }, (_, i) => `return ${i} --${"x".repeat(1e6)}`);
+  for (const script of scripts) await run("EVAL_RO", script, "0");
+  t.is(await run("SCRIPT", "EXISTS", hash("sha1", scripts[0]!)), "0");
+  t.is(await run("SCRIPT", "EXISTS", hash("sha1", scripts.at(-1)!)), "1");
+});
+
+test.serial("from the sources and compiled, the worker keeps a program alive while a script runs, and no longer", async (t) => {
+  const [sources, compiled] = [resolve("lib/api/commands/scripting"), await temporaryFolder(t)];
+  const entryPoints = ["lua-thread.ts", "worker.ts"].map((name) => join(sources, name));
+  await build({ entryPoints, outdir: compiled, bundle: true, packages: "external", platform: "node", format: "esm" });
+  await writeFile(join(compiled, "package.json"), '{"type":"module"}');
+  await symlink(resolve("node_modules"), join(compiled, "node_modules"), "junction");
+
+  for (const [file, ...flags] of [[join(sources, "lua-thread.ts"), "--import=tsx"], [join(compiled, "lua-thread.js")]]) {
+    const program = `
+      import { LuaThread } from ${JSON.stringify(pathToFileURL(file!))};
+      const job = { kind: "run", code: "return 6 * 7", keys: [], args: [] };
+      const thread = new LuaThread();
+      for (let i = 0; i < 2; i++) console.log(String(await thread.run(job, { timeMs: 50_000, bytes: 0 })));`;
+    // Shorter than the time after which an idle worker is stopped.
+    const { stdout } = await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "--eval", program], {
+      timeout: 55_000,
+    });
+    t.is(stdout, "42\n42\n", file);
+  }
+});
