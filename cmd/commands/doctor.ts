@@ -27,7 +27,7 @@ interface Told {
   readonly version?: string;
   readonly merge?: readonly { readonly prefix: string; readonly policy: string }[];
   readonly access?: { readonly certificateUntil?: string };
-  readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "connects">[];
+  readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "status" | "connects">[];
 }
 
 /** What happens to whoever comes without a token. */
@@ -127,8 +127,8 @@ function disagreements(nodes: readonly Examined[]): Finding[] {
 
 function oneSided(nodes: readonly Examined[]): Finding[] {
   return nodes.flatMap((node) =>
-    (node.status?.peers ?? []).flatMap(({ name, address, connects }) => {
-      if (connects !== "this-node") return [];
+    (node.status?.peers ?? []).flatMap(({ name, address, status, connects }) => {
+      if (connects !== "this-node" || status === "dead") return [];
       const peer = name === "" ? address : name;
       const text = `Data gets through all the same, as it is ${peer} that is asked. Mend the firewall, or the --address of ${nameOf(node)}.`;
       return [{ what: `${peer} cannot reach ${nameOf(node)}`, isBad: false, text }];

@@ -66,7 +66,7 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "NAME",
     description:
-      "The name of the cluster. A node with another name is refused; two clusters become one when a node of each is given the same name.",
+      "The name of the cluster. A node with another name is refused; two clusters become one when their nodes are given the same name.",
   },
   gossip: {
     type: "string",

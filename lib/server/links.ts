@@ -99,7 +99,11 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
     begin() {
       base = open();
       http.attach({
-        receive: (from, message) => visits.receive(from, message),
+        receive(from, message) {
+          // A load balancer picks a node for each connection, and this connection leads back here.
+          if (message.kind === "pong" && message.instance === replica.self.instance) http.disconnect(from);
+          visits.receive(from, message);
+        },
         unreachable: (to, why) => visits.unreachable(to, why),
         hungUp: (to) => node().hungUp(to),
         moving: (to, exchange, heard) => node().moving(to, exchange, heard),

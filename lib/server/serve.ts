@@ -35,7 +35,7 @@ import { createLog } from "../runtime/log.ts";
 import { createSystemRandom } from "../runtime/random.ts";
 import { createAbout, requestsOf } from "./observability/about.ts";
 import { openAccess, type NodeAccess } from "./access.ts";
-import { attentionOf, SEE_STATUS } from "./observability/attention.ts";
+import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/attention.ts";
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
@@ -271,7 +271,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const watching = new AbortController();
   const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: watching.signal, node: () => node });
   const metrics = createNodeMetrics({ ...ofServer, upkeep: upkeep.families, version: VERSION, node, clock, file, isReady });
-  const attention = () => [...attentionOf(kv.status()), ...access.attention(), ...upkeep.attention()];
+  const attention = () => [...attentionOf(kv.status()), ...attentionOfMembers(replica.members), ...access.attention(), ...upkeep.attention()];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
   const others = () => ({
     version: VERSION,

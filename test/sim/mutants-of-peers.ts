@@ -27,8 +27,8 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     name: "a node forms a cluster before it has met those that it was told of",
     from: 149,
     file: "lib/cluster/replica/member-exchange.ts",
-    find: "if (this.#belonging.hasId || this.#isWaiting) return;",
-    replace: "if (this.#belonging.hasId) return;",
+    find: "if (this.#identity.hasId || this.#isWaiting) return;",
+    replace: "if (this.#identity.hasId) return;",
     faults: ["different-peers", "late-start", "split"],
   },
   {

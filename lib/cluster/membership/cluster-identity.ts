@@ -1,88 +1,93 @@
 /**
- * Which cluster a node belongs to, so that one wrong address in a list of peers does not pour the data of one cluster into another.
+ * Cluster identity: which nodes may exchange data. It keeps one wrong address from merging two clusters.
  *
- * A cluster has an id, which its first nodes draw when all the peers that they were told of have answered. Who comes later takes it over.
- * When two nodes meet whose clusters have no id in common, they exchange nothing, unless that is clearly meant:
- *
- *   both were given the same name (--cluster)            somebody says that they belong together
- *   each has the other on its list of peers              so does this
- *   each knows the other as a member                     a cut has parted them before there was an id
- *   one was always alone, and nothing is written there   it has nothing to pour
- *   one was always alone, at an address of the other's   a member that has lost its disk is back
- *
- * Where two clusters become one, their nodes go by the ids of both, and the others of each learn it from them with their next pings.
+ * `judge` is the whole rule, and README.md has it as a table. Both nodes of a meeting apply it to the same two claims, so they reach the same verdict.
  */
+import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { CLUSTER_IDS_MAX, type KeptCluster, type ToldCluster } from "../../core/wire/member-gossip.ts";
 
-/** What decides besides what the other tells. */
-export interface Meeting {
-  /** The other one is on this node's own list of peers. */
-  readonly isListed: boolean;
-  /** It is on the list of members. */
-  readonly isKnown: boolean;
-  /** At its address there was a member of this cluster before. */
-  readonly isAtKnownAddress: boolean;
-  /** Nothing has ever been written here. */
-  readonly isNew: boolean;
+/** What a node says about itself and about the node that it talks to. */
+export type Claim = Omit<ToldCluster, "isWaiting">;
+
+/** `not-yet`: one of the two waits for its `--join` target, which decides its cluster. */
+export type Verdict = "together" | "apart" | "not-yet";
+
+/** The first line that applies decides. */
+export function judge(a: Claim, b: Claim): Verdict {
+  const either = (holds: (one: Claim, other: Claim) => boolean): boolean => holds(a, b) || holds(b, a);
+  if (a.name !== "" && b.name !== "") return a.name === b.name ? "together" : "apart";
+  if (a.ids.some((id) => b.ids.includes(id))) return "together";
+  if (either((one, other) => one.isJoining && !one.listsYou && !other.isJoining)) return "not-yet";
+  if (either((one) => one.ids.length === 0)) return "together";
+  if ((a.listsYou && b.listsYou) || (a.knowsYou && b.knowsYou)) return "together";
+  if (either((one, other) => one.isAlone && (one.isNew || other.knowsYourAddress))) return "together";
+  return "apart";
 }
 
-export class Belonging {
+export class ClusterIdentity {
+  /** From `--cluster`; "" without it. */
   readonly name: string;
+  /** The last name that the data folder ran under. It outlasts a start without `--cluster`. */
+  readonly #storedName: string;
   #ids: readonly string[];
   #isAlone: boolean;
 
-  constructor(name: string, kept: KeptCluster = { ids: [], isAlone: true }) {
+  /** `isEmpty`: nothing was ever written to the store. */
+  constructor(name: string, kept: KeptCluster | undefined, isEmpty: boolean) {
+    // An id that nobody shares and that guards no data is not worth keeping.
+    const ids = kept === undefined || (kept.isAlone && isEmpty) ? [] : kept.ids;
+    const isRenamed = name !== "" && kept?.name !== undefined && kept.name !== name;
     this.name = name;
-    this.#ids = kept.ids;
-    this.#isAlone = kept.isAlone;
+    this.#storedName = name === "" ? (kept?.name ?? "") : name;
+    // A new name gives up the old ids. Otherwise a renamed copy of a folder would still belong to the original's cluster.
+    this.#ids = isRenamed && ids.length > 0 ? [shortHash(DEFAULT_DIGEST_KEY, new TextEncoder().encode(name))] : ids;
+    // A store that restarts with data and an id is a cluster of its own, not a member that has just lost its disk.
+    this.#isAlone = ids.length === 0 && kept?.isAlone !== false;
   }
 
   get kept(): KeptCluster {
-    return { ids: this.#ids, isAlone: this.#isAlone };
+    return { ids: this.#ids, isAlone: this.#isAlone, name: this.#storedName };
   }
 
   get hasId(): boolean {
     return this.#ids.length > 0;
   }
 
-  /** The first nodes are together: from now on others can be told apart. */
+  /** Founds the cluster. */
   form(id: string): void {
     this.#ids = [id];
   }
 
-  /** A node of a version that knows nothing of this counts as one of this cluster. */
-  metReleased(): void {
+  /** A 0.1.0 node has no cluster identity, and counts as a member. */
+  metFirstRelease(): void {
     this.#isAlone = false;
   }
 
-  /** Two nodes have met. Returns false if they are of different clusters; otherwise this one takes over what there is to take over. */
-  meet(theirs: ToldCluster, meeting: Meeting): boolean {
-    if (!this.#belongsWith(theirs, meeting)) return false;
-    // Who was alone brings no others along, so nobody else needs its id.
-    if (this.#isAlone && !theirs.isAlone && theirs.ids.length > 0) this.#ids = theirs.ids;
-    else if (!theirs.isAlone || this.#isAlone) this.#ids = union(this.#ids, theirs.ids);
-    // Who has no id yet may be about to take over another one than this node's.
-    if (theirs.ids.length > 0) this.#isAlone = false;
-    return true;
-  }
-
-  #belongsWith(theirs: ToldCluster, { isListed, isKnown, isAtKnownAddress, isNew }: Meeting): boolean {
-    if (this.name !== "" && theirs.name !== "") return this.name === theirs.name;
-    if (!this.hasId || theirs.ids.length === 0 || theirs.ids.some((id) => this.#ids.includes(id))) return true;
-    if ((isListed && theirs.listsYou) || (isKnown && theirs.knowsYou)) return true;
-    return (this.#isAlone && (isNew || theirs.knowsYourAddress)) || (theirs.isAlone && (theirs.isNew || isAtKnownAddress));
+  /** Takes over the ids of a node that was judged to be of the same cluster. Merged clusters keep the ids of both, so the other members follow. */
+  adopt(theirs: Pick<Claim, "ids" | "isAlone">): void {
+    // A node without an id may still adopt a different one, so meeting it changes nothing.
+    if (theirs.ids.length === 0) return;
+    // No other node uses the id of a node that is alone, so that id can be dropped.
+    if (!this.hasId || (this.#isAlone && !theirs.isAlone)) this.#ids = theirs.ids;
+    else if (this.#isAlone || !theirs.isAlone) this.#ids = union(this.#ids, theirs.ids);
+    this.#isAlone = false;
   }
 }
 
-/** In order, so that all nodes keep the same ones. */
+/** Sorted, so that all nodes keep the same ids when there are too many. */
 function union(a: readonly string[], b: readonly string[]): readonly string[] {
   const all = [...new Set([...a, ...b])].sort();
   return all.length === a.length ? a : all.slice(0, CLUSTER_IDS_MAX);
 }
 
-/** For people: the name, or else the first id in hexadecimal digits. */
-export function clusterText({ name, ids }: Pick<ToldCluster, "name" | "ids">): string {
-  const id = formatIncarnation(ids[0] ?? "");
-  return name === "" ? `cluster ${id}` : `cluster ${JSON.stringify(name)}`;
+/** Why two nodes exchange nothing, as a clause about the other node. */
+export function reasonFor(verdict: Exclude<Verdict, "together">, ours: Claim, theirs: Claim): string {
+  if (verdict === "apart") return `it belongs to ${clusterText(theirs)} and this node to ${clusterText(ours)}, so they exchange nothing`;
+  return ours.isJoining ? "this node waits for its --join target first" : "it waits for its --join target first";
+}
+
+/** The name, or else the first id in hexadecimal. */
+function clusterText({ name, ids }: Claim): string {
+  return `cluster ${name === "" ? formatIncarnation(ids[0] ?? "") : JSON.stringify(name)}`;
 }

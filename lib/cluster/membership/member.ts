@@ -12,6 +12,10 @@ export class Member {
   #failedRoutes = 0;
   /** The address that it gives itself. Whether it can be reached there has to be tried: every node may call itself localhost. */
   toldAddress = "";
+  /** The address to show: where it last answered. Differs from `address` after the peer has moved. */
+  currentAddress: string;
+  /** A `--join` address that has led to this node itself, as a load balancer may. */
+  leadsToSelf = false;
   /** Its lasting id; "" if it has not told one, as nodes of the first release. */
   id = "";
   /** The number that the node drew at its start; "" before it answered. */
@@ -51,6 +55,7 @@ export class Member {
 
   constructor(address: string, listed: boolean, timeoutMs: number, wallMs: number) {
     this.address = address;
+    this.currentAddress = address;
     this.routes = [address];
     this.listed = listed;
     this.sinceMs = wallMs;

@@ -6,7 +6,7 @@
  * answers there says who it is, and then:
  *
  *   two addresses, one node                 become one member
- *   an address that leads to this node      is removed
+ *   an address that leads to this node      is removed, unless the node has --join and is still alone
  *   an address where somebody else answers  becomes a member of its own
  *
  * A node tells two things about itself: a number that it draws at each start (instance), and a lasting id from its data folder, by which
@@ -61,6 +61,8 @@ export interface MembershipOptions {
   readonly instance: string;
   readonly peers: readonly string[];
   readonly timeoutMs: number;
+  /** The node was started with `--join`. */
+  readonly joins?: boolean | undefined;
 }
 
 /** So many peers can be added that were not configured. More would only fill the memory. */
@@ -159,6 +161,9 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     identify(address, { id, instance }, nowWallMs) {
       const asked = byAddress.get(address)!;
       if (instance === ownInstance) {
+        // A load balancer may send the next connection to another member.
+        asked.leadsToSelf = options.joins === true && asked.listed && asked.routes.length === 1 && !isAnyOtherUp(members, asked);
+        if (asked.leadsToSelf) return { member: undefined, gone: undefined };
         ownAddresses.add(address);
         return { member: undefined, gone: takeRoute(address, asked, nowWallMs) };
       }
@@ -176,7 +181,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
         asked.dropRoute(address);
         asked.routes.unshift(address);
       }
-      Object.assign(identified.member!, { id, instance });
+      Object.assign(identified.member!, { id, instance, leadsToSelf: false });
       return identified;
     },
     /** Forgets peers that were not configured and have been silent for long. It has no messages of its own. */
@@ -188,4 +193,8 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
       return [];
     },
   };
+}
+
+function isAnyOtherUp(members: Iterable<Member>, except: Member): boolean {
+  return [...members].some((member) => member !== except && member.isUp);
 }

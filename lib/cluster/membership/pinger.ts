@@ -150,13 +150,19 @@ export class Pinger {
     return { type: "reply", message: this.#message("pong", exchange, mine) };
   }
 
-  /** At this address somebody answers who belongs to another cluster. Who is configured stays on the list, and is asked again. */
+  /** A node of another cluster answers at this address. Configured peers and known members are pinged again, so that a split stays visible. */
   onForeign(from: string, pong: Ping, why: string, now: Now): Output[] {
     const asked = this.#membership.find(from);
     if (asked?.ping?.exchange !== pong.exchange) return [];
-    Object.assign(asked, { ping: undefined, isToBeAskedAgain: false, whyDown: why, ...idsOf(pong) });
+    if (asked.listed) Object.assign(asked, idsOf(pong));
+    else if (asked.id === "") this.#membership.remove(asked);
+    asked.useNextRoute();
+    return this.#markRefused(asked, why, now);
+  }
+
+  #markRefused(asked: Member, why: string, now: Now): Output[] {
+    Object.assign(asked, { ping: undefined, isToBeAskedAgain: false, whyDown: why });
     asked.detector.refused();
-    if (!asked.listed) this.#membership.remove(asked);
     if (asked.isUp) return this.#updateStatus(asked, why, now);
     // The event that says it is down would say the same again.
     Object.assign(asked, { status: "dead", sinceMs: asked.status === "dead" ? asked.sinceMs : now.wallMs });
@@ -235,6 +241,10 @@ export class Pinger {
     asked.ping = undefined;
     const { member, gone } = this.#membership.identify(from, idsOf(pong), now.wallMs);
     const outputs: Output[] = [];
+    if (asked.leadsToSelf) {
+      Object.assign(asked, { id: "", instance: "" });
+      outputs.push(...this.#markRefused(asked, "it led to this node itself", now));
+    }
     if (gone !== undefined) outputs.push({ type: "event", event: { kind: "peer-merged", peer: gone.address, into: member?.address } });
     if (member === undefined || (member !== asked && member.isUp)) {
       // It is known already, and well, or it is this node itself: there is nobody new.
@@ -248,6 +258,7 @@ export class Pinger {
     this.#hear(member, sentMs, now);
     member.name = pong.name;
     member.toldAddress = pong.address;
+    if (from === member.route && /^https?:[^#]*$/.test(from)) member.currentAddress = from;
     member.reads = pong.extras?.reads ?? 0;
     member.takesDeltas = pong.extras?.takesDeltas === true;
     outputs.push(...this.#updateStatus(member, "", now));

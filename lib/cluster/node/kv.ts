@@ -330,10 +330,11 @@ function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolea
 }
 
 function viewMember(member: Member, monotonicMs: number, connects: MemberView["connects"]): MemberView {
-  const { address, name, status, listed, sinceMs, roundTripMs } = member;
+  const { currentAddress: address, name, status, listed, sinceMs, roundTripMs } = member;
+  const moved = address === member.address ? {} : { formerAddress: member.address };
   const why = status === "dead" ? member.whyDown : undefined;
   const inSync = member.summary === undefined ? undefined : member.differed === 0;
-  return { address, name, status, listed, sinceMs, roundTripMs, inSync, lagMs: member.lagMs(monotonicMs), why, connects };
+  return { address, ...moved, name, status, listed, sinceMs, roundTripMs, inSync, lagMs: member.lagMs(monotonicMs), why, connects };
 }
 
 /** An error of a watcher must not disturb the node. It is reported as one of the program. */

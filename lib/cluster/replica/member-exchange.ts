@@ -1,22 +1,23 @@
 /**
- * Tells the peers who belongs to the cluster, and hears it from them: with each ping and pong go the cluster's id and a hash of the list of
- * members (peers/belonging.ts, peers/roll.ts), and the whole list when the receiver has another one.
+ * Membership gossip. Each ping and pong carries the node's cluster identity (membership/cluster-identity.ts) and a hash of its member list
+ * (membership/member-list.ts), and the whole list when the receiver's hash differs.
  *
- * So a node that knows one address of a cluster gets to know all others within a moment, and they know it.
+ * So a node that knows one address of a cluster learns all members within a moment, and they learn of it.
  */
 import { newIncarnation } from "../../core/data/dot.ts";
-import type { ReplicaEvent, Output } from "../../core/interface/output.ts";
+import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
-import type { Ping } from "../../core/wire/message.ts";
+import type { Message, Ping } from "../../core/wire/message.ts";
 import type { KeptMember, Remembered, ToldCluster, ToldMember, ToldMembers } from "../../core/wire/member-gossip.ts";
-import { Belonging, clusterText } from "../membership/cluster-identity.ts";
+import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { Hearsay } from "../membership/liveness-gossip.ts";
 import type { Member } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { Outlook, PingerOptions, Self, Sighting } from "../membership/pinger.ts";
 import { Roll } from "../membership/member-list.ts";
+import { Refusals, type Refusal } from "../membership/refusals.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
@@ -62,17 +63,17 @@ const STEPS_MAX = 5;
 /** Who was heard a moment ago is there, whatever the list says. */
 const JUST_HEARD_MS = 5_000;
 
-/** A node is said to belong to another cluster when it has shown it so often. */
-const FOREIGN_FROM = 2;
+/** A refused node is reported for at least this long after its last ping. */
+const REFUSAL_MS_MIN = 30_000;
 
-/** Of so many nodes that is remembered. */
-const FOREIGN_MAX = 64;
+/** How long a node may be alone before it reports that. Nodes with `--peers` are often started by hand, one after the other. */
+const ALONE_MS = { join: 3_000, peers: 30_000 };
 
 export class MemberExchange implements Outlook {
   readonly #deps: Deps;
   readonly #expectsOthers: boolean;
   readonly #gossipPeers: number | undefined;
-  readonly #belonging: Belonging;
+  readonly #identity: ClusterIdentity;
   readonly #roll: Roll;
   /** What each peer has last told, by its id. */
   readonly #told = new Map<string, ToldLast>();
@@ -80,8 +81,11 @@ export class MemberExchange implements Outlook {
   readonly #silentMsMax: number;
   /** Of the list of members with this hash. */
   #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
-  /** Nodes that belong to other clusters, by their instances, and how often they have shown it. */
-  readonly #foreign = new Map<string, number>();
+  readonly #refusals: Refusals;
+  readonly #joins: boolean;
+  /** When the node reports that it is alone. Undefined once a peer has answered. */
+  #aloneAtMs: number | undefined;
+  #isAloneReported = false;
   /** The ping that is being answered. */
   #asker: Ping | undefined;
   /** For each peer by its id: what both had told when it was last pinged out of turn. */
@@ -100,13 +104,39 @@ export class MemberExchange implements Outlook {
     this.#deps = deps;
     this.#expectsOthers = expectsOthers;
     this.#gossipPeers = gossipPeers;
-    this.#belonging = new Belonging(cluster, remembered?.cluster);
-    this.#roll = new Roll(() => deps.self, joins, remembered?.members ?? [], now.wallMs);
+    this.#joins = joins;
+    this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
+    this.#refusals = new Refusals(Math.max(REFUSAL_MS_MIN, 3 * pings.pingEveryMs));
+    this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
+    // A folder under a new name and without peers may be a copy, so it must not call the original's members. A real member is called by them.
+    const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
+    this.#roll = new Roll(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
     this.#begin(now);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
-    return { name: this.#belonging.name, ids: this.#belonging.kept.ids };
+    return { name: this.#identity.name, ids: this.#identity.kept.ids };
+  }
+
+  /** Nodes of other clusters that this node has met recently. */
+  get refused(): readonly Refusal[] {
+    return this.#refusals.reported;
+  }
+
+  /** The configured peers, if none of them and no other node has answered since the start. Otherwise empty. */
+  get unreached(): readonly UnreachedPeer[] {
+    if (!this.#isAloneReported || this.#aloneAtMs === undefined) return [];
+    const listed = this.#deps.membership.members().filter((member) => member.listed);
+    return listed.map(({ address, whyDown = "no answer yet" }) => ({ address, why: whyDown }));
+  }
+
+  /** Whether to drop a message that carries or requests data. Its sender may not apply the identity rule, or not have heard the verdict yet. */
+  blocks({ kind, extras }: Message): boolean {
+    if (kind === "ping" || kind === "pong") return false;
+    if (this.#isJoining) return true;
+    const id = extras?.id ?? "";
+    // A copied folder has the id of its original, which may be a member.
+    return this.#refusals.isForeign(id) && this.#deps.membership.findNode({ id, instance: "" })?.isUp !== true;
   }
 
   get rows(): readonly ToldMember[] {
@@ -122,7 +152,7 @@ export class MemberExchange implements Outlook {
     const { membership } = this.#deps;
     const isWorthIt = ({ id, belongs, hasJoined }: KeptMember) =>
       belongs !== "here" || hasJoined || membership.findNode({ id, instance: "" }) !== undefined;
-    return { cluster: this.#belonging.kept, members: this.#roll.kept.filter(isWorthIt) };
+    return { cluster: this.#identity.kept, members: this.#roll.kept.filter(isWorthIt) };
   }
 
   /** A peer pings this node. */
@@ -137,8 +167,12 @@ export class MemberExchange implements Outlook {
     const id = pong.extras?.id ?? "";
     const told = this.#hear(pong, from, now);
     if (told.isForeign !== undefined || id === "") return told;
-    // Another node lives there now: one without a data folder has a new id after each start.
-    if (before !== "" && before !== id && this.#roll.find(before)?.hasJoined === false) this.#roll.forget(before, "replaced", now.wallMs);
+    // Another node answers at a member's address: its folder was emptied, or it has none. If the member has only moved, it will object.
+    for (const { id: old, belongs, hasJoined, addresses } of this.#roll.kept) {
+      // Behind a load balancer different members answer at one address, so a joined member is only replaced at its own.
+      const isReplaced = addresses[0] === from || (old === before && (!hasJoined || addresses[0] === pong.address));
+      if (old !== id && belongs === "here" && isReplaced) this.#roll.forget(old, "replaced", now.wallMs);
+    }
     return told;
   }
 
@@ -150,9 +184,10 @@ export class MemberExchange implements Outlook {
 
   onTick(now: Now): Output[] {
     this.#roll.onTick(now.wallMs);
+    this.#refusals.onTick(now.monotonicMs);
     this.#forgetStrangers();
     this.#formCluster();
-    return [...this.#removeGone(now), ...this.#sayWhenChanged()];
+    return [...this.#removeGone(now), ...this.#sayWhenChanged(), ...this.#reportAlone(now)];
   }
 
   /** Whether this node pings the member itself. Who is on no list yet has to be asked who it is. */
@@ -206,7 +241,8 @@ export class MemberExchange implements Outlook {
    * Who is configured is known after a crash anyway.
    */
   onUp({ listed }: Member): Output[] {
-    return listed || this.#belonging.hasId ? [] : this.#sayWhenChanged();
+    this.#aloneAtMs = undefined;
+    return listed || this.#identity.hasId ? [] : this.#sayWhenChanged();
   }
 
   /** The member does not answer this node any more. */
@@ -214,10 +250,10 @@ export class MemberExchange implements Outlook {
     if (id !== "" && this.isPinged(id)) this.#hearsay.miss(id, why === "connection refused", monotonicMs);
   }
 
-  /** A person says that this member will not come back. Where nobody has ever answered there is an address, and no id. */
+  /** An operator says that this member will not come back. An address that no member has answered at has no row, and is only removed. */
   forget(id: string, address: string, now: Now): Output[] {
     this.#roll.forget(id, "forgotten", now.wallMs);
-    const unmet = id === "" ? this.#deps.membership.find(address) : undefined;
+    const unmet = this.#roll.find(id) === undefined ? this.#deps.membership.find(address) : undefined;
     if (unmet !== undefined) this.#deps.membership.remove(unmet);
     const gone = unmet === undefined ? [] : [eventOf({ kind: "peer-gone", peer: unmet.address, name: unmet.name, how: "forgotten" })];
     return [...gone, ...this.#removeGone(now), ...this.#sayWhenChanged()];
@@ -246,7 +282,7 @@ export class MemberExchange implements Outlook {
     const address = output.type === "send" ? output.to : (asker?.address ?? "");
     const peer = asker === undefined ? membership.find(address) : (this.#memberOf(asker) ?? membership.find(address));
     const known = asker?.extras?.members?.hash ?? this.#told.get(peer?.id ?? "")?.hash;
-    const isStranger = this.#foreign.has(asker?.instance ?? peer?.instance ?? "");
+    const isStranger = this.#refusals.hasInstance(asker?.instance ?? peer?.instance ?? "");
     const id = asker?.extras?.id ?? peer?.id ?? "";
     return {
       cluster: this.#tellCluster(address, peer, id),
@@ -272,7 +308,7 @@ export class MemberExchange implements Outlook {
   }
 
   #tellCluster(address: string, peer: Member | undefined, id: string): ToldCluster {
-    const { name, kept } = this.#belonging;
+    const { name, kept } = this.#identity;
     return {
       ids: kept.ids,
       name,
@@ -280,8 +316,10 @@ export class MemberExchange implements Outlook {
       isAlone: kept.isAlone,
       isNew: this.#deps.isNew(),
       listsYou: peer?.listed === true,
-      knowsYou: this.#isOnRoll(id),
+      // A named folder may be a renamed copy, whose member list is that of another cluster.
+      knowsYou: this.#isOnRoll(id) && (kept.name === "" || this.#told.has(id)),
       knowsYourAddress: this.#knowsAddress(address, peer),
+      isJoining: this.#isJoining,
     };
   }
 
@@ -314,17 +352,17 @@ export class MemberExchange implements Outlook {
   }
 
   #knowsAddress(address: string, peer: Member | undefined): boolean {
-    return peer?.wasMet === true || peer?.isUp === true || this.#roll.kept.some(({ addresses }) => addresses.includes(address));
+    if (peer?.wasMet === true || peer?.isUp === true) return true;
+    return this.#roll.kept.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }
 
   #hear(ping: Ping, address: string, now: Now): Told {
     const { instance, extras, name } = ping;
     if (instance === this.#deps.self.instance) return { isForeign: undefined, sighted: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
-    const isForeign = cluster === undefined ? undefined : this.#whyForeign(ping, cluster, address);
-    if (isForeign !== undefined) return { isForeign, sighted: [], outputs: this.#sayForeign(instance, address, isForeign) };
-    this.#foreign.delete(instance);
-    if (ping.kind === "pong" && cluster === undefined) this.#belonging.metReleased();
+    const refusal = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
+    if (refusal !== undefined) return refusal;
+    if (ping.kind === "pong" && cluster === undefined) this.#identity.metFirstRelease();
     if (ping.kind === "pong" && members === undefined && id !== "") this.#roll.enter({ id, name, instance, address }, now.wallMs);
     const list = members?.list ?? [];
     const { version } = this.#roll;
@@ -341,28 +379,29 @@ export class MemberExchange implements Outlook {
     this.#told.set(id, { cluster, hash: members?.hash, missed: hearsay?.missed.map(({ at }) => ids[at]).join("") ?? "" });
   }
 
-  /** Undefined if the two belong together. */
-  #whyForeign(ping: Ping, theirs: ToldCluster, address: string): string | undefined {
-    const peer = this.#memberOf(ping) ?? this.#deps.membership.find(address);
-    const isAtKnownAddress = this.#knowsAddress(address, peer);
-    const meeting = {
-      isListed: peer?.listed === true,
-      isKnown: this.#isOnRoll(ping.extras?.id ?? ""),
-      isAtKnownAddress,
-      isNew: this.#deps.isNew(),
-    };
-    if (this.#belonging.meet(theirs, meeting)) return undefined;
-    const [there, here] = [clusterText(theirs), clusterText(this.cluster)];
-    return `it belongs to ${there} and this node to ${here}, so they exchange nothing; if they are to become one, start a node of each with the same --cluster=NAME`;
+  /** Applies the identity rule. Returns undefined if the two nodes belong together. */
+  #admit(ping: Ping, theirs: ToldCluster, peer: string, now: Now): Told | undefined {
+    const id = ping.extras?.id ?? "";
+    const { membership } = this.#deps;
+    const [atAddress, byId] = [membership.find(peer), this.#memberOf(ping)];
+    // A pong comes from the address that was pinged; a ping only claims its address.
+    const ours = this.#tellCluster(peer, ping.kind === "pong" && atAddress?.listed === true ? atAddress : (byId ?? atAddress), id);
+    const verdict = judge(ours, theirs);
+    if (verdict === "together") {
+      this.#identity.adopt(theirs);
+      this.#refusals.clear(ping.instance, peer);
+      return undefined;
+    }
+    const why = reasonFor(verdict, ours, theirs);
+    const isNews = this.#refusals.add(ping.instance, { id, peer, why, isForeign: verdict === "apart" }, now.monotonicMs);
+    return { isForeign: why, sighted: [], outputs: isNews ? [eventOf({ kind: "peer-foreign", peer, why })] : [] };
   }
 
-  #sayForeign(instance: string, peer: string, why: string): Output[] {
-    const times = 1 + (this.#foreign.get(instance) ?? 0);
-    this.#foreign.set(instance, times);
-    if (this.#foreign.size > FOREIGN_MAX) this.#foreign.delete(this.#foreign.keys().next().value!);
-    // It may only not have heard yet that the two belong together.
-    if (times !== FOREIGN_FROM) return [];
-    return [{ type: "event", event: { kind: "peer-foreign", peer, why } }];
+  #reportAlone({ monotonicMs }: Now): Output[] {
+    if (this.#isAloneReported || monotonicMs < (this.#aloneAtMs ?? Infinity)) return [];
+    this.#isAloneReported = true;
+    const { unreached } = this;
+    return unreached.length === 0 ? [] : [eventOf({ kind: "alone", unreached })];
   }
 
   /** Of those on the list of a peer the ones that this node does not know, or lost sight of. `ownVersion`: of its own row, before it heard the list. */
@@ -400,6 +439,13 @@ export class MemberExchange implements Outlook {
     }
   }
 
+  /** A target that leads to this node itself does not count: then it is this node that others join. */
+  get #isJoining(): boolean {
+    if (!this.#joins || this.#identity.hasId) return false;
+    const targets = this.#deps.membership.members().filter(({ listed, leadsToSelf }) => listed && !leadsToSelf);
+    return targets.length > 0 && !targets.some(({ isUp, wasMet }) => isUp || wasMet);
+  }
+
   get #isWaiting(): boolean {
     const members = this.#deps.membership.members();
     if (this.#expectsOthers && !members.some(({ isUp }) => isUp)) return true;
@@ -411,7 +457,7 @@ export class MemberExchange implements Outlook {
    * lowest id of its own draws it. So no two draw one, unless a cut parts them right then.
    */
   #formCluster(): void {
-    if (this.#belonging.hasId || this.#isWaiting) return;
+    if (this.#identity.hasId || this.#isWaiting) return;
     const { membership, self, random } = this.#deps;
     // Its peers have gone before there was an id. They may draw one with others, and would not know this node by an id that it draws alone.
     if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;
@@ -425,7 +471,7 @@ export class MemberExchange implements Outlook {
     };
     const listed = this.#roll.kept.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
     const met = membership.members().flatMap(({ id, isUp }) => (isUp && id !== "" ? id : []));
-    if ([...listed, ...met].every(agrees)) this.#belonging.form(newIncarnation(random));
+    if ([...listed, ...met].every(agrees)) this.#identity.form(newIncarnation(random));
   }
 
   #removeGone(now: Now): Output[] {

@@ -355,6 +355,7 @@ export class Replica {
   }
 
   #onMessage(message: Message, from: Sender, now: Now): Output[] {
+    if (this.members.blocks(message)) return [];
     this.time.hear(from.address, message, now);
     const handle = this.#handlers[message.kind] as (message: Message, from: Sender, now: Now) => Output[];
     return handle(message, from, now);

@@ -112,6 +112,8 @@ export type ReplicaEvent =
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }
   /** It belongs to another cluster, so nothing is exchanged with it. */
   | { readonly kind: "peer-foreign"; readonly peer: string; readonly why: string }
+  /** The node's flags name peers, and no node has answered since its start. */
+  | { readonly kind: "alone"; readonly unreached: readonly UnreachedPeer[] }
   /** It is no member of the cluster any more. */
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
   /** What a next start should know of the members, or of the cluster, is not what it was. */
@@ -146,3 +148,8 @@ export type ReplicaEvent =
   /** Every key that a damaged disk had lost holds something again, or is known to be deleted. */
   | { readonly kind: "all-refilled" }
   | { readonly kind: "scrub-failed"; readonly problem: string };
+
+export interface UnreachedPeer {
+  readonly address: string;
+  readonly why: string;
+}

@@ -5,6 +5,8 @@
 /** One peer, as this node sees it. */
 export interface MemberView {
   readonly address: string;
+  /** Only for a peer that has moved: the address under which the log and the repair receipts name it. */
+  readonly formerAddress?: string | undefined;
   /** The name that the peer gives itself; "" before it was heard. */
   readonly name: string;
   readonly status: "unknown" | "alive" | "suspect" | "dead";

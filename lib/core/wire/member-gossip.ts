@@ -45,22 +45,24 @@ export interface ToldHearsay {
 }
 
 export interface ToldCluster {
-  /** By which the cluster is known: one, or several after two became one. None before the node has met anybody. */
+  /** The cluster's id, or several after clusters were merged. Empty until the node has founded or joined one. */
   readonly ids: readonly string[];
-  /** For people; "" without one. */
+  /** From `--cluster`; "" without it. */
   readonly name: string;
-  /** A peer that the node was told of at its start has not answered yet, and may know the cluster. */
+  /** A configured peer has not answered yet, and may know the cluster. */
   readonly isWaiting: boolean;
-  /** No other node has ever been in this cluster. */
+  /** The node started without an id, and no other node shares the one that it has drawn since. */
   readonly isAlone: boolean;
-  /** Nor has anything been written there. */
+  /** Nothing was ever written to its store. */
   readonly isNew: boolean;
-  /** The receiver is on the sender's own list of peers. */
+  /** The receiver is in the sender's `--peers` or `--join`. */
   readonly listsYou: boolean;
-  /** The receiver is on the sender's list of members. */
+  /** The receiver is on the sender's member list. */
   readonly knowsYou: boolean;
-  /** At the receiver's address there was a member of the sender's cluster before. */
+  /** The receiver's address belongs to a current member of the sender's cluster. */
   readonly knowsYourAddress: boolean;
+  /** The node has `--join` and no id, and its target has not answered yet. 0.2.0 neither sends nor reads this. */
+  readonly isJoining: boolean;
 }
 
 /** A row as it is kept. */
@@ -72,6 +74,8 @@ export interface KeptMember extends ToldMember {
 export interface KeptCluster {
   readonly ids: readonly string[];
   readonly isAlone: boolean;
+  /** The last `--cluster` that the folder ran under, or "". Undefined in a folder of 0.2.0, which did not record it. */
+  readonly name?: string | undefined;
 }
 
 /** What a next start should know of the others. */
@@ -140,8 +144,8 @@ function readMember(reader: ByteReader): ToldMember {
   return { id, name, instance, version, belongs, hasJoined: state >= BELONGS.length, addresses };
 }
 
-type Flags = [boolean, boolean, boolean, boolean, boolean, boolean];
-const FLAGS = ["isWaiting", "isAlone", "isNew", "listsYou", "knowsYou", "knowsYourAddress"] as const;
+type Flags = [boolean, boolean, boolean, boolean, boolean, boolean, boolean];
+const FLAGS = ["isWaiting", "isAlone", "isNew", "listsYou", "knowsYou", "knowsYourAddress", "isJoining"] as const;
 
 export function writeCluster(writer: ByteWriter, cluster: ToldCluster): void {
   writer.varint(cluster.ids.length);
@@ -155,8 +159,8 @@ export function readCluster(reader: ByteReader): ToldCluster {
   const ids = Array.from({ length: reader.varint(CLUSTER_IDS_MAX) }, () => reader.fixedChars(8));
   const name = reader.text(NAME_BYTES_MAX);
   const bits = reader.uint8();
-  const [isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress] = FLAGS.map((_, at) => (bits & (1 << at)) !== 0) as Flags;
-  return { ids, name, isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress };
+  const [isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining] = FLAGS.map((_, at) => (bits & (1 << at)) !== 0) as Flags;
+  return { ids, name, isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining };
 }
 
 /** A few lines that a person can read as well. */
@@ -184,7 +188,9 @@ export function decodeRemembered(text: string): Remembered | undefined {
         goneMs,
       };
     });
-    return { cluster: { ids: cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf), isAlone: cluster.isAlone === true }, members: rows };
+    const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);
+    const named = typeof cluster.name === "string" ? { name: cluster.name } : {};
+    return { cluster: { ids, isAlone: cluster.isAlone === true, ...named }, members: rows };
   } catch {
     return undefined;
   }

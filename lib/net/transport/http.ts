@@ -71,6 +71,8 @@ export interface HttpTransport extends Transport {
   attach(listeners: TransportListeners): void;
   /** Rejects with `peer-failed`. */
   request(to: string, request: PeerRequest): Promise<PeerAnswer>;
+  /** Closes the connections to this address when their requests are done. The next message opens a new one. */
+  disconnect(to: string): void;
   /** What is on its way is given up. */
   close(): Promise<void>;
 }
@@ -218,6 +220,10 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
         peer.isBase = false;
         throw new ConcordError("peer-failed", reasonOf(error) ?? "no answer in time", { cause: error });
       }
+    },
+    disconnect(to) {
+      void peers.get(to)?.pool.close();
+      peers.delete(to);
     },
     async close() {
       closed = true;

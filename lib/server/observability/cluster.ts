@@ -55,7 +55,7 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     const now = clock.now();
     const here = { name, address, state: "up", asked: true, status: status(withHistory) };
     const others = members.map((member, at) => {
-      const { address: peer, sinceMs, roundTripMs } = member;
+      const { currentAddress: peer, sinceMs, roundTripMs } = member;
       const state = STATES[member.status];
       return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs: member.lagMs(now.monotonicMs), ...answers[at] };
     });

@@ -4,7 +4,7 @@ import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
 import { isAtBroker } from "../../net/mqtt/link.ts";
-import { keptText } from "./attention.ts";
+import { aloneText, keptText, refusedText } from "./attention.ts";
 import { WHY_IT_STAYS } from "../members.ts";
 
 export interface Line {
@@ -26,6 +26,8 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return lineOfMember(event);
     case "peer-merged":
       return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are one node`);
+    case "alone":
+      return warn(aloneText(event.unreached));
     case "members-changed":
       return undefined;
     case "leave-started":
@@ -92,7 +94,7 @@ function lineOfMember(event: Extract<ReplicaEvent, { readonly kind: "peer-learne
       if (event.isTold === true) return info(`Peer ${event.peer} is a member too, says another one`);
       return info(`Peer ${event.peer} was not on the list; it pinged this node and counts as a peer now`);
     case "peer-foreign":
-      return warn(`Peer ${event.peer} is left alone: ${event.why}`);
+      return warn(refusedText(event));
     case "peer-gone":
       if (event.how === "replaced") return debug(`Peer ${event.peer}: another node is there in its place`);
       return info(

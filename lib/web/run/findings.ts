@@ -24,6 +24,12 @@ export function findingsIn(cluster: Cluster): Finding[] {
 function ofNode(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
+  if (state === "down" && why?.startsWith("it belongs to cluster") === true) {
+    const text = `${sentence(why)} If they should be one cluster, restart the nodes of both with the same --cluster=NAME.`;
+    return [{ what: `Another cluster answers at ${node.address}`, isBad: true, text }];
+  }
+  if (state === "down" && why === "it led to this node itself")
+    return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down") {
     const text = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)} What it has missed comes by itself.`;
     return [{ what: `${name} is down since ${clockTime(sinceMs, nowMs)}`, isBad: true, text }];

@@ -1,77 +1,111 @@
-/** Which cluster a node belongs to: who is let in, and whose data stays apart. */
+/** The rule of cluster identity: each line of its table, and the properties that follow from it. */
+import assert from "node:assert/strict";
 import test from "ava";
-import type { ToldCluster } from "../../../lib/core/wire/member-gossip.ts";
-import { Belonging, type Meeting } from "../../../lib/cluster/membership/cluster-identity.ts";
+import fc from "fast-check";
+import { ClusterIdentity, judge, type Claim, type Verdict } from "../../../lib/cluster/membership/cluster-identity.ts";
+import { decodeRemembered, encodeRemembered, type KeptCluster } from "../../../lib/core/wire/member-gossip.ts";
+import { holds } from "../../support/property.ts";
 
-const [OURS, THEIRS, THIRD] = ["ours----", "theirs--", "third---"];
+const [X, Y, Z] = ["xxxxxxxx", "yyyyyyyy", "zzzzzzzz"];
 
-const told = (more: Partial<ToldCluster> = {}): ToldCluster => ({
-  ...{ ids: [THEIRS], name: "", isWaiting: false, isAlone: false, isNew: false },
-  ...{ listsYou: false, knowsYou: false, knowsYourAddress: false, ...more },
-});
-const meeting = (more: Partial<Meeting> = {}): Meeting => ({
-  isListed: false,
-  isKnown: false,
-  isAtKnownAddress: false,
-  isNew: false,
-  ...more,
-});
-const grown = (name = ""): Belonging => new Belonging(name, { ids: [OURS], isAlone: false });
-const alone = (): Belonging => new Belonging("", { ids: [OURS], isAlone: true });
+const NO_FLAGS = { isAlone: false, isNew: false, isJoining: false, listsYou: false, knowsYou: false, knowsYourAddress: false };
+const claim = (ids: readonly string[], more: Partial<Claim> = {}): Claim => ({ ids, name: "", ...NO_FLAGS, ...more });
 
-test("two clusters that hold data and have nothing in common stay apart, also when one lists a node of the other", (t) => {
-  for (const more of [{}, { listsYou: true }, { knowsYou: true }, { knowsYourAddress: true }])
-    t.false(grown().meet(told(more), meeting()), JSON.stringify(more));
-  for (const more of [{ isListed: true }, { isKnown: true }, { isAtKnownAddress: true }, { isNew: true }])
-    t.false(grown().meet(told(), meeting(more)), JSON.stringify(more));
-  t.false(alone().meet(told(), meeting({ isListed: true })), "what was written alone is data, too");
-});
+const flag = fc.boolean();
+const anyIds = fc.subarray([X, Y, Z]);
+const anyName = fc.constantFrom("", "", "shop", "trial");
+const anyClaim: fc.Arbitrary<Claim> = fc
+  .record({ ids: anyIds, name: anyName, isAlone: flag, isNew: flag, isJoining: flag, listsYou: flag, knowsYou: flag, knowsYourAddress: flag })
+  .map((one) => ({ ...one, isJoining: one.isJoining && one.ids.length === 0 }));
+const MANY = { numRuns: 3_000 };
 
-test("who has no id yet takes over that of the other", (t) => {
-  const fresh = new Belonging("");
-  t.true(fresh.meet(told(), meeting()));
-  t.deepEqual(fresh.kept, { ids: [THEIRS], isAlone: false });
-  const old = grown();
-  t.true(old.meet(told({ ids: [] }), meeting()));
-  t.deepEqual(old.kept.ids, [OURS]);
-});
+const TABLE: readonly [situation: string, Claim, Claim, Verdict][] = [
+  ["the same name", claim([X], { name: "shop" }), claim([Y], { name: "shop" }), "together"],
+  ["different names", claim([X], { name: "shop", listsYou: true }), claim([X], { name: "trial", listsYou: true }), "apart"],
+  ["a shared id", claim([X, Y]), claim([Y], { name: "shop" }), "together"],
+  ["a joining node and its target", claim([], { isJoining: true, listsYou: true }), claim([X]), "together"],
+  ["a joining node and a stranger", claim([], { isJoining: true }), claim([X], { listsYou: true, knowsYourAddress: true }), "not-yet"],
+  ["two joining nodes", claim([], { isJoining: true }), claim([], { isJoining: true, listsYou: true }), "together"],
+  ["no id yet", claim([]), claim([X]), "together"],
+  ["each lists the other", claim([X], { listsYou: true }), claim([Y], { listsYou: true }), "together"],
+  ["each has the other as a member", claim([X], { knowsYou: true }), claim([Y], { knowsYou: true }), "together"],
+  ["alone and empty", claim([X], { isAlone: true, isNew: true }), claim([Y]), "together"],
+  ["alone at a member's address", claim([X], { isAlone: true }), claim([Y], { knowsYourAddress: true }), "together"],
+  ["alone with data elsewhere", claim([X], { isAlone: true }), claim([Y], { listsYou: true }), "apart"],
+  ["one wrong address", claim([X], { listsYou: true, knowsYourAddress: true }), claim([Y], { isNew: true }), "apart"],
+];
 
-test("who was alone stays so until somebody shares its id: a node without one may be about to take over another", (t) => {
-  const one = alone();
-  t.true(one.meet(told({ ids: [] }), meeting()));
-  t.deepEqual(one.kept, { ids: [OURS], isAlone: true });
-  t.true(one.meet(told({ ids: [OURS] }), meeting()));
-  t.false(one.kept.isAlone);
+test("each line of the table", (t) => {
+  for (const [situation, a, b, verdict] of TABLE) t.is(judge(a, b), verdict, situation);
 });
 
-test("what is meant becomes one: both list each other, both know each other, or both have one name", (t) => {
-  const both = { ids: [OURS, THEIRS], isAlone: false };
-  const [listed, known, named] = [grown(), grown(), grown("shop")];
-  t.true(listed.meet(told({ listsYou: true }), meeting({ isListed: true })));
-  t.true(known.meet(told({ knowsYou: true }), meeting({ isKnown: true })));
-  t.true(named.meet(told({ name: "shop" }), meeting()));
-  for (const one of [listed, known, named]) t.deepEqual(one.kept, both);
-  const mate = grown();
-  t.true(mate.meet(told({ ids: both.ids }), meeting()), "the others hear of it from those");
-  t.deepEqual(mate.kept, both);
+test("both nodes reach the same verdict", (t) => {
+  holds(t, fc.property(anyClaim, anyClaim, (a, b) => judge(a, b) === judge(b, a)), MANY); // prettier-ignore
 });
 
-test("different names part what belongs together otherwise, such as a copy of the data for a trial", (t) => {
-  t.false(grown("shop").meet(told({ name: "trial", ids: [OURS] }), meeting({ isListed: true })));
-  t.true(grown("shop").meet(told({ name: "", ids: [OURS] }), meeting()), "who has none is not asked for it");
+test("nothing that one cluster claims can merge it with another that does not know it", (t) => {
+  const property = fc.property(anyClaim, flag, flag, (theirs, isNew, isNamed) => {
+    fc.pre(theirs.ids.length > 0 && !theirs.isAlone);
+    return judge(claim(["own-----"], { isNew, name: isNamed ? "own" : "" }), theirs) === "apart";
+  });
+  holds(t, property, MANY);
 });
 
-test("who was alone joins others when it holds nothing, or is where one of theirs has been", (t) => {
-  for (const [theirs, more] of [
-    [told(), meeting({ isNew: true })],
-    [told({ knowsYourAddress: true }), meeting()],
-  ] as const) {
-    const one = alone();
-    t.true(one.meet(theirs, more));
-    t.deepEqual(one.kept, { ids: [THEIRS], isAlone: false });
-  }
-  const old = grown();
-  t.true(old.meet(told({ isAlone: true, isNew: true }), meeting()));
-  t.true(old.meet(told({ isAlone: true, ids: [THIRD] }), meeting({ isAtKnownAddress: true })));
-  t.deepEqual(old.kept.ids, [OURS], "nobody else has the ids of those who were alone");
+test("an unnamed joining node takes an id only from a node in its flags", (t) => {
+  const property = fc.property(anyClaim, anyClaim, (ours, theirs) => {
+    fc.pre(theirs.ids.length > 0);
+    return judge({ ...ours, ids: [], name: "", isJoining: true }, theirs) === (ours.listsYou ? "together" : "not-yet");
+  });
+  holds(t, property, MANY);
+});
+
+const anyKept: fc.Arbitrary<KeptCluster> = fc.record({ ids: anyIds, isAlone: flag, name: anyName });
+
+test("after a meeting the two share an id, and a node that has members keeps all of its ids", (t) => {
+  const started = fc.tuple(anyKept, flag, fc.constantFrom(undefined, "drawn-1-", "drawn-2-")).map(([kept, isEmpty, drawn]) => {
+    const identity = new ClusterIdentity(kept.name!, kept, isEmpty);
+    if (!identity.hasId && drawn !== undefined) identity.form(drawn);
+    return identity;
+  });
+  const property = fc.property(started, started, (a, b) => {
+    const [aBefore, bBefore] = [a.kept, b.kept];
+    fc.pre(a.hasId || b.hasId);
+    b.adopt(aBefore);
+    a.adopt(b.kept);
+    assert.ok(a.kept.ids.some((id) => b.kept.ids.includes(id)));
+    for (const [before, after] of [[aBefore, a.kept], [bBefore, b.kept]] as const)
+      assert.ok(before.isAlone || before.ids.every((id) => after.ids.includes(id)));
+  });
+  holds(t, property, MANY);
+});
+
+test("a folder keeps its ids unless it starts under a new name, and never gets them back", (t) => {
+  const property = fc.property(anyName, fc.array(anyName, { maxLength: 4 }), (first, names) => {
+    let kept: KeptCluster = { ids: [X], isAlone: false, name: first };
+    for (const name of names) {
+      const file = encodeRemembered({ cluster: kept, members: [] });
+      kept = new ClusterIdentity(name, decodeRemembered(file)!.cluster, false).kept;
+    }
+    return kept.ids.length === 1 && kept.ids.includes(X) === names.every((name) => name === "" || name === first);
+  });
+  holds(t, property, MANY);
+});
+
+test("a folder of 0.2.0, which has not recorded its name, keeps its ids", (t) => {
+  t.deepEqual(new ClusterIdentity("shop", { ids: [X], isAlone: false }, false).kept, { ids: [X], isAlone: false, name: "shop" });
+});
+
+test("a lone store with data is a cluster of its own after a restart; an empty one starts over", (t) => {
+  const kept = { ids: [X], isAlone: true, name: "" };
+  t.like(new ClusterIdentity("", kept, false).kept, { ids: [X], isAlone: false });
+  t.deepEqual(new ClusterIdentity("", kept, true).kept, { ids: [], isAlone: true, name: "" });
+});
+
+test("a node stays alone until another one shares its id", (t) => {
+  const identity = new ClusterIdentity("", undefined, true);
+  identity.form(X);
+  identity.adopt({ ids: [], isAlone: true });
+  t.true(identity.kept.isAlone);
+  identity.adopt({ ids: [X], isAlone: false });
+  t.false(identity.kept.isAlone);
 });

@@ -93,7 +93,7 @@ test("a wrong address in one list pours nothing from one cluster into another; t
   t.deepEqual([site.up("a-shop"), site.up("c-trial")], [["b-shop"], ["d-trial"]]);
   const told = trial.events.filter(({ kind }) => kind === "peer-foreign");
   t.is(told.length, 1, "said once");
-  t.regex(JSON.stringify(told[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}.*--cluster=NAME/);
+  t.regex(JSON.stringify(told[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}/);
   // Now it is meant.
   const [left, right] = [site.stop("c-trial"), site.stop("a-shop")];
   await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered: left, cluster: "all" });
