@@ -32,6 +32,20 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     faults: ["different-peers", "late-start", "split"],
   },
   {
+    name: "cluster identity: a node without an id is refused",
+    file: "lib/cluster/membership/cluster-identity.ts",
+    find: 'if (either((one) => one.ids.length === 0)) return "together";',
+    replace: 'if (a.ids.length + b.ids.length === 0) return "together";',
+    faults: ["restart-empty"],
+  },
+  {
+    name: "cluster identity: a first node that has lost its folder is not taken back",
+    file: "lib/cluster/membership/cluster-identity.ts",
+    find: "one.isAlone && (one.isNew || other.knowsYourAddress)",
+    replace: "one.isAlone && other.isJoining",
+    faults: ["different-peers", "restart-empty"],
+  },
+  {
     name: "one of the peers is taken for one that holds nothing",
     file: "lib/core/data/placement.ts",
     find: "holdersOf: (_partition, peers) => peers,",
