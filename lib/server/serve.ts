@@ -271,7 +271,12 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const watching = new AbortController();
   const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: watching.signal, node: () => node });
   const metrics = createNodeMetrics({ ...ofServer, upkeep: upkeep.families, version: VERSION, node, clock, file, isReady });
-  const attention = () => [...attentionOf(kv.status()), ...attentionOfMembers(replica.members), ...access.attention(), ...upkeep.attention()];
+  const attention = () => [
+    ...attentionOf(kv.status()),
+    ...attentionOfMembers(replica.members),
+    ...access.attention(),
+    ...upkeep.attention(),
+  ];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
   const others = () => ({
     version: VERSION,

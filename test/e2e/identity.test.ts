@@ -46,7 +46,8 @@ async function createSite(t: ExecutionContext, ...names: string[]) {
       await wait("one cluster", async () => (await Promise.all([...running.values()].map(isWell))).every(Boolean));
       await wait("a cluster id", async () => (await Promise.all([...running.values()].map(clusterIdOf))).every(Boolean));
     },
-    reports: (node: TestNode, pattern: RegExp) => wait(`${node.name} reports ${pattern}`, async () => pattern.test(await attentionOf(node))),
+    reports: (node: TestNode, pattern: RegExp) =>
+      wait(`${node.name} reports ${pattern}`, async () => pattern.test(await attentionOf(node))),
   };
 }
 

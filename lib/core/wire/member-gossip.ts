@@ -159,7 +159,9 @@ export function readCluster(reader: ByteReader): ToldCluster {
   const ids = Array.from({ length: reader.varint(CLUSTER_IDS_MAX) }, () => reader.fixedChars(8));
   const name = reader.text(NAME_BYTES_MAX);
   const bits = reader.uint8();
-  const [isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining] = FLAGS.map((_, at) => (bits & (1 << at)) !== 0) as Flags;
+  const [isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining] = FLAGS.map(
+    (_, at) => (bits & (1 << at)) !== 0,
+  ) as Flags;
   return { ids, name, isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining };
 }
 

@@ -15,7 +15,16 @@ const flag = fc.boolean();
 const anyIds = fc.subarray([X, Y, Z]);
 const anyName = fc.constantFrom("", "", "shop", "trial");
 const anyClaim: fc.Arbitrary<Claim> = fc
-  .record({ ids: anyIds, name: anyName, isAlone: flag, isNew: flag, isJoining: flag, listsYou: flag, knowsYou: flag, knowsYourAddress: flag })
+  .record({
+    ids: anyIds,
+    name: anyName,
+    isAlone: flag,
+    isNew: flag,
+    isJoining: flag,
+    listsYou: flag,
+    knowsYou: flag,
+    knowsYourAddress: flag,
+  })
   .map((one) => ({ ...one, isJoining: one.isJoining && one.ids.length === 0 }));
 const MANY = { numRuns: 3_000 };
 
@@ -73,7 +82,10 @@ test("after a meeting the two share an id, and a node that has members keeps all
     b.adopt(aBefore);
     a.adopt(b.kept);
     assert.ok(a.kept.ids.some((id) => b.kept.ids.includes(id)));
-    for (const [before, after] of [[aBefore, a.kept], [bBefore, b.kept]] as const)
+    for (const [before, after] of [
+      [aBefore, a.kept],
+      [bBefore, b.kept],
+    ] as const)
       assert.ok(before.isAlone || before.ids.every((id) => after.ids.includes(id)));
   });
   holds(t, property, MANY);
