@@ -62,6 +62,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
         store,
         async (draft) => {
           if (draft.values.get(source!) === undefined) return 0;
+          if (source!.equals(destination!)) return runOn(draft, "SISMEMBER", source!, element!);
           // Only to check the type.
           await runOn(draft, "SCARD", destination!);
           if ((await runOn(draft, "SREM", source!, element!)) === 0) return 0;

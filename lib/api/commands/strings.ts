@@ -265,7 +265,8 @@ function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: rea
   if (ttlMs !== undefined && wholeNumber(time!) <= 0) throw new Refused("ERR invalid expire time in 'getex' command");
   return changes.change(key!, (held, name) => {
     const write = ttlMs !== undefined && ttlMs <= 0 ? { value: undefined } : { value: undefined, touch: true, ttlMs };
-    return { write: held === undefined || option === undefined ? undefined : write, reply: readToChange(values, name, held) };
+    const isUnchanged = held === undefined || option === undefined || (persists && held.expiresInMs === undefined);
+    return { write: isUnchanged ? undefined : write, reply: readToChange(values, name, held) };
   });
 }
 

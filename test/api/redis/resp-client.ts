@@ -27,6 +27,9 @@ export async function connectResp(t: ExecutionContext, port: number): Promise<Se
     new Promise((resolve, reject) => {
       if (socket.destroyed) return reject(new Error("the connection is closed"));
       waiting.push({ resolve, reject });
+      // Commands sent in one tick share a packet.
+      socket.cork();
+      process.nextTick(() => socket.uncork());
       socket.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`, "latin1");
     });
 }

@@ -1,0 +1,107 @@
+/** Runs one program on a node and on a real redis-server, and finds the replies that differ. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { tmpdir } from "node:os";
+import { isDeepStrictEqual } from "node:util";
+import type { ExecutionContext } from "ava";
+import { freePorts } from "../../support/ports.ts";
+import { needTool } from "../../torture/tools.ts";
+import { KEYS, TIME_STEP_S, type Step, type Words } from "./random-commands.ts";
+import { itemsOf, type Resp, type Send } from "./resp-client.ts";
+
+export interface Mismatch {
+  readonly words: Words;
+  readonly redis: Resp;
+  readonly node: Resp;
+  /** The commands before it, with the replies of Redis. */
+  readonly earlier: readonly Answered[];
+}
+
+/** Returns its port. */
+export async function startRedisServer(t: ExecutionContext): Promise<number> {
+  needTool("redis-server");
+  const [port] = await freePorts(1);
+  const flags = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dbfilename", `unused-${process.pid}.rdb`];
+  const child = spawn("redis-server", flags, { cwd: tmpdir(), stdio: ["ignore", "pipe", "inherit"] });
+  const exited = once(child, "exit");
+  t.teardown(async () => void (await (child.kill() && exited)));
+  let log = "";
+  await new Promise<void>((resolve, reject) => {
+    child.stdout.on("data", (text: Buffer) => (log += String(text)).includes("Ready to accept connections") && resolve());
+    exited.then(() => reject(new Error(`redis-server has ended: ${log}`)), reject);
+  });
+  return port!;
+}
+
+/** ARGV holds each command behind the number of its words. */
+const RUN_ALL = `
+  local replies, at = {}, 1
+  while at <= #ARGV do
+    local count = tonumber(ARGV[at])
+    replies[#replies + 1] = redis.pcall(unpack(ARGV, at + 1, at + count))
+    at = at + count + 1
+  end
+  return replies`;
+
+/** Reads all state, to catch a wrong write that the program itself did not read back. */
+const READ_BACK: Step = {
+  kind: "plain",
+  commands: KEYS.flatMap((key) => ["TYPE", "TTL", "GET", "HGETALL", "SMEMBERS"].map((name) => [name, key])),
+};
+
+type Answered = readonly [words: Words, reply: Resp];
+
+/** Empties the database and sends the program as one pipeline. Returns every reply in order, with those inside EXEC and EVAL one by one. */
+export async function runProgram(send: Send, program: readonly Step[]): Promise<Answered[]> {
+  const answers: Promise<Answered[]>[] = [];
+  const run = (words: Words): void => void answers.push(send(...words).then((reply) => [[words, reply]]));
+  const runBatch = (words: Words, inside: readonly Words[]): void => {
+    const unpack = (reply: Resp): Answered[] => [
+      [words.slice(0, 1), typeof reply === "string" ? reply : `${reply.type}${reply.items.length}`],
+      ...itemsOf(reply).map((item, i) => [inside[i]!, item] as const),
+    ];
+    answers.push(send(...words).then(unpack));
+  };
+  run(["FLUSHALL"]);
+  for (const step of [...program, READ_BACK]) {
+    const { commands } = step;
+    if (step.kind === "multi") {
+      const before = step.watch === undefined ? [] : [["WATCH", step.watch], commands[0]!];
+      const queued = step.watch === undefined ? commands : commands.slice(1);
+      for (const words of [...before, ["MULTI"], ...queued]) run(words);
+      runBatch(["EXEC"], queued);
+    } else if (step.kind === "script") {
+      runBatch(["EVAL", RUN_ALL, "0", ...commands.flatMap((words) => [String(words.length), ...words])], commands);
+    } else for (const words of commands) run(words);
+  }
+  return (await Promise.all(answers)).flat();
+}
+
+/** In the order of the program. Only those up to the first that changes the state, or the shape of a batch, mean anything. */
+export async function findMismatches(redis: Send, node: Send, program: readonly Step[]): Promise<Mismatch[]> {
+  const [expected, actual] = await Promise.all([runProgram(redis, program), runProgram(node, program)]);
+  return expected.flatMap(([words, reply], i) => {
+    const other = actual[i]?.[1] ?? "missing";
+    return isSame(words[0]!, reply, other) ? [] : [{ words, redis: reply, node: other, earlier: expected.slice(0, i) }];
+  });
+}
+
+function isSame(name: string, redis: Resp, node: Resp): boolean {
+  const isTime = (reply: Resp): reply is string => typeof reply === "string" && /^:\d/.test(reply);
+  if ((name === "TTL" || name === "EXPIRETIME") && isTime(redis) && isTime(node))
+    return Math.abs(Number(redis.slice(1)) - Number(node.slice(1))) < TIME_STEP_S / 2;
+  return isDeepStrictEqual(normalize(name, redis), normalize(name, node));
+}
+
+const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;
+const UNORDERED_PAIRS = /^(?:HGETALL|HSCAN)$/;
+
+/** Removes what Redis itself leaves unspecified: the order within a collection. */
+function normalize(name: string, reply: Resp): unknown {
+  if (typeof reply === "string") return reply;
+  const { type, items } = reply;
+  if (items.some((item) => typeof item !== "string")) return { type, items: items.map((item) => normalize(name, item)) };
+  const texts = items as readonly string[];
+  if (UNORDERED_PAIRS.test(name)) return { type, items: texts.flatMap((text, i) => (i % 2 === 0 ? `${text} ${texts[i + 1]}` : [])).sort() };
+  return UNORDERED.test(name) ? { type, items: texts.toSorted() } : reply;
+}

@@ -1,0 +1,95 @@
+/** A node answers as a real redis-server does, apart from the differences that the manual lists. SEED=n replays a run; RUNS=n makes it longer. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import test, { type ExecutionContext } from "ava";
+import fc from "fast-check";
+import { startTestNode } from "../../support/nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { findMismatches, startRedisServer } from "./compare.ts";
+import { DIFFERENCES } from "./differences.ts";
+import { anyProgram, type Step } from "./random-commands.ts";
+import { connectResp, type Send } from "./resp-client.ts";
+
+const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
+const RUNS = Number(process.env["RUNS"] ?? 100);
+
+/** Returns how to open a connection to each. */
+async function startBoth(t: ExecutionContext): Promise<(protocol?: string) => Promise<readonly [redis: Send, node: Send]>> {
+  const [redisPort, { port }] = await Promise.all([startRedisServer(t), startTestNode(t)]);
+  return async (protocol = "2") => {
+    const both = [await connectResp(t, redisPort), await connectResp(t, port)] as const;
+    for (const send of both) await send("HELLO", protocol);
+    return both;
+  };
+}
+
+/** Throws at the first mismatch that is not documented. */
+async function assertSame(redis: Send, node: Send, program: readonly Step[]): Promise<void> {
+  for (const mismatch of await findMismatches(redis, node, program)) {
+    const difference = Object.values(DIFFERENCES).find(({ explains }) => explains?.(mismatch));
+    assert.ok(difference, `undocumented difference: ${JSON.stringify({ ...mismatch, earlier: undefined })}`);
+    if (difference.changesState === true) return;
+  }
+}
+
+const programOf = (text: string): Step[] => [{ kind: "plain", commands: text.split("; ").map((line) => line.split(" ")) }];
+
+for (const protocol of ["2", "3"]) {
+  test(`random programs get the same replies in RESP${protocol}`, async (t) => {
+    const [redis, node] = await (await startBoth(t))(protocol);
+    t.log(`SEED=${SEED}`);
+    const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, node, program));
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+  });
+}
+
+const CORNER_CASES = [
+  'MULTI; SET a {"a":1}; SET b {abc}; APPEND b {; EXEC; RENAME b h; COPY h s',
+  "WATCH a; SET a 1; MULTI; GET a; EXEC",
+  "WATCH a; SET a 1; DEL a; MULTI; EXEC",
+  "WATCH a; SET a 1; MULTI; UNWATCH; EXEC; WATCH a; SET a 2; UNWATCH; MULTI; UNWATCH; EXEC",
+  "MULTI; SET a 1; WATCH a; MULTI; PING; EXEC; EXEC; DISCARD",
+  "SET a 1; SADD s 1; WATCH a s; GETEX a PERSIST; SMOVE s s 1; MULTI; EXEC",
+  "SADD s 1; SPOP s -1; SPOP s 2; SADD s 2",
+  "AUTH default secret; AUTH secret",
+  "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
+  "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",
+];
+
+test("corner cases get the same replies", async (t) => {
+  const connect = await startBoth(t);
+  for (const protocol of ["2", "3"]) {
+    const [redis, node] = await connect(protocol);
+    for (const text of CORNER_CASES) await t.notThrowsAsync(assertSame(redis, node, programOf(text)), text);
+  }
+});
+
+test("the manual lists exactly the differences that this test knows", (t) => {
+  const manual = readFileSync(new URL("../../../lib/api/redis/README.md", import.meta.url), "utf8");
+  const section = manual.split("\n## ").find((text) => text.startsWith("What differs from Redis"))!;
+  const [, , ...names] = [...section.matchAll(/^\| (.+?) +\|/gm)].map(([, name]) => name!);
+  t.deepEqual(names.toSorted(), Object.keys(DIFFERENCES).toSorted());
+});
+
+test("each example of a documented difference still differs", async (t) => {
+  const connect = await startBoth(t);
+  for (const [name, { example, explains }] of Object.entries(DIFFERENCES)) {
+    if (example === undefined) continue;
+    const commands = programOf(example)[0]!.commands;
+    const mismatches = (await findMismatches(...(await connect()), [{ kind: "plain", commands }])).filter(({ words }) =>
+      commands.includes(words),
+    );
+    t.true(
+      mismatches.some((mismatch) => explains?.(mismatch) ?? true),
+      name,
+    );
+  }
+});
+
+test("a wrong reply is not excused", async (t) => {
+  const [redis, node] = await (await startBoth(t))();
+  const losesAppends: Send = (name, ...rest) => (name === "APPEND" ? node("STRLEN", rest[0]!) : node(name, ...rest));
+  const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, losesAppends, program));
+  const { errorInstance } = await fc.check(property, { seed: 1, unbiased: true, endOnFailure: true });
+  t.regex(String(errorInstance), /undocumented difference.*APPEND/);
+});
