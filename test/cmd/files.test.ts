@@ -11,6 +11,9 @@ import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { ls } from "../../cmd/commands/kv.ts";
 import type { PolicyRule } from "../../lib/core/policy/names.ts";
+import { entryAt } from "../../lib/core/data/layout.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { runApart, type RunOptions, type Written } from "./terminal.ts";
 
@@ -272,4 +275,20 @@ test("a named pipe is read once and imported whole", async (t) => {
   execFileSync("mkfifo", [pipe]);
   const [{ exitCode, failure }] = await Promise.all([run(["import", pipe]), writeFile(pipe, lines(5_000))]);
   t.deepEqual([exitCode, node.kv.status().keys], [0, 5_000], failure);
+});
+
+test("an export from a node that lost a key says so, and --replace does not delete that key elsewhere", async (t) => {
+  const storage = createMemoryStorage();
+  const [damaged, healthy] = await Promise.all([startTestNode(t, { storage }), start(t)]);
+  for (const node of [damaged, healthy.node]) await node.kv.write(["a", "b", "c"].map((key) => ({ key, value: Buffer.from("1") })));
+  damage(storage, entryAt("b"), 50);
+  damaged.kv.scrub();
+  await until(t, "the scrub ends", () => damaged.kv.status().scrub.last !== undefined, [damaged]);
+  const served = await (await fetch(`${damaged.url}/v1/export`)).text();
+  t.is(served, '{"key":"a","value":1}\n{"key":"b","waiting":true}\n{"key":"c","value":1}\n', "in key order, so that an export can resume");
+  const exported = await runAt(damaged.url)(["export"]);
+  t.is(exported.exitCode, 1);
+  const imported = await healthy.run(["import", "-", "--replace"], { stdin: exported.bytes });
+  t.deepEqual([imported.exitCode, Object.keys(healthy.held())], [1, ["a", "b", "c"]]);
+  t.regex(imported.stderr, /the exporting node had lost 1 of its keys/);
 });

@@ -46,8 +46,9 @@ const NOT_WESTERN = new RegExp(
     /[\x81\x8d\x8f\x90\x9d]/,
     // Punctuation in Windows-1252, but accented letters in DOS and Mac code pages. Closing punctuation may end a word.
     /[a-zA-Z][\x80\x82-\x84\x86-\x89\x8b\x91\x93\x95\x98\x9b\x9f]|[a-z][\x8a\x8c\x8e]|[a-zA-Z][\x85\x94\x96\x97\x99][a-zA-Z]/,
-    // Valid UTF-8 (Latin letters, punctuation, a byte order mark, emoji): the file is damaged or mixes encodings.
-    /[\xc2-\xc5\xd0\xd1][\x80-\xbf]|[\xe2-\xef][\x80-\xbf]{2}|\xf0[\x90-\xbf][\x80-\xbf]/,
+    // Valid UTF-8 means that the file is damaged or mixes encodings, except where it also reads as a letter before closing punctuation.
+    /[\xc2-\xc5][\x80-\xbf]|[\xc6-\xdf](?![\x85\x92-\x94\x96\x97\x99\xa0\xab\xae\xbb])[\x80-\xbf]/,
+    /[\xe0-\xf4](?!\xa0[\x80\x96\xab\xbb]|\x85[\x94\xa0\xbb])[\x80-\xbf]{2}/,
   ]
     .map(({ source }) => source)
     .join("|"),

@@ -24,7 +24,7 @@ export interface FileOptions {
 
 /** What detection can look at. */
 interface Probe {
-  /** The first SAMPLE_CHARS characters. */
+  /** The first SAMPLE_CHARS characters, or the first line if that is longer. */
   readonly sample: string;
   readonly isWholeFile: boolean;
   readonly json: JsonShape | undefined;
@@ -189,17 +189,26 @@ export async function detectFile(bytes: Bytes, options: FileOptions): Promise<De
 /** Holds a CSV header and many rows. */
 const SAMPLE_CHARS = 256 * 1024;
 
+/** The largest record that a node accepts. */
+const FIRST_LINE_CHARS_MAX = 16 * 1024 * 1024;
+
 async function createProbe(text: () => Text, { format }: FileOptions): Promise<Probe> {
   let start = "";
+  let firstLineEnd: number | undefined;
+  // Two more characters cover a CRLF.
+  const length = (): number => Math.max(SAMPLE_CHARS, Math.min((firstLineEnd ?? Infinity) + 2, FIRST_LINE_CHARS_MAX));
   for await (const chunk of text()) {
+    const at = chunk.search(LINE_END);
+    if (at >= 0) firstLineEnd ??= start.length + at;
     start += chunk;
-    if (start.length > SAMPLE_CHARS) break;
+    if (start.length > length()) break;
   }
-  const isWholeFile = start.length <= SAMPLE_CHARS;
-  const sample = start.slice(0, SAMPLE_CHARS);
+  const isWholeFile = start.length <= length();
+  const sample = start.slice(0, length());
   if (isWholeFile && isBlank(sample)) throw new FormatError("the file is empty");
   const fence = /^\s*(```|~~~)/.exec(sample)?.[1];
   if (fence !== undefined) throw new FormatError(`the file contains Markdown code fences; delete the lines that start with ${fence}`);
+  if (/^\s*\/[/*].*[\r\n]\s*[[{]/.test(sample)) throw new FormatError("JSON has no comments; delete the comment at the start of the file");
   // The first cell of a CSV file may start with a bracket.
   return { sample, isWholeFile, text, json: format === "csv" || format === "tsv" ? undefined : await shapeOf(text, sample) };
 }

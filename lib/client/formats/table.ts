@@ -1,8 +1,9 @@
 /** Reads tables in which one column holds the keys: CSV files and lists of JSON objects. */
 import { validateJson } from "../../core/json/json.ts";
-import { filled, type Layout } from "./csv/layout.ts";
+import type { Layout } from "./csv/layout.ts";
 import { rowsOf, unescapeFormula, type Row } from "./csv/rows.ts";
 import { readObject, readParts, splitRecords } from "./json-splitter.ts";
+import { isBlank } from "./lines.ts";
 import { quoteNames, recordOf, type Parsed, type Report, type Text } from "./records.ts";
 import { jsonObject, jsonOfCell } from "./values.ts";
 
@@ -22,9 +23,9 @@ export async function* readTable(text: Text, table: Table, report: Report): Asyn
   if (table.skippedRows > 0) report.warn(`rows above the header on line ${table.headerLine} were skipped`, table.skippedRows);
   const unused = unusedColumns(table);
   for await (const rows of rowsOf(text, table)) {
-    const data = rows.filter(({ line, cells }) => line > table.headerLine && filled(cells) > 0);
+    const data = rows.filter(({ line, cells }) => line > table.headerLine && !cells.every(isBlank));
     yield data.flatMap((row) => {
-      for (const { at, warning } of unused) if (/\S/.test(row.cells[at] ?? "")) report.warn(warning);
+      for (const { at, warning } of unused) if (!isBlank(row.cells[at] ?? "")) report.warn(warning);
       return parseRow(row, table, report) ?? [];
     });
   }
@@ -43,7 +44,7 @@ const MEDIA_TYPE = /^(?:application|audio|binary|font|haptics|image|message|mode
 
 function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | undefined {
   const { names, keyAt, valueAt, typeAt, asText } = table;
-  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.replace(/^\ufeff/, "").trim() === name))
+  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.trim() === name))
     return void report.warn("repeated header rows were skipped");
   const type = typeAt === undefined ? "" : (cells[typeAt] ?? "").trim();
   const isExported = type === "text" || type === "json" || MEDIA_TYPE.test(type);
@@ -51,7 +52,7 @@ function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | 
   const jsonAt = (at: number): string => (asText ? JSON.stringify(cellAt(at)) : jsonOfCell(withBoolean(cellAt(at), report)));
   const key = cellAt(keyAt);
   if (key === "") return { line, why: "the key cell is empty" };
-  if (filled(cells.slice(names.length)) > 0)
+  if (cells.length > names.length && !cells.slice(names.length).every(isBlank))
     return { line, key, why: `the row has ${cells.length} cells for ${names.length} columns; quote cells that contain the separator` };
   if (valueAt === undefined) {
     if (cells.length <= names.findLastIndex((name) => name !== "")) report.warn("short rows were filled with empty strings");

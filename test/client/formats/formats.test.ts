@@ -149,6 +149,7 @@ const refusals: readonly (readonly [text: string, message: RegExp, options?: Fil
   [`{${ETCD_HEADER},"kvs":[{"key":"${base64("a")}","version":1}],"count":1}`, /without --keys-only, or add --format=etcd/],
   ['{"concord":"export","version":2,"prefix":""}\n', /version 2/],
   ["```csv\nkey,value\na,1\n```\n", /delete the lines that start with ```/],
+  ['// saved today\n{"a":1,"b":2}\n', /JSON has no comments/],
   ["A=1", /does not match --format=json/, { format: "json" }],
   ["A=1", /the formats are concord, consul/, { format: "klingon" }],
   ["A=1", /--encoding=klingon is unknown/, { encoding: "klingon" }],

@@ -82,6 +82,7 @@ test("the format is detected by what comes after a large first value", async (t)
     const result = await read(text);
     t.deepEqual([result.format, result.lines.length + result.rejected.length], [format, records], text.slice(0, 30));
   }
+  t.is((await read(`a,${large}\r\nb,1\r\n`, { keyColumn: "1" })).lines.length, 2, "a table without a header");
 });
 
 test("huge values and missing quotes end in a result or a clear error", async (t) => {
@@ -112,6 +113,7 @@ test("UTF-8, UTF-16 and Windows-1252 are detected", async (t) => {
   for (const bytes of files)
     for (const size of [1, 5, 100]) t.deepEqual((await read(bytes, {}, [size])).lines, [pair("name", '"Zoë Müller"')]);
   t.deepEqual((await read(latin1("key,value\nit\x92s,\x93new\x94 9\x80\x85\n"))).lines, [pair("it’s", '"“new” 9€…"')]);
+  t.deepEqual((await read(latin1("A=\xab\xa0caf\xe9\xa0\xbb \x84Fu\xdf\x93"))).lines, [pair("A", '"«\u00a0café\u00a0» „Fuß“"')]);
   const late = await read(latin1(`key,value\n${"a,1\n".repeat(80_000)}z,caf\xe9\n`));
   t.deepEqual([late.lines.at(-1), late.description.endsWith("in windows-1252")], [pair("z", '"café"'), true]);
 });
@@ -119,7 +121,7 @@ test("UTF-8, UTF-16 and Windows-1252 are detected", async (t) => {
 test("other encodings, and a mix of encodings, are not guessed", async (t) => {
   const cyrillic = "\xcf\xf0\xe8\xe2\xe5\xf2";
   const [macintosh, dos, mixed] = ["M\x9fller", "sch\x94n", "caf\xe9\nc,caf\xc3\xa9"];
-  for (const value of [cyrillic, macintosh, dos, mixed])
+  for (const value of [cyrillic, macintosh, dos, mixed, "caf\xe9 \xce\xb1"])
     for (const size of [1, 100])
       await t.throwsAsync(read(latin1(`key,value\na,1\nb,${value}\n`), {}, [size]), {
         message: /^line 3 is not valid UTF-8; .*--encoding/,

@@ -58,7 +58,7 @@ function normalise(name: string): string {
 }
 
 /** The number of cells that hold more than white space. */
-export function filled(cells: readonly string[]): number {
+function filled(cells: readonly string[]): number {
   return cells.reduce((count, cell) => count + (/\S/.test(cell) ? 1 : 0), 0);
 }
 
