@@ -7,6 +7,7 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import type { BrowsersOptions } from "../api/http/browsers.ts";
 import { createApp, type RefusedRequest } from "../api/http/app.ts";
 import { DEFAULT_HOSTNAME, listenHttp, type HttpServer } from "../net/listener/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
@@ -297,16 +298,14 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const clients = { kv: clientsKv, policies, log, gate: round.gate, valueBytesMax, stopping: watching.signal };
   const onRefused = (refused: RefusedRequest): void => history.onRefused(refused);
   const reports = { about, health, upkeep, events: observer, cluster, members: belonging, onRefused };
-  const forHttp = access.incoming(log);
-  const trustsOwnMachine = options.tokenFile === undefined && options.insecure !== true;
-  const browsers = { allowed: options.allowOrigins ?? [], trustsOwnMachine, address };
-  const app = createApp({ ...clients, ...reports, browsers, access: forHttp, meter: server.meter, inbox, takePairs });
+  const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
+  const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
   const asRedis = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about: asRedis });
   // Last: requests that have waited are answered at once.
   server.serve(app, (text) => log.write("warn", text));
   server.offerOthers?.(redis.take);
-  const grpc = createGrpcDoor({ ...clients, commands: commands.runner, access: forHttp, meter: server.meter, notReady });
+  const grpc = createGrpcDoor({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
   server.offerCalls?.(grpc.take);
   access.follow(log, server, redis);
 
@@ -317,13 +316,13 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     upkeep.onTick();
     round.look();
   };
+  // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
   const ticker = (options.createTicker ?? createCronTicker)(tick);
   const scrubs = options.scrub === undefined ? undefined : createCronSchedule(options.scrub, () => void node.scrub("scheduled"));
   tick();
   const timers = [ticker, pace, observer, ...(scrubs === undefined ? [] : [scrubs])];
   const keepMembers = () => options.folder !== undefined && writeMembersFile(options.folder, replica.members.remembered, log);
   const closing = { watching, node, access, server, timers, round, links, storage, metrics, keepMembers };
-  const ready = round.gate.opened;
   const { port, url } = server;
   const command = (line: string): Promise<string> => runTyped(commands.runner, line);
   return {
@@ -333,13 +332,17 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     port,
     kv: clientsKv,
     command,
-    ready,
+    ready: round.gate.opened,
     failed,
     left: belonging.left,
     leave: () => belonging.leave(undefined),
     tick: () => node.tick(),
     stop: () => (stopping ??= stop(closing)),
   };
+}
+
+function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {
+  return { allowed: allowOrigins, trustsOwnMachine: tokenFile === undefined && insecure !== true, address };
 }
 
 function replicaOptionsOf({ name, address, id, peers }: Parts, options: NodeOptions): ReplicaOptions {

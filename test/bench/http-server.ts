@@ -1,6 +1,8 @@
 /**
  * What the node is compared to, as a process of its own: bare hono and @hono/node-server over a Map or over lmdb, without any of
- * what makes a store of it. `node --import=tsx test/bench/http-server.ts map|lmdb PORT [FOLDER]`
+ * what makes a store of it. `node --import=tsx test/bench/http-server.ts map|map-native|lmdb PORT [FOLDER]`
+ *
+ * `map-native` leaves the global Request and Response alone, as a node does.
  */
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
@@ -31,4 +33,4 @@ if (engine === "lmdb") {
     return c.json({ key, stored: true });
   });
 }
-serve({ fetch: app.fetch, port: Number(port), hostname: "127.0.0.1" });
+serve({ fetch: app.fetch, port: Number(port), hostname: "127.0.0.1", overrideGlobalObjects: engine !== "map-native" });

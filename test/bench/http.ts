@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- http`: requests a second and latencies over real sockets, 50 connections, each figure beside bare hono in the same
  * run; then a bulk load of a million keys, and an empty node that joins them while the source answers reads.
+ * `npm run bench -- http reads` measures GET only.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -23,7 +24,9 @@ export async function run(): Promise<void> {
   try {
     const generator = chooseGenerator(folder);
     console.log(`load: ${generator.name}`);
-    await reads(generator);
+    await reads(generator, "map", "bare hono over a Map");
+    await reads(generator, "map-native", "the same, globals untouched");
+    if (process.argv[3] === "reads") return;
     await durableWrites(folder, generator);
     await joins(folder);
     await others(folder, generator);
@@ -33,15 +36,15 @@ export async function run(): Promise<void> {
   }
 }
 
-async function reads({ load }: Generator): Promise<void> {
-  const bare = await start(["test/bench/http-server.ts", "map"]);
+async function reads({ load }: Generator, engine: string, bareName: string): Promise<void> {
+  const bare = await start(["test/bench/http-server.ts", engine]);
   const ours = await startNode([], ["--memory"]);
   for (const { url } of [bare, ours])
     for (let i = 0; i < KEYS; i++) if (i % 100 === 0) await post(`${url}/store`, JSON.stringify({ key: `key${FIRST + i}`, value: VALUE }));
   const measure = ({ url }: Server) => load(url, { method: "GET", path: "/store/key?key=key%d", stride: 100, of: KEYS });
   report(
     "GET",
-    "bare hono over a Map",
+    bareName,
     "one node",
     await pairs(
       () => measure(bare),

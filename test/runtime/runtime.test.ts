@@ -46,13 +46,15 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
 const SILENCE_MS = 2_200;
 
 test("cron: node-cron fires the ticks, not only the watchdog", async (t) => {
-  await new Promise<void>((fired) => {
-    const ticker = createCronTicker(() => {
-      for (const task of getTasks().values()) if (task.name === "concord-tick") task.once("execution:started", () => fired());
-    });
-    t.teardown(() => ticker.stop());
-  });
-  t.pass();
+  let fired = 0;
+  const counted = countTicks(t, (tick) =>
+    createCronTicker(() => {
+      tick();
+      for (const task of getTasks().values()) if (task.name === "concord-tick") task.once("execution:started", () => void fired++);
+    }),
+  );
+  await counted.more(4);
+  t.true(fired > 0);
 });
 
 test("cron: ticks about once a second until it is stopped", async (t) => {

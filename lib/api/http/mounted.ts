@@ -60,7 +60,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     try {
       const response = await app.fetch(request, { ...env, incoming: reread?.incoming ?? incoming, mount });
       meter.count(outgoing.route, response.status, (performance.now() - startedMs) / 1000);
-      if (response.headers.get("content-length") === null && !outgoing.closed) {
+      if (response.headers.get("content-length") === null && !outgoing.destroyed) {
         streaming.add(env);
         outgoing.once("close", () => streaming.delete(env));
       }

@@ -72,7 +72,7 @@ export function createPipelines(): Pipelines {
       // A response is given its socket when those before it have been sent.
       if (ahead === undefined || outgoing.socket !== null) return begin();
       place.pipeline = ahead.pipeline ??= new Pipeline(ahead, socket);
-      place.pipeline.enter(place, begin);
+      place.pipeline.enter(place, outgoing, begin);
     },
   };
 }
@@ -86,6 +86,8 @@ interface Waiting {
 class Pipeline {
   readonly #socket: Socket;
   readonly #waiting: Waiting[] = [];
+  /** Responses that have not been sent completely, oldest first. */
+  readonly #unsent: ServerResponse[] = [];
   /** Those that have begun and are not answered. */
   #readers = 0;
   #writers = 0;
@@ -97,9 +99,19 @@ class Pipeline {
   constructor(first: Place, socket: Socket) {
     this.#socket = socket;
     if (!first.isAnswered) this.#count(first);
+    socket.once("close", () => this.#abortQueued());
   }
 
-  enter(place: Place, begin: () => void): void {
+  /** Node emits no "close" on a response that never got the socket, so it would keep its memory budget or watcher slot forever. */
+  #abortQueued(): void {
+    for (const outgoing of this.#unsent.splice(0)) {
+      if (outgoing.socket === null && !outgoing.writableFinished && !outgoing.destroyed) outgoing.destroy().emit("close");
+    }
+  }
+
+  enter(place: Place, outgoing: ServerResponse, begin: () => void): void {
+    while (this.#unsent[0]?.writableFinished === true) this.#unsent.shift();
+    this.#unsent.push(outgoing);
     this.#waiting.push({ place, begin });
     this.look();
     if (this.#waiting.length < WAITING_MAX) return;

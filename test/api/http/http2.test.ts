@@ -169,3 +169,26 @@ test("a stop answers what is under way, and says that this was all", async (t) =
   await closed;
   await until(t, "the connection has ended", () => session.destroyed);
 });
+
+test("a client that reads a large response slowly is not cut off", async (t) => {
+  const server = await serve(t, Promise.resolve());
+  const stream = (await connectHttp2(t, server.url)).session.request({ ":path": "/large" });
+  let received = 0;
+  // About 11 seconds in all, which is longer than a stalled reader is tolerated.
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    received += chunk.length;
+    await pause(chunk.length / 90);
+  }
+  t.is(received, 1_000_000);
+});
+
+test("server-sent events work over HTTP/2", async (t) => {
+  const { url, kv } = await startTestNode(t);
+  const stream = (await connectHttp2(t, url)).session.request({ ":path": "/v1/watch" });
+  let text = "";
+  stream.on("error", () => undefined).on("data", (chunk: Buffer) => (text += String(chunk)));
+  await until(t, "the stream is open", () => text.includes("id: "));
+  await kv.write([{ key: "k", value: Buffer.from("1") }]);
+  await until(t, "the event has arrived", () => text.includes("event: put"));
+  t.regex(text, /event: put\ndata: \{"key":"k"/);
+});

@@ -9,7 +9,7 @@ import { createSlices } from "../../../lib/net/listener/overload.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { send, type Answer } from "../../support/http.ts";
+import { send, sendRaw, type Answer } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { appAnswering } from "./apps.ts";
 
@@ -203,4 +203,23 @@ test("slices: a connection that comes before the requests of its round hurries t
   t.deepEqual(handled, [0, 1, 2]);
   slices.take(3);
   t.deepEqual(handled, [0, 1, 2, 3]);
+});
+
+test("pipelined large responses arrive whole, and release their memory budget when the client disconnects instead", async (t) => {
+  const { kv, port, url } = await startTestNode(t, { valueBytesMax: 8 * MIB });
+  await kv.write([{ key: "large", value: Buffer.from(JSON.stringify("x".repeat(8 * MIB - 100))) }]);
+  const get = "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n";
+  const { text } = await sendRaw(url, `${get}\r\n${get}connection: close\r\n\r\n`);
+  t.deepEqual([text.split('x"}').length - 1, text.length > 16 * MIB - 200], [2, true]);
+  const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+  socket.write(`${get}\r\n`.repeat(20));
+  await until(t, "the budget is used up", async () => (await send(url, "HEAD", "/store/key?key=large")).status === 503);
+  socket.destroy();
+  const metrics = async () => (await send(url, "GET", "/metrics")).text;
+  await until(t, "all requests have ended", async () => (await metrics()).includes('route="GET /store/key",status="aborted"} 20\n'));
+  const responses = await Promise.all([1, 2, 3].map(() => send(url, "GET", "/store/key?key=large")));
+  t.deepEqual(
+    responses.map(({ status }) => status),
+    [200, 200, 200],
+  );
 });

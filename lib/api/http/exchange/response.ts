@@ -69,10 +69,10 @@ export class UnreadBudget {
   #bytes = 0;
 
   /** Throws HttpError when the budget is used up. A single body is always allowed. */
-  add(body: Answer["body"], outgoing: Pick<ServerResponse, "closed"> & Pick<NodeJS.EventEmitter, "once">): void {
+  add(body: Answer["body"], outgoing: Pick<ServerResponse, "destroyed"> & Pick<NodeJS.EventEmitter, "once">): void {
     const bytes = body !== undefined && (typeof body === "string" || body instanceof Uint8Array) ? body.length : 0;
-    // A closed response emits no further "close" event.
-    if (bytes < LARGE_BYTES || outgoing.closed) return;
+    // A destroyed response emits no further "close" event.
+    if (bytes < LARGE_BYTES || outgoing.destroyed) return;
     if (this.#bytes > 0 && this.#bytes + bytes > UNREAD_BYTES_MAX) {
       throw new HttpError(503, "too many large answers are being read; try again", RETRY);
     }

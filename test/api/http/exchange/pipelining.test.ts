@@ -213,7 +213,7 @@ test("requests wait behind a write that is not durable yet, and all are answered
 });
 
 test("of a client whose requests wait no more is read than fits, until they have begun", (t) => {
-  const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++ };
+  const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++, once: () => socket };
   const pipelines = createPipelines();
   let begun = 0;
   const send = (method: string, isFirst = false): Placed => {
