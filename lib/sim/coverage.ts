@@ -10,6 +10,7 @@ const FAULTS = [
   ...["disk-failed", "disk-full", "slow-disk", "pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits", "one-side", "restart-twin", "late-start", "spelled-peers"],
   ...["restart-clock", "time-lost", "time-learned", "sighted", "forgotten", "left", "moved"],
+  ...["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up"],
 ] as const;
 
 const OPERATIONS = [

@@ -125,7 +125,9 @@ export type PlannedFault =
     }
   /** Both are at a broker, which tells the first where the other can be reached: at one more address. */
   | { readonly kind: "sighted"; readonly atMs: number; readonly node: string; readonly other: string }
-  /** It leaves the cluster, and is started again after a while. */
+  /** It leaves if it gets a receipt within `timeoutMs`. Without `returnsAfterMs` it is then gone for good, and so is its disk. */
+  | { readonly kind: "leave"; readonly atMs: number; readonly node: string; readonly timeoutMs: number; readonly returnsAfterMs?: number }
+  /** It says goodbye without waiting for a receipt, and is started again after a while. */
   | { readonly kind: "left"; readonly atMs: number; readonly node: string; readonly downMs: number }
   /** It comes back at another address, and at the old one nobody listens any more. */
   | { readonly kind: "moved"; readonly atMs: number; readonly node: string; readonly downMs: number }
@@ -144,7 +146,7 @@ export const FAULT_NAMES = [
   ...["pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits"],
   ...["one-side", "restart-twin", "late-start", "spelled-peers", "restart-clock", "sighted", "forgotten"],
-  ...["left", "moved"],
+  ...["left", "moved", "leave"],
 ] as const;
 
 export type FaultName = (typeof FAULT_NAMES)[number];

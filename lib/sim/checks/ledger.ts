@@ -114,7 +114,7 @@ export class Ledger {
   }
 }
 
-function fateOf({ dot, sibling }: WriteRecord, holdings: readonly Holding[]): WriteRecord["fate"] {
+export function fateOf({ dot, sibling }: WriteRecord, holdings: readonly Holding[]): WriteRecord["fate"] {
   let known = false;
   let live = false;
   for (const holding of holdings) {

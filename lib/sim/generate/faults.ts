@@ -88,6 +88,9 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "late-start":
     case "spelled-peers":
       return [];
+    // Planned last, around the other faults (leaves.ts).
+    case "leave":
+      return [];
     case "one-side":
       return [{ kind: "one-side", atMs: 0, links: generateOneSide(prng, names) }];
   }

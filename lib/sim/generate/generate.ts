@@ -8,6 +8,7 @@ import { FAULT_NAMES } from "../plan.ts";
 import { generateMerging } from "./merging.ts";
 import { generateSessions, isSessions } from "./sessions.ts";
 import { generateFaults } from "./faults.ts";
+import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { Prng } from "../prng.ts";
 
 export interface PlanLimits {
@@ -22,6 +23,9 @@ export interface PlanLimits {
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const prng = new Prng(`plan ${seed}`);
   const chosen = chooseFaults(prng.fork("faults chosen"), limits.faults);
+  if (limits.faults === undefined && hasLeaves(seed)) chosen.add("leave");
+  // The node that leaves for good may be the only link between the others.
+  if (chosen.has("leave")) chosen.delete("different-peers");
   // Who forgets the only one that can connect has nobody left to meet.
   if (chosen.has("one-side")) for (const name of ["forgotten", "left", "moved"] as const) chosen.delete(name);
   // Nor has one that nobody looks for, when it is told of nobody and has lost what it knew.
@@ -37,7 +41,8 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const planned = settings.answerBytesMax < 1_000 ? all.filter((operation) => !isSessions(operation)) : all;
   const operations = chosen.has("restart-twin") ? planned.map(withoutExpiry) : planned;
   const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations });
-  return { seed, nodes, settings, operations, faults, endMs };
+  const leaves = chosen.has("leave") ? generateLeaves(prng.fork("leaves"), { names, endMs, operations, faults }) : [];
+  return { seed, nodes, settings, operations, faults: [...faults, ...leaves].sort((a, b) => a.atMs - b.atMs), endMs };
 }
 
 /** These came later: each is chosen by a stream of its own, so that the seeds that were there before it say what they did. */
@@ -54,7 +59,7 @@ const CHOSEN_APART: ReadonlySet<FaultName> = new Set([
 ]);
 
 function chooseFaults(prng: Prng, only: readonly FaultName[] | undefined): Set<FaultName> {
-  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_APART.has(name));
+  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_APART.has(name) && name !== "leave");
   const share = prng.pick([0.1, 0.25, 0.25, 0.4]);
   const chosen = new Set(allowed.filter(() => prng.chance(share)));
   if (allowed.length > 0) chosen.add(prng.pick(allowed));

@@ -59,6 +59,8 @@ export class Disk {
   readonly damage = new Damage();
   /** True from the loss of records until the folder was opened again: what it says of itself is not to be believed. */
   damaged = false;
+  /** Its node has left the cluster for good: what only this disk holds is lost. */
+  isRetired = false;
 
   constructor(deps: DiskDeps) {
     this.#deps = deps;

@@ -17,11 +17,13 @@ const FORGED_AHEAD = 1_000_000;
 export class Faults {
   readonly #world: World;
   readonly #network: Network;
-  readonly #machines: ReadonlyMap<string, Machine>;
+  /** A machine that leaves for good is removed. */
+  readonly #machines: Map<string, Machine>;
   /** For each machine that is down the number of faults that keep it so. */
   readonly #down = new Map<string, number>();
+  #isHealed = false;
 
-  constructor(world: World, network: Network, machines: ReadonlyMap<string, Machine>) {
+  constructor(world: World, network: Network, machines: Map<string, Machine>) {
     this.#world = world;
     this.#network = network;
     this.#machines = machines;
@@ -55,11 +57,10 @@ export class Faults {
         return events.after(fault.downMs, () => this.#startAgain(machine));
       case "left":
         coverage.count("left");
-        machine.leave();
-        return events.after(GOODBYE_MS, () => {
-          this.#stop(machine);
-          events.after(fault.downMs, () => this.#startAgain(machine));
-        });
+        machine.sayGoodbye();
+        return this.#stopAfterGoodbye(machine, fault.downMs);
+      case "leave":
+        return machine.leave(fault.timeoutMs, () => this.#onLeft(machine, fault.returnsAfterMs));
       case "restart-clock":
         coverage.count("restart-clock");
         this.#stop(machine);
@@ -97,14 +98,31 @@ export class Faults {
     this.#world.say(() => "all faults end");
     this.#network.heal();
     this.#down.clear();
+    this.#isHealed = true;
     for (const machine of this.#machines.values()) {
       machine.slow(0, 0);
       const failed = machine.disk.state !== "well";
       machine.disk.state = "well";
-      if (machine.store !== undefined && !failed && !machine.hasLeft) continue;
+      if (machine.store !== undefined && !failed && !machine.isLeaving) continue;
       machine.crash();
       machine.start();
     }
+  }
+
+  #onLeft(machine: Machine, returnsAfterMs: number | undefined): void {
+    this.#world.leaves.onLeft(machine.name, returnsAfterMs === undefined);
+    if (returnsAfterMs === undefined) this.#machines.delete(machine.name);
+    this.#stopAfterGoodbye(machine, returnsAfterMs ?? 0);
+  }
+
+  #stopAfterGoodbye(machine: Machine, downMs: number): void {
+    const { events } = this.#world;
+    events.after(GOODBYE_MS, () => {
+      // The end of all faults has restarted it already.
+      if (this.#isHealed && !machine.disk.isRetired) return;
+      this.#stop(machine);
+      events.after(downMs, () => this.#startAgain(machine));
+    });
   }
 
   #flipBits(machine: Machine, records: number, scrubAfterMs: number): void {

@@ -6,6 +6,7 @@ import { Scrub } from "../../core/store/scrub.ts";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
 import { newIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { LeaveResult } from "../../core/interface/output.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { openStore, type Opened } from "../../core/store/store-open.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -60,6 +61,8 @@ export class Machine implements Receiver {
   /** How the folder of the next start came about. */
   #fate: DiskFate = "kept";
   #openFailed = false;
+  /** Set from the request to leave until its result. */
+  #onLeft: (() => void) | undefined;
   /** Bits have flipped since the start: an opening under way may have been past them. */
   #hitWhileOpening = false;
   readonly #spelling = new Spelling();
@@ -102,6 +105,7 @@ export class Machine implements Receiver {
 
   /** Starts the node on the folder as it is. */
   start(): void {
+    if (this.disk.isRetired) return;
     const life = ++this.#lives;
     const fate = this.#fate;
     this.#fate = "kept";
@@ -137,6 +141,7 @@ export class Machine implements Receiver {
     this.#lives++;
     this.#openFailed = false;
     this.#life = undefined;
+    this.#onLeft = undefined;
     this.#pausedUntilMs = 0;
     const kept = this.#prng.chance(0.5);
     if (this.disk.crash(kept)) this.#world.coverage.count(kept ? "crash-kept" : "crash-lost");
@@ -185,11 +190,26 @@ export class Machine implements Receiver {
     this.#world.addresses.set(this.name, `${this.name}~moved${this.#address === this.name ? 1 : times + 1}`);
   }
 
-  get hasLeft(): boolean {
-    return this.#life?.node.replica.members.hasLeft === true;
+  /** The node is trying to leave, or has left and still runs. */
+  get isLeaving(): boolean {
+    return this.#onLeft !== undefined || this.#life?.node.replica.members.hasLeft === true;
   }
 
-  leave(): void {
+  /** As `concord leave` does. `onLeft` is not called if the node stays or crashes. */
+  leave(timeoutMs: number, onLeft: () => void): void {
+    const life = this.#life;
+    if (life === undefined || this.isLeaving) return;
+    this.#onLeft = onLeft;
+    this.whenAwake(() => life === this.#life && life.node.operate({ type: "leave", timeoutMs }));
+  }
+
+  #onLeaveEnded(result: LeaveResult): void {
+    if (result === "left") this.#onLeft?.();
+    else this.#world.coverage.count("leave-given-up");
+    this.#onLeft = undefined;
+  }
+
+  sayGoodbye(): void {
     const life = this.#life;
     this.whenAwake(() => life === this.#life && life?.node.operate({ type: "leave", withoutProof: true }));
   }
@@ -279,6 +299,7 @@ export class Machine implements Receiver {
     const replica = new Replica(store, options, random, clock.now(), clock.time);
     const view = new View(this.#world, name, clock, store);
     view.watch(replica);
+    this.#world.leaves.watch(name, replica);
     const life = this.#lives;
     const transport = {
       send: (to: string, message: Message) => {
@@ -304,6 +325,7 @@ export class Machine implements Receiver {
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           hear(this.#world, this, view, event);
+          if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),
         onArrivals: (keys) => kv.onArrivals(keys),

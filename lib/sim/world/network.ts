@@ -120,6 +120,7 @@ export class Network {
     const { events, coverage } = this.#world;
     // A request was checked when the node handed it over. It may have waited for a reverse poll since, which is only another delay.
     if (rowOf(message.kind).answer === undefined) this.checkDurable(from, message);
+    this.#world.leaves.onSend(from, message);
     const onward = arrive === undefined ? this.#onward : undefined;
     const said = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
     const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), said ?? message));

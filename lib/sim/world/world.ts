@@ -2,6 +2,7 @@
 import { Coverage } from "../coverage.ts";
 import type { Disk } from "./disk.ts";
 import { Events } from "../events.ts";
+import { Leaves } from "../checks/leaves.ts";
 import { Ledger } from "../checks/ledger.ts";
 import { Lifetimes } from "../checks/lifetimes.ts";
 import { Merging } from "../checks/merging.ts";
@@ -23,6 +24,7 @@ export class World {
   readonly ledger = new Ledger();
   readonly merging = new Merging();
   readonly lifetimes: Lifetimes;
+  readonly leaves: Leaves = new Leaves(this);
   readonly disks = new Map<string, Disk>();
   /** Where machines are that have moved. */
   readonly addresses = new Map<string, string>();
@@ -58,7 +60,7 @@ export class World {
 
   /** A disk lost records, and its folder has been opened again. */
   recomputeFates(): void {
-    const holdings = [...this.disks.values()].filter((disk) => !disk.damaged);
+    const holdings = [...this.disks.values()].filter((disk) => !disk.damaged && !disk.isRetired);
     const { lost, returned } = this.ledger.recompute(holdings);
     if (lost.length > 0) this.coverage.count("lost-for-good", lost.length);
     if (returned.length > 0) this.coverage.count("deletion-forgotten", returned.length);

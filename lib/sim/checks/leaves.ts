@@ -1,0 +1,94 @@
+/**
+ * Checks that a node gives up its data only on proof.
+ *
+ *   frozen     a leaving node adds nothing to its data, and issues no receipts
+ *   receipt    when a receipt is sent, the sender's disk knows every write of the frozen data
+ *   left       without the leaver's disk, the remaining disks decide the fate of every write as they did with it
+ *
+ * The last two are waived if a disk lost something after the freeze: no protocol can help a holder that is wiped after its receipt.
+ */
+import type { Replica } from "../../cluster/replica/replica.ts";
+import type { Context } from "../../core/data/context.ts";
+import type { Message } from "../../core/wire/message.ts";
+import type { World } from "../world/world.ts";
+import { fateOf } from "./ledger.ts";
+
+interface Frozen {
+  readonly node: string;
+  readonly atMs: number;
+  readonly context: Context;
+}
+
+export class Leaves {
+  readonly #world: World;
+  readonly #byMark = new Map<string, Frozen>();
+  /** The nodes that are frozen, or have left and not been started again. */
+  readonly #byNode = new Map<string, Frozen>();
+  readonly #left = new Set<string>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** To be called at each start of a node. */
+  watch(node: string, replica: Replica): void {
+    this.#left.delete(node);
+    this.#byNode.delete(node);
+    const step = replica.step.bind(replica);
+    replica.step = (input, now) => {
+      const outputs = step(input, now);
+      const mark = replica.frozenMark;
+      if (mark === undefined) this.#byNode.delete(node);
+      else this.#checkFrozen(node, mark, replica.store.context);
+      if (mark !== undefined && outputs.some((output) => "message" in output && receiptsIn(output.message).length > 0))
+        this.#world.fail("receipt-while-leaving", `${node} issues a receipt although it is leaving`);
+      return outputs;
+    };
+  }
+
+  onSend(holder: string, message: Message): void {
+    const { disks, lastLossMs } = this.#world;
+    for (const mark of receiptsIn(message)) {
+      const { node, atMs, context } = this.#byMark.get(mark)!;
+      if (lastLossMs >= atMs || disks.get(holder)!.knewAllUntilNow(context)) continue;
+      this.#world.fail("receipt-unfounded", `${holder} sends a receipt for the data of ${node}, and does not hold all of it durably`);
+    }
+  }
+
+  /** `isForGood`: the node's disk is gone from now on. */
+  onLeft(node: string, isForGood: boolean): void {
+    const world = this.#world;
+    const disk = world.disks.get(node)!;
+    const isWaived = world.lastLossMs >= (this.#byNode.get(node)?.atMs ?? Infinity);
+    this.#left.add(node);
+    if (!isWaived) this.#checkLeft(node);
+    world.coverage.count(isForGood ? "leave-for-good" : "leave-and-return");
+    disk.isRetired = isForGood;
+    if (isWaived && isForGood) world.recomputeFates();
+  }
+
+  #checkFrozen(node: string, mark: string, context: Context): void {
+    const frozen = this.#byNode.get(node);
+    if (frozen === undefined) {
+      if ([...this.#byNode.keys()].some((other) => !this.#left.has(other))) this.#world.coverage.count("leave-simultaneous");
+      const begun = { node, atMs: this.#world.events.nowMs, context: context.clone() };
+      this.#byNode.set(node, begun);
+      this.#byMark.set(mark, begun);
+    } else if (!frozen.context.covers(context)) this.#world.fail("changed-while-frozen", `${node} accepted a write after its freeze`);
+  }
+
+  #checkLeft(node: string): void {
+    const { disks, ledger } = this.#world;
+    const remaining = [...disks].flatMap(([name, disk]) => (this.#left.has(name) ? [] : disk));
+    for (const record of ledger.records) {
+      const [before, after] = [fateOf(record, [...remaining, disks.get(node)!]), fateOf(record, remaining)];
+      if (before === after) continue;
+      const what = `${ledger.label(record.dot)} of ${record.key} was ${before}, and is ${after} now that ${node} has left`;
+      return this.#world.fail(after === "live" ? "revived-by-leave" : "lost-by-leave", what);
+    }
+  }
+}
+
+function receiptsIn({ extras }: Message): readonly string[] {
+  return extras?.receipts ?? [];
+}
