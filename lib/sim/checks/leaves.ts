@@ -4,8 +4,9 @@
  *   frozen     a leaving node adds nothing to its data, and issues no receipts
  *   receipt    when a receipt is sent, the sender's disk knows every write of the frozen data
  *   left       without the leaver's disk, the remaining disks decide the fate of every write as they did with it
+ *   proof      a node leaves only after a receipt for its current freeze was sent
  *
- * The last two are waived if a disk lost something after the freeze: no protocol can help a holder that is wiped after its receipt.
+ * `receipt` and `left` are waived if a disk lost something after the freeze: no protocol can help a holder that is wiped after its receipt.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Context } from "../../core/data/context.ts";
@@ -17,6 +18,7 @@ interface Frozen {
   readonly node: string;
   readonly atMs: number;
   readonly context: Context;
+  hasReceipt: boolean;
 }
 
 export class Leaves {
@@ -49,7 +51,9 @@ export class Leaves {
   onSend(holder: string, message: Message): void {
     const { disks, lastLossMs } = this.#world;
     for (const mark of receiptsIn(message)) {
-      const { node, atMs, context } = this.#byMark.get(mark)!;
+      const frozen = this.#byMark.get(mark)!;
+      frozen.hasReceipt = true;
+      const { node, atMs, context } = frozen;
       if (lastLossMs >= atMs || disks.get(holder)!.knewAllUntilNow(context)) continue;
       this.#world.fail("receipt-unfounded", `${holder} sends a receipt for the data of ${node}, and does not hold all of it durably`);
     }
@@ -59,9 +63,11 @@ export class Leaves {
   onLeft(node: string, isForGood: boolean): void {
     const world = this.#world;
     const disk = world.disks.get(node)!;
-    const isWaived = world.lastLossMs >= (this.#byNode.get(node)?.atMs ?? Infinity);
+    const { atMs, hasReceipt } = this.#byNode.get(node)!;
+    const isWaived = world.lastLossMs >= atMs;
     this.#left.add(node);
     if (!isWaived) this.#checkLeft(node);
+    if (!hasReceipt) world.fail("left-without-receipt", `${node} has left, and no receipt for this freeze was ever sent`);
     world.coverage.count(isForGood ? "leave-for-good" : "leave-and-return");
     disk.isRetired = isForGood;
     if (isWaived && isForGood) world.recomputeFates();
@@ -71,7 +77,7 @@ export class Leaves {
     const frozen = this.#byNode.get(node);
     if (frozen === undefined) {
       if ([...this.#byNode.keys()].some((other) => !this.#left.has(other))) this.#world.coverage.count("leave-simultaneous");
-      const begun = { node, atMs: this.#world.events.nowMs, context: context.clone() };
+      const begun = { node, atMs: this.#world.events.nowMs, context: context.clone(), hasReceipt: false };
       this.#byNode.set(node, begun);
       this.#byMark.set(mark, begun);
     } else if (!frozen.context.covers(context)) this.#world.fail("changed-while-frozen", `${node} accepted a write after its freeze`);
