@@ -4,7 +4,19 @@ import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { openSlowLine } from "../support/slow-line.ts";
-import { allUp, contentOf, freePorts, pairs, putAll, sameData, sameHash, startedCluster, temporaryFolder, TestNode, waitFor } from "./support.ts";
+import {
+  allUp,
+  contentOf,
+  freePorts,
+  pairs,
+  putAll,
+  sameData,
+  sameHash,
+  startedCluster,
+  temporaryFolder,
+  TestNode,
+  waitFor,
+} from "./support.ts";
 
 /** Seconds. A busy machine must not make a member look dead. */
 const TIMEOUT = 20;

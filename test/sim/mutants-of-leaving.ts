@@ -15,6 +15,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a receipt for any mark is accepted",
+    from: 26,
     file: HANDOFF,
     find: "receipts.includes(this.#mark)",
     replace: "receipts.length > 0",
@@ -22,6 +23,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: the mark is reused, so an old receipt is accepted",
+    from: 390,
     file: HANDOFF,
     find: "this.#mark = newIncarnation(this.#random);",
     replace: "this.#mark = this.usedMark ??= newIncarnation(this.#random);",
@@ -44,8 +46,8 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   {
     name: "leaving: a client writes after the freeze",
     file: REPLICA,
-    find: "if (this.#leave.isFrozen) return refuseWhileLeaving(input.ticket);",
-    replace: "",
+    find: "this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#onWrite(",
+    replace: "this.#onWrite(",
     faults: ["leave"],
   },
   {
@@ -65,9 +67,9 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   {
     name: "leaving: the receipt is sent before the repair is durable",
     file: "lib/cluster/node/node.ts",
-    find: "if (batch.length === 0) this.#finish(turn);",
-    replace: `if (batch.length === 0) return this.#finish(turn);
-    for (const [output] of turn.outputs)
+    find: "if (changes.length === 0) return onDurable(batch);",
+    replace: `if (changes.length === 0) return onDurable(batch);
+    for (const [output] of batch.outputs)
       if (output.type === "send" && output.message.kind === "ping") this.#deps.transport.send(output.to, output.message);`,
     faults: ["leave"],
   },

@@ -101,9 +101,9 @@ export class Pusher {
     for (const { address, isUp } of holders) if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
   }
 
-  /** A read has shown that this peer lacks something of the key. */
+  /** A read has shown that this peer lacks something of the key. If it has left meanwhile, nothing would ever empty its queue. */
   addFor(address: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    this.#addFor(address, key, gone, undefined, outputs);
+    if (this.#peers.members().some((peer) => peer.address === address)) this.#addFor(address, key, gone, undefined, outputs);
   }
 
   /** The write is done here. Returns the answer for the client, unless it has to wait for other nodes. */

@@ -17,11 +17,11 @@ export function hasLeaves(seed: number): boolean {
 export function generateLeaves(prng: Prng, { names, endMs, operations, faults }: Scene): PlannedFault[] {
   // A node that its peers cannot connect to would not be found again after they have dropped it.
   const mayReturn = !faults.some(({ kind }) => kind === "one-side");
-  const leaveOf = (node: string, atMs: number): PlannedFault => ({
+  const leaveOf = (node: string, atMs: number, timeoutMs = prng.pick([5_000, 120_000])): PlannedFault => ({
     kind: "leave",
     atMs: Math.max(0, Math.min(atMs, endMs - 2_000)),
     node,
-    timeoutMs: prng.pick([1_000, 5_000, 120_000]),
+    timeoutMs,
     ...(mayReturn && prng.chance(0.6) && { returnsAfterMs: prng.between(500, 15_000) }),
   });
   return Array.from({ length: prng.between(1, 4) }).flatMap(() => {
@@ -29,6 +29,10 @@ export function generateLeaves(prng: Prng, { names, endMs, operations, faults }:
     const atMs = anchors.length === 0 ? prng.below(endMs) : prng.pick<{ atMs: number }>(anchors).atMs + prng.between(-500, 1_500);
     const first = prng.pick(names);
     const followers = names.filter((name) => name !== first && prng.chance(0.5));
-    return [leaveOf(first, atMs), ...followers.map((name) => leaveOf(name, atMs + prng.skewed(0, 5_000)))];
+    // A second attempt after a timeout meets the late messages of the first.
+    const attempts = prng.chance(0.5)
+      ? [leaveOf(first, atMs, 500), leaveOf(first, atMs + prng.between(1_600, 4_000))]
+      : [leaveOf(first, atMs)];
+    return [...attempts, ...followers.map((name) => leaveOf(name, atMs + prng.skewed(0, 5_000)))];
   });
 }

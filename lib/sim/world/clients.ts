@@ -144,7 +144,11 @@ export class Clients {
       return this.#world.coverage.count("demand-refused");
     if (code === "damaged" && (machine.disk.damage.happened || wasMarked)) return this.#world.coverage.count("refused-damaged");
     // Somebody has just said that the other node will not come back.
-    if (code === "invalid" && operation.copies > 1 && this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave"].includes(kind)))
+    if (
+      code === "invalid" &&
+      operation.copies > 1 &&
+      this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave"].includes(kind))
+    )
       return;
     // A key that piles up values under old tokens is refused by its limit.
     if (code !== "too-large") this.#world.fail("needless-refusal", `${machine.name} refused #${operation.id}: ${String(error)}`);

@@ -227,3 +227,12 @@ test("so many clients may wait; the next is told that its write is stored here",
   t.deepEqual(settled(write(3, ["k"], 2)), ["3 overloaded 1"]);
   t.is(pusher.waitingWrites, 2);
 });
+
+test("a late read answer queues nothing for a peer that has left", async (t) => {
+  const { pusher, peers } = await createBench();
+  peers.pop();
+  pusher.addFor("c", "k", [], []);
+  t.is(pusher.queuedKeys, 0);
+  pusher.addFor("b", "k", [], []);
+  t.is(pusher.queuedKeys, 1);
+});

@@ -110,9 +110,7 @@ test("a holder that keeps deletions it cannot verify issues no receipt", async (
   // The value vanishes without a deletion, and the removal accounting shows it.
   const { store } = a.node.replica;
   store.drop({ incarnation: store.incarnation!, counter: 1 });
-  intercept(network, b, (message) =>
-    message.kind === "repair-answer" ? { ...message, extras: { ...message.extras, gone: 0 } } : message,
-  );
+  intercept(network, b, (message) => (message.kind === "repair-answer" ? { ...message, extras: { ...message.extras, gone: 0 } } : message));
   await leave(a);
   for (let i = 0; i < 20; i++) await tick();
   t.true(b.events.some((event) => event.kind === "repair-ended" && event.receipt.result === "too-many-drops"));
