@@ -71,6 +71,8 @@ for (const release of releasesWith("files.br")) {
     // Expiring fields have no fixed order; `readCollections` compares them.
     const linesOf = ({ store }: DataSeen) => store.filter((line) => !line.includes('"old:fields"'));
     t.deepEqual([today.keys, linesOf(today)], [recorded.keys, linesOf(recorded)]);
-    t.deepEqual(await readCollections(url, "old"), collectionsOf(release).read);
+    // An export holds remaining lifetimes, so the deadlines depend on when it is imported.
+    const withoutDeadlines = (replies: object) => JSON.parse(JSON.stringify(replies).replace(/\b\d{10}\b/g, "DEADLINE")) as unknown;
+    t.deepEqual(withoutDeadlines(await readCollections(url, "old")), withoutDeadlines(collectionsOf(release).read));
   });
 }
