@@ -114,6 +114,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script integers": { example: "EVAL return(struct.pack('i8',1)) 0" },
   // These take timing, several connections, several nodes or a flag.
+  "paged commands": {},
   "stored deadlines": {},
   "field expiry": {},
   "merge policies": {},

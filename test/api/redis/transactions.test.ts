@@ -1,4 +1,6 @@
 /** Conflicts placed at exact points of a transaction: what is validated, how often a body runs, and who waits for whom. */
+import type { Socket } from "node:net";
+import { PassThrough } from "node:stream";
 import test, { type ExecutionContext } from "ava";
 import type { Store } from "../../../lib/api/commands/command.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
@@ -6,12 +8,14 @@ import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
+import { Connection } from "../../../lib/api/redis/connection.ts";
+import type { AboutNode } from "../../../lib/api/redis/session.ts";
 import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createClock } from "../../support/chance.ts";
 import { createCluster, createHeldStorage, createTestNode, quiet, watched, type TestNode } from "../../support/driven-nodes.ts";
-import { startTestNode } from "../../support/nodes.ts";
+import { logInto, startTestNode } from "../../support/nodes.ts";
 import { connectResp } from "./resp-client.ts";
 
 const bytesOf = (line: string): Buffer[] => line.split(" ").map((word) => Buffer.from(word));
@@ -166,6 +170,28 @@ test("a reservation ends at its time limit, and delayed writes keep their order"
   timers.get(RESERVATION_MS_MAX)!();
   await Promise.all([both, later]);
   t.deepEqual([read(kv, "a"), read(kv, "b")], ["1", "2"]);
+});
+
+test("a pipelined write does not overtake one that a reservation delays", async (t) => {
+  const node = await createTestNode("a");
+  const store = storeOf(node);
+  const counts = { read: 0, write: 0, other: 0, refused: 0 };
+  const gate = { isOpen: true, opened: Promise.resolve() };
+  const limits = { argumentsMax: 10, bytesMax: 1_000 };
+  const deps = { store, counts, gate, limits, access: undefined, about: {} as AboutNode, log: logInto([]) };
+  const connection = new Connection(1, new PassThrough() as unknown as Socket, deps);
+  const written: string[] = [];
+  node.kv.watch("", ({ key }) => written.push(key));
+  let runs = 0;
+  await runTogether(store, async (draft) => {
+    await run(draft, "GET data");
+    if (++runs === 1) await put(node.kv, "data", 0);
+    else connection.take(Buffer.from("SET data 1\r\nSET ready 1\r\n"));
+    await quiet();
+    return run(draft, "SET out 1");
+  });
+  await quiet();
+  t.deepEqual(written, ["data", "out", "data", "ready"]);
 });
 
 test("a body that fails writes nothing and frees its keys", async (t) => {
