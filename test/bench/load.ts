@@ -90,7 +90,7 @@ function luaOf({ method, path, body, stride, of }: Calls): string {
 
 /** In milliseconds. */
 function percentile(said: string, percent: number): number {
-  const [, number, unit] = new RegExp(`^\\s+${percent}%\\s+([\\d.]+)(us|ms|s)$`, "m").exec(said) ?? [];
+  const [, number, unit] = new RegExp(`^\\s+${percent}%\\s+([\\d.]+)(us|ms|s) *$`, "m").exec(said) ?? [];
   const scale = { us: 0.001, ms: 1, s: 1000 }[unit ?? ""];
   if (scale === undefined) throw new Error(`wrk said nothing of its ${percent}th percentile:\n${said}`);
   return Number(number) * scale;
