@@ -7,7 +7,7 @@
 import { open, readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
-import { synchronise } from "./folder.ts";
+import { syncFolder } from "./fsync.ts";
 
 /** Who reads the data of a node may do all that its owner may. */
 const FILE_MODE = 0o600;
@@ -25,7 +25,7 @@ export async function writeWholeFile(path: string, parts: AsyncIterable<Uint8Arr
     // Somebody may have come first.
     await checkNew(path);
     await rename(draft, path).catch((error: unknown) => Promise.reject(fileError(path, error)));
-    await synchronise(dirname(path));
+    await syncFolder(dirname(path));
     return bytes;
   } catch (error) {
     await rm(draft, { force: true }).catch(() => undefined);

@@ -6,13 +6,14 @@ import { META } from "../core/data/layout.ts";
 import type { Storage } from "../core/ports.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, wayOut } from "./failure.ts";
-import { hasFreeSpace, roomFor } from "./lmdb/free-space.ts";
+import { growBallast } from "./ballast.ts";
+import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
 import { JOURNAL_FILE, journalFile } from "./wal/wal-file.ts";
 import { JOURNAL_LIMITS } from "./wal/wal-segment.ts";
 import { openJournaled } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
-import { journalHalfBytes, reservedBytes } from "./lmdb/reserve.ts";
+import { ballastBytes, journalHalfBytes, reservedBytes } from "./lmdb/reserve.ts";
 
 export interface DiskStorage extends Storage, Pick<CompactableStorage, "compact" | "usage"> {}
 
@@ -23,12 +24,18 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
   const medium = journalFile(path);
   const file = join(folder, DATA_FILE);
   const [a = 0, b = 0] = randomFillSync(new Uint32Array(2));
+  const reserve = reservedBytes(folder);
+  // The ballast has priority over new values.
+  const pollFree = (): number => {
+    growBallast(folder, ballastBytes(folder), reserve);
+    return freeBytes(file);
+  };
   try {
     const storage = await openJournaled({
       below,
       medium,
       hasRoom: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
-      hasRoomFor: roomFor(file, reservedBytes(folder)),
+      hasRoomFor: createAdmission(file, reserve, pollFree),
       limits: { ...JOURNAL_LIMITS, halfBytes: journalHalfBytes(folder) },
       keystone: META,
       salt: [a, b],

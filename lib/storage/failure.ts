@@ -3,9 +3,9 @@
  *
  * lmdb reports the system's error number, or one of its own from −30799 upwards; Node's file functions report a name such as ENOSPC.
  */
-import { statfsSync } from "node:fs";
 import { constants, userInfo } from "node:os";
 import { ConcordError } from "../core/errors.ts";
+import { diskSpace } from "./disk-space.ts";
 
 /** lmdb.h: the file grew beyond what may be mapped. */
 const MAP_FULL = -30_792;
@@ -79,8 +79,7 @@ function userName(): string {
 /** lmdb answers EIO when the system wrote less than asked, which is how a disk that has just become full answers. */
 function isFull(folder: string): boolean {
   try {
-    const { bavail, bsize } = statfsSync(folder);
-    return bavail * bsize < LARGEST_WRITE_BYTES;
+    return diskSpace(folder).freeBytes < LARGEST_WRITE_BYTES;
   } catch {
     return false;
   }

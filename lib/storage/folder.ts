@@ -12,6 +12,7 @@ import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { damagedStore, lockedFolder } from "./failure.ts";
+import { syncFile, syncFolder } from "./fsync.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 
 /** The format this program writes. 1: keys and records. 2: the same, and a journal, without which a program would miss the newest writes. */
@@ -157,29 +158,13 @@ async function draftMarker(path: string, format = STORAGE_FORMAT): Promise<void>
   } finally {
     await file.close();
   }
-  await synchronise(path);
+  await syncFolder(path);
 }
 
 async function placeMarker(path: string): Promise<void> {
   // lmdb leaves its first pages to the system: a marker that survives a power cut without them would name an empty file ours.
-  await synchronise(join(path, DATA_FILE));
+  await syncFile(join(path, DATA_FILE));
   await rename(join(path, MARKER_DRAFT), join(path, MARKER_FILE));
-  await synchronise(path);
-  await synchronise(dirname(path));
-}
-
-/** Of a folder: a new name, even of a file that is safe itself, may be lost in a power cut until its folder is synchronised. */
-export async function synchronise(path: string): Promise<void> {
-  try {
-    const folder = await open(path, "r");
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
-  } catch (error) {
-    // Windows opens no folders, and a parent may belong to somebody else: there the file system's own habits must do.
-    const { code } = error as NodeJS.ErrnoException;
-    if (code !== "EISDIR" && code !== "EPERM" && code !== "EACCES" && code !== "EINVAL") throw error;
-  }
+  await syncFolder(path);
+  await syncFolder(dirname(path));
 }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { incarnationIn, newIncarnation } from "../core/data/dot.ts";
 import type { Random } from "../core/ports.ts";
 import { storageError } from "./failure.ts";
-import { synchronise } from "./folder.ts";
+import { syncFolder } from "./fsync.ts";
 
 export const NODE_ID_FILE = "concord-node-id";
 
@@ -35,7 +35,7 @@ export async function writeNodeId(folder: string, id: string): Promise<void> {
       await file.close();
     }
     await rename(join(folder, DRAFT), join(folder, NODE_ID_FILE));
-    await synchronise(folder);
+    await syncFolder(folder);
   } catch (error) {
     throw storageError(folder, error);
   }

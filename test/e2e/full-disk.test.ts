@@ -1,6 +1,7 @@
 /** A real node on a disk of 16 MB: it refuses what has no room, goes on, takes it when something was deleted, and gives the room back when it is asked to. */
-import { spawnSync } from "node:child_process";
-import { mkdir } from "node:fs/promises";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { appendFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
@@ -11,7 +12,8 @@ import { freePorts, temporaryFolder, TestNode } from "./support.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
-const LARGE_BYTES = 500_000;
+/** More than a request of small values, so it cannot fit where that was rejected. */
+const LARGE_BYTES = 700_000;
 const PER_REQUEST = 10;
 
 /** How a process gets a disk of its own: seen by that process alone, and gone with it. Undefined where nobody may have one. */
@@ -57,6 +59,53 @@ test.serial("a full disk: 507 for what has no room, reads and deletions as ever,
   t.true(bytesBefore > 8 * MIB && bytesAfter < MIB, "what was deleted is given back to the disk, although that is full");
   t.is((await node.end("SIGTERM")).code, 0);
 });
+
+for (const fill of ["until 507", "a little"] as const)
+  test.serial(`a node that was filled ${fill} starts, reads and deletes after another file has taken all free space`, async (t) => {
+    t.timeout(170_000);
+    const folder = await temporaryFolder(t);
+    const mount = `mount -t tmpfs -o size=${24 * MIB} none "$0"`;
+    const namespace = namespaceFor(mount, folder);
+    if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
+    // This process keeps the disk mounted while the node restarts.
+    const holder = spawn("unshare", [namespace, "sh", "-c", `${mount} && echo && exec cat`, folder], { cwd: ROOT });
+    t.teardown(() => void holder.kill());
+    await once(holder.stdout, "data");
+    const wrap = [
+      "nsenter",
+      `--target=${holder.pid}`,
+      "--mount",
+      "--wd",
+      ...(namespace === "-rm" ? ["--user", "--preserve-credentials"] : []),
+    ];
+    const otherFile = `/proc/${holder.pid}/root${folder}/other`;
+    const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
+    const [port = 0] = await freePorts(1);
+    const node = await new TestNode(t, port, { folder: join(folder, "data") }).start({ wrap });
+    const value = "x".repeat(500);
+    const putGroup = async (group: number): Promise<number> => {
+      const operations = Array.from({ length: 250 }, (_, i) => ({ op: "put", key: `${group >> 2}/${group}/${i}`, value }));
+      return (await fetch(`${node.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) })).status;
+    };
+    const deletePrefix = async (prefix: number): Promise<unknown> =>
+      (await fetch(`${node.url}/v1/kv?prefix=${prefix}/`, { method: "DELETE" })).json();
+
+    let groups = 0;
+    while ((fill === "until 507" || groups < 20) && (await putGroup(groups)) === 200) groups++;
+    await takeFreeSpace();
+    t.is(await putGroup(groups), 507);
+    for (const [prefix, signal] of (["SIGKILL", "SIGTERM"] as const).entries()) {
+      t.like(await deletePrefix(prefix), { deleted: 1_000 });
+      await node.end(signal);
+      await takeFreeSpace();
+      await node.start({ wrap });
+      t.deepEqual([await node.client.get("4/16/0"), (await node.client.status()).keys], [value, 250 * groups - 1_000 * (prefix + 1)]);
+    }
+    t.like(await deletePrefix(2), { deleted: 1_000 });
+    await rm(otherFile);
+    t.is(await putGroup(0), 200, "values are accepted again");
+    t.is((await node.end("SIGTERM")).code, 0);
+  });
 
 test.serial("keys are brought back by way of a temporary folder; one without room is named, and how to name another", async (t) => {
   const folder = await temporaryFolder(t);

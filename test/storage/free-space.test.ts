@@ -1,11 +1,14 @@
-/** Room on the disk, asked for before a batch: of a disk that is gone, too. */
-import { writeFile } from "node:fs/promises";
+/** Free space estimates and admission control. */
+import { stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
-import { checkFreeSpace, hasFreeSpace, roomFor } from "../../lib/storage/lmdb/free-space.ts";
+import { open } from "lmdb";
+import { spaceOf } from "../../lib/storage/disk-space.ts";
+import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
+import { checkFreeSpace, createAdmission, estimateGrowth, hasFreeSpace } from "../../lib/storage/lmdb/free-space.ts";
 import { temporaryFolder } from "../e2e/support.ts";
 
-test("whoever only asks whether there is room is never thrown at; the write is, when the disk is gone", async (t) => {
+test("when the disk is gone, checkFreeSpace throws and hasFreeSpace does not", async (t) => {
   const folder = await temporaryFolder(t);
   const here = join(folder, "data.mdb");
   t.true(hasFreeSpace(here, 1, 1));
@@ -15,22 +18,48 @@ test("whoever only asks whether there is room is never thrown at; the write is, 
   t.throws(() => checkFreeSpace(gone, 1, 1), { code: "ENOENT" });
 });
 
-test("the disk is asked once in a moment, and what is let in meanwhile counts", async (t) => {
+test("a reading of the free space is reused briefly, minus the admitted values", async (t) => {
   const file = join(await temporaryFolder(t), "data.mdb");
   await writeFile(file, new Uint8Array(65_536));
   let [free, asked, nowMs] = [1_000, 0, 0];
   const askFree = () => (asked++, free);
-  const hasRoom = roomFor(file, 200, askFree, () => nowMs);
+  const hasRoom = createAdmission(file, 200, askFree, () => nowMs);
   t.true(hasRoom(100, 0));
   t.true(hasRoom(100, 0));
   t.is(asked, 1);
   free = 300;
-  t.true(hasRoom(100, 0), "nobody has looked yet");
+  t.true(hasRoom(100, 0), "the reading is still valid");
   nowMs = 1_000;
   t.false(hasRoom(100, 0));
   free = 1_000;
-  t.true(hasRoom(100, 0), "a refusal always looks again");
+  t.true(hasRoom(100, 0), "a rejection always polls again");
   t.is(asked, 3);
   for (let i = 0; i < 10; i++) hasRoom(100, 0);
-  t.is(asked, 5, "as soon as what was let in may have filled it");
+  t.is(asked, 5, "it polls as soon as the admitted values may have filled the disk");
 });
+
+test("blocks are counted in frsize where Node.js reports it", (t) => {
+  const counts = { bavail: 10, blocks: 100, bsize: 1_048_576 };
+  t.deepEqual(spaceOf({ ...counts, frsize: 4_096 }), { freeBytes: 40_960, totalBytes: 409_600 });
+  t.deepEqual(spaceOf(counts), { freeBytes: 10_485_760, totalBytes: 104_857_600 });
+});
+
+for (const pageSize of [4_096, 16_384, 65_536])
+  test(`with pages of ${pageSize} bytes, scattered changes grow the file by no more than the estimate`, async (t) => {
+    const folder = await temporaryFolder(t);
+    const file = join(folder, "data.mdb");
+    const database = open<Buffer, number>({ path: folder, noSubdir: false, encoding: "binary", pageSize, overlappingSync: false });
+    t.teardown(() => database.close());
+    const [changes, valueBytes] = [300, 1_000];
+    const rowsPerPage = Math.ceil(pageSize / valueBytes);
+    const putEvery = (step: number): void =>
+      database.transactionSync(() => {
+        for (let key = 0; key < changes * rowsPerPage; key += step) database.putSync(key, Buffer.alloc(valueBytes, step));
+      });
+    putEvery(1);
+    t.is(pageBytesOf(file), pageSize);
+    const [before, estimate] = [(await stat(file)).size, estimateGrowth(file, changes, changes * valueBytes)];
+    putEvery(rowsPerPage);
+    const growth = (await stat(file)).size - before;
+    t.true(growth > 0.9 * changes * pageSize && growth <= estimate, `grew by ${growth}, estimated ${estimate}`);
+  });

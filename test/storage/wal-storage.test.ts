@@ -110,6 +110,7 @@ class Ground {
         this.journal = after;
         await (isWhole ? new Promise(setImmediate) : NEVER);
       },
+      hasSpaceUpTo: () => this.lengthens === 1 || this.#prng.chance(0.9),
       lengthen: async () => this.#prng.chance(this.lengthens),
       shorten: async () => {
         if (life !== this.#life) await NEVER;

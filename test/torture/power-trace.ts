@@ -139,10 +139,10 @@ class TraceReader {
     return { fd, file: this.#within(unescape(path)) };
   }
 
-  /** lock.mdb holds nothing that outlives the process. */
+  /** The contents of the lock file and of the ballast do not matter after a restart. */
   #within(path: string): string | undefined {
     if (path === this.#folder) return ".";
-    if (!path.startsWith(`${this.#folder}/`) || path.endsWith("/lock.mdb")) return undefined;
+    if (!path.startsWith(`${this.#folder}/`) || /\/(lock\.mdb|\.concord-ballast)$/.test(path)) return undefined;
     return path.slice(this.#folder.length + 1);
   }
 

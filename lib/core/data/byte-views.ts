@@ -39,8 +39,7 @@ export class Memory {
     const { memory, used } = shared;
     shared.used = (used + length + 7) & ~7;
     memory.put(used, this, at, length);
-    shared.lastAt = used;
-    return (shared.lastCopy = memory.view(used, length));
+    return memory.view(used, length);
   }
 
   /** Copies bytes of another memory to `at`. */
@@ -56,17 +55,11 @@ export class Memory {
 
 /** Small copies lie together, as Node's own small buffers do. */
 const SHARED_BYTES = Buffer.poolSize;
-const shared = { memory: newShared(), used: 0, lastCopy: Buffer.alloc(0) as Buffer, lastAt: 0 };
+const shared = { memory: newShared(), used: 0 };
 
 /** Programs get values that lie in it. One that gave a value's buffer to a worker would take all the others along. */
 function newShared(): Memory {
   const bytes = Buffer.allocUnsafeSlow(SHARED_BYTES);
   markAsUntransferable(bytes.buffer);
   return new Memory(bytes);
-}
-
-/** As `subarray`. What was copied a moment ago lies in a memory that is known here. */
-export function partOf(bytes: Uint8Array, from: number, to: number): Buffer {
-  if (bytes === shared.lastCopy) return shared.memory.view(shared.lastAt + from, to - from);
-  return new View(bytes.buffer, bytes.byteOffset + from, to - from);
 }

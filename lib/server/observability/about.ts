@@ -1,6 +1,7 @@
 /** What GET /status says beside what the store and the peers have to say (node/kv.ts): of the process, of its disk, and of what was asked of it. */
-import { readdirSync, statfsSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { diskSpace } from "../../storage/disk-space.ts";
 import type { ClientRequests, Meter } from "../../net/listener/meter.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 
@@ -41,9 +42,9 @@ export function requestsOf({ ofClients }: Pick<Meter, "ofClients">, { counts }: 
 /** Missing when the disk does not say. */
 function diskOf(folder: string, bytesAtStart: number): object | undefined {
   try {
-    const { bavail, blocks, bsize } = statfsSync(folder);
+    const { freeBytes, totalBytes } = diskSpace(folder);
     const used = usedBytes(folder);
-    return { usedBytes: used, freeBytes: bavail * bsize, sizeBytes: blocks * bsize, grownBytes: used - bytesAtStart };
+    return { usedBytes: used, freeBytes, sizeBytes: totalBytes, grownBytes: used - bytesAtStart };
   } catch {
     return undefined;
   }

@@ -1,8 +1,9 @@
 /**
  * The metrics of one node: each with its name, what it says, and where it is read. The names are part of the interface; units are in them.
  */
-import { statfsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname } from "node:path";
+import { diskSpace } from "../../storage/disk-space.ts";
 import type { HttpServer } from "../../net/listener/server.ts";
 import { LATENCY_BOUNDS_S, type RouteMeter } from "../../net/listener/meter.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -316,8 +317,7 @@ function sizeOf(file: string | undefined): number {
 function freeOf(file: string | undefined): Sample[] {
   if (file === undefined) return [];
   try {
-    const { bavail, bsize } = statfsSync(dirname(file));
-    return [{ value: bavail * bsize }];
+    return [{ value: diskSpace(dirname(file)).freeBytes }];
   } catch {
     // A disk that is gone is told of by who writes to it.
     return [];

@@ -7,13 +7,15 @@
  * The folder has no identity of its own: its node draws a new one when it starts, as every node does for its writes. So no write is ever named like one that
  * the old node has made since the backup.
  */
-import { createReadStream, statfsSync } from "node:fs";
+import { createReadStream } from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { piecesIn, type About, type Piece } from "./backup-format.ts";
-import { MARKER_FILE, STORAGE_FORMAT, synchronise } from "../folder.ts";
+import { MARKER_FILE, STORAGE_FORMAT } from "../folder.ts";
+import { diskSpace } from "../disk-space.ts";
+import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
 import { fileError } from "../atomic-file.ts";
@@ -137,19 +139,19 @@ async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<
 
 /** The file that says whose folder this is comes last. */
 async function moveInto(folder: string, unfinished: string): Promise<void> {
-  await synchronise(join(unfinished, DATA_FILE));
+  await syncFile(join(unfinished, DATA_FILE));
   for (const name of [DATA_FILE, MARKER_FILE]) {
     await rename(join(unfinished, name), join(folder, name));
-    await synchronise(folder);
+    await syncFolder(folder);
   }
   await rm(unfinished, { recursive: true, force: true });
-  await synchronise(dirname(folder));
+  await syncFolder(dirname(folder));
 }
 
 function checkRoom(folder: string, neededBytes: number): void {
-  const { bavail, bsize } = statfsSync(folder);
-  if (bavail * bsize >= neededBytes) return;
-  const [free, needed] = [bavail * bsize, neededBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
+  const { freeBytes } = diskSpace(folder);
+  if (freeBytes >= neededBytes) return;
+  const [free, needed] = [freeBytes, neededBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
   throw new ConcordError(
     "disk-full",
     `the disk of ${folder} has ${free} MiB free, and the data takes ${needed}: free some, or name another folder`,

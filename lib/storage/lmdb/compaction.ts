@@ -8,12 +8,14 @@
  *
  * The new file is no larger than what it holds. Without room for it on the disk nothing is begun, and it is given up when others fill the disk meanwhile.
  */
-import { mkdir, open, rename, rm } from "node:fs/promises";
+import { mkdir, open, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { statfsSync } from "node:fs";
+import { renameSync } from "node:fs";
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
-import { synchronise } from "../folder.ts";
+import { diskSpace } from "../disk-space.ts";
+import { syncFile, syncFolder } from "../fsync.ts";
+import { nextRound } from "../next-round.ts";
 import { diskBytes } from "./free-space.ts";
 import { readUsage, type FileUsage } from "./free-pages.ts";
 import { DATA_FILE } from "./probe.ts";
@@ -24,8 +26,6 @@ import { rest, withCopies, type RunningCopy } from "../backup/online-copy.ts";
 export interface Tree extends Storage {
   /** A write has found it damaged. */
   readonly isDamaged: boolean;
-  /** Its file lies in another folder now. */
-  moveTo(folder: string): void;
 }
 
 export interface CompactableStorage extends Storage {
@@ -51,7 +51,6 @@ export interface CompactableOptions {
 
 /** Hidden, so that a folder that has nothing else counts as empty. */
 const NEW_FOLDER = ".concord-compaction";
-const LOCK_FILE = "lock.mdb";
 
 /** For so many rows writes are held up. */
 const LAST_ROWS = 4_096;
@@ -84,11 +83,18 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
       await fresh.write(part.rows);
     }
     // lmdb leaves the first pages of a file to the system.
-    await synchronise(join(newFolder, DATA_FILE));
-    await rename(join(newFolder, DATA_FILE), file);
-    fresh.moveTo(folder);
-    [tree, storage] = [fresh, withCopies(fresh)];
-    await synchronise(folder);
+    await syncFile(join(newFolder, DATA_FILE));
+    // Windows cannot rename or replace an open file. An idle database closes and opens without waiting for I/O, so everything up to the reopening runs
+    // in this one task, and no read can find the storage closed.
+    await nextRound();
+    await Promise.all([tree.close(), fresh.close()]);
+    try {
+      renameSync(join(newFolder, DATA_FILE), file);
+    } finally {
+      tree = await openTree(folder);
+      storage = withCopies(tree);
+    }
+    await syncFolder(folder);
   };
 
   const compact = async (stopping: AbortSignal): Promise<Compaction> => {
@@ -96,8 +102,8 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     if (before === undefined) throw new ConcordError("storage-failed", `${file} is of a version of lmdb that is not known here`);
     const reserve = Math.max(reserveLeft(folder), Math.min(RESERVE_BYTES, diskBytes(folder) / 4) - before.freeBytes / 2);
     checkRoom(folder, reserve + LARGER_SHARE * (before.bytes - before.freeBytes));
-    const old = tree;
-    const oldFile = await open(file);
+    // Freeing a large file can take a second. This handle moves that work from the rename to a worker thread, except on Windows, where it would block the rename.
+    const oldFile = process.platform === "win32" ? undefined : await open(file);
     const copied = storage;
     const copy = copied.beginCopy();
     let fresh: Tree | undefined;
@@ -118,15 +124,11 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
         gate = undefined;
         letIn();
       }
-      // Whoever else comes to the folder looks there who has it. Until then that is the old lock, which is why the old tree is still open.
-      await rename(join(newFolder, LOCK_FILE), join(folder, LOCK_FILE));
-      await old.close();
       return { bytesBefore: before.bytes, bytesAfter: readUsage(file)?.bytes ?? 0 };
     } finally {
       copied.endCopy(copy);
-      // With the last of its names and readers gone, the system gives its room back now: in another thread, because that may take a second.
-      await oldFile.close();
-      if (fresh !== tree) await fresh?.close();
+      await oldFile?.close();
+      await fresh?.close();
       await rm(newFolder, { recursive: true, force: true });
     }
   };
@@ -182,8 +184,7 @@ async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
 
 /** Throws `disk-full`. */
 function checkRoom(folder: string, needed: number): void {
-  const { bavail, bsize } = statfsSync(folder);
-  const free = bavail * bsize;
+  const free = diskSpace(folder).freeBytes;
   if (free >= needed) return;
   const [freeMiB, neededMiB] = [free, needed].map((bytes) => Math.ceil(bytes / 2 ** 20));
   throw new ConcordError(

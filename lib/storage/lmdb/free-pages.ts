@@ -33,6 +33,21 @@ export function readFreePages(path: string): FreePages | undefined {
   }
 }
 
+/** LMDB takes its page size from the machine that created the file: 4 kB on most, 16 kB on Apple silicon, up to 64 kB. 4 kB if the file cannot be read. */
+export function pageBytesOf(path: string): number {
+  let file: number | undefined;
+  try {
+    file = openSync(path, "r");
+    return readMeta(file)?.pageBytes ?? DEFAULT_PAGE_BYTES;
+  } catch {
+    return DEFAULT_PAGE_BYTES;
+  } finally {
+    if (file !== undefined) closeSync(file);
+  }
+}
+
+const DEFAULT_PAGE_BYTES = 4_096;
+
 export interface FileUsage {
   readonly bytes: number;
   /** What deletions have left in it: whole pages, and places on others. */

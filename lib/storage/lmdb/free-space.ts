@@ -1,110 +1,111 @@
 /**
- * Whether a batch has room on the disk, asked before lmdb is given it.
+ * Checks that a batch fits on the disk before LMDB receives it.
  *
- * lmdb would say so itself, but when a write fails for want of room lmdb 3.5 prints more into its message than there is memory for it (100 bytes; with a
- * file of a megabyte or more it takes some 105), and the process may die of that at any later moment, before it has said why it stops. A
- * quota or a limit on the size of files cannot be asked for, and is met as it comes.
+ * When a write fails with ENOSPC, lmdb 3.5 overflows the 100-byte buffer of its error message, and the process may crash before it has reported the cause.
+ * Quotas and file size limits cannot be queried, so they still surface as failed writes.
  *
- * Room is what the disk has left, and what deletions have left in the file (free-pages.ts). That is only looked at when the disk is nearly full.
+ * A batch can use the free space of the disk and the free pages inside the data file (free-pages.ts). Free pages are read only when the disk is nearly full.
  */
-import { statfsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname } from "node:path";
+import { shrinkBallastUntil } from "../ballast.ts";
+import { diskSpace } from "../disk-space.ts";
 import { storageError } from "../failure.ts";
-import { readFreePages } from "./free-pages.ts";
+import { pageBytesOf, readFreePages } from "./free-pages.ts";
 import { HEADER_BYTES } from "./page-check.ts";
 
-/** The pages that lead to the changed ones, the free list, and what others write meanwhile. */
-const RESERVE_BYTES = 1024 * 1024;
-/** A change rewrites the page that it is in. */
-const PAGE_BYTES = 4096;
-/** Left to the disk itself when a batch finds its room in the file: the guess may be out by some pages. */
-const FLOOR_BYTES = 256 * 1024;
+/** For branch pages, the free list, and concurrent writes by other programs. */
+const MARGIN_PAGES = 256;
+/** Stays free on the disk when a batch relies on free pages, because the estimate may be slightly low. */
+const FLOOR_PAGES = 64;
 
-/** Others fill the disk too. */
-const ASK_EVERY_MS = 50;
+/** How long a reading of the free space stays valid. */
+const POLL_EVERY_MS = 50;
 
-/** A batch: its changes, the bytes of all its values, and those of each value that may take several pages. */
-export interface Need {
+interface BatchSize {
   readonly changes: number;
   readonly valueBytes: number;
+  /** The sizes of the values that may need several consecutive pages. */
   readonly large: readonly number[];
 }
 
-/** Throws ConcordError `disk-full`. `file`: lmdb's, of whose pages no batch rewrites more than there are. */
-export function checkFreeSpace(file: string, changes: number, recordBytes: number, large: () => readonly number[] = () => []): void {
-  const { free, needed } = spaceFor(file, changes, recordBytes);
-  if (free >= needed || fitsInFile(file, free, { changes, valueBytes: recordBytes, large: large() })) return;
-  throw storageError(dirname(file), Object.assign(new Error(`${free} bytes are free, a batch may take ${needed}`), { code: "ENOSPC" }));
+/** An upper estimate of how much a batch grows the data file. Each change copies one page, but no page is copied twice. */
+export function estimateGrowth(file: string, changes: number, valueBytes: number): number {
+  const pageBytes = pageBytesOf(file);
+  const fileBytes = statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  return MARGIN_PAGES * pageBytes + Math.min(changes * pageBytes, fileBytes) + 2 * valueBytes;
 }
 
-/** Whether `checkFreeSpace` will let it pass, also when the disk has become somewhat fuller. Of a disk that is gone the write itself says so. */
+/** Makes sure that a batch fits, using the ballast if necessary. Throws ConcordError `disk-full`. */
+export function checkFreeSpace(file: string, changes: number, valueBytes: number, large: () => readonly number[] = () => []): void {
+  const folder = dirname(file);
+  const needed = estimateGrowth(file, changes, valueBytes);
+  const fits = (): boolean => {
+    const free = freeBytes(file);
+    return free >= needed || fitsWithFreePages(file, free, { changes, valueBytes, large: large() });
+  };
+  if (shrinkBallastUntil(folder, fits)) return;
+  const message = `${freeBytes(file)} bytes are free, a batch may take ${needed}`;
+  throw storageError(folder, Object.assign(new Error(message), { code: "ENOSPC" }));
+}
+
+/** Whether a batch fits with a wide margin and without the ballast. Never throws: the write itself reports a missing disk. */
 export function hasFreeSpace(file: string, changes: number, valueBytes: number): boolean {
   try {
-    const { free, needed } = spaceFor(file, changes, valueBytes);
-    return free >= needed + RESERVE_BYTES;
+    return freeBytes(file) >= estimateGrowth(file, changes, valueBytes) + MARGIN_PAGES * pageBytesOf(file);
   } catch {
     return true;
   }
 }
 
 /**
- * Answers whether a value may come beside `waitingBytes` that the file is still to take, and leave `reserveBytes`: deletions must always find room, or a
- * full disk would stay full.
+ * Admission control. The returned function says whether a new value fits beside `waitingBytes` that are not in the data file yet, and still leaves
+ * `reserveBytes` for deletions.
  *
- * Asking the disk costs as much as a small write, so an answer holds for a moment, less what was let in since.
+ * Polling the disk costs as much as a small write, so a reading is reused briefly, minus what was admitted since.
  */
-export function roomFor(file: string, reserveBytes: number, askFree = freeBytes, nowMs = () => performance.now()) {
-  let [free, letIn, askedMs] = [0, 0, -Infinity];
-  return (valueBytes: number, waitingBytes: number): boolean => {
-    const valuesBytes = waitingBytes + valueBytes;
-    const needed = reserveBytes + 2 * valuesBytes;
-    const fits = (): boolean => free - 2 * letIn >= needed;
+export function createAdmission(file: string, reserveBytes: number, pollFree = freeBytes, nowMs = () => performance.now()) {
+  const changes = Math.ceil(reserveBytes / pageBytesOf(file));
+  let [free, admitted, polledMs] = [0, 0, -Infinity];
+  return (newBytes: number, waitingBytes: number): boolean => {
+    const valueBytes = waitingBytes + newBytes;
+    const fits = (): boolean => free - 2 * admitted >= reserveBytes + 2 * valueBytes;
     const now = nowMs();
     try {
-      if (now - askedMs >= ASK_EVERY_MS || !fits()) [free, letIn, askedMs] = [askFree(file), 0, now];
-      const changes = Math.ceil(reserveBytes / PAGE_BYTES);
-      if (!fits() && !fitsInFile(file, free, { changes, valueBytes: valuesBytes, large: [valueBytes] }, true)) return false;
+      if (now - polledMs >= POLL_EVERY_MS || !fits()) [free, admitted, polledMs] = [pollFree(file), 0, now];
+      if (!fits() && !fitsWithFreePages(file, free, { changes, valueBytes, large: [newBytes] }, true)) return false;
     } catch {
-      // Of a disk that is gone the write itself says so.
+      // The write itself reports a missing disk.
     }
-    letIn += valueBytes;
+    admitted += newBytes;
     return true;
   };
 }
 
-/** The size of the disk, whoever has filled it. Endless when it does not say. */
+/** The size of the disk; Infinity if the file system does not report one. */
 export function diskBytes(folder: string): number {
   try {
-    const { blocks, bsize } = statfsSync(folder);
-    return blocks * bsize || Infinity;
+    return diskSpace(folder).totalBytes || Infinity;
   } catch {
     return Infinity;
   }
 }
 
-/** On the disk of this file. */
+/** The free space of the disk that holds this file. */
 export function freeBytes(file: string): number {
-  const { bavail, bsize } = statfsSync(dirname(file));
-  return bavail * bsize;
+  return diskSpace(dirname(file)).freeBytes;
 }
 
-function spaceFor(file: string, changes: number, recordBytes: number): { readonly free: number; readonly needed: number } {
-  const free = freeBytes(file);
-  const needed = RESERVE_BYTES + changes * PAGE_BYTES + 2 * recordBytes;
-  if (free >= needed) return { free, needed };
-  return { free, needed: Math.min(needed, RESERVE_BYTES + statSync(file).size + 2 * recordBytes) };
-}
-
-/** Whether the disk and the free pages of the file have room together, and each large value a place in one piece. `all`: for all changes, however small the file is. */
-function fitsInFile(file: string, free: number, { changes, valueBytes, large }: Need, all = false): boolean {
+/** Each large value needs consecutive pages. `isReserve`: demand a page for every change, even if the file has fewer pages in use. */
+function fitsWithFreePages(file: string, free: number, { changes, valueBytes, large }: BatchSize, isReserve = false): boolean {
   const pages = readFreePages(file);
   if (pages === undefined) return false;
   const { pageBytes, runs } = pages;
-  let onDisk = Math.max(0, Math.floor((free - FLOOR_BYTES) / pageBytes));
+  let onDisk = Math.max(0, Math.floor(free / pageBytes) - FLOOR_PAGES);
   const left = [...runs].sort((a, b) => a - b);
   for (const bytes of [...large].sort((a, b) => b - a)) {
     const needed = Math.ceil((HEADER_BYTES + bytes) / pageBytes);
-    // The smallest that fits, as lmdb does.
+    // LMDB takes the smallest run that fits.
     const at = left.findIndex((run) => run >= needed);
     if (at === -1) onDisk -= needed;
     else left[at]! -= needed;
@@ -114,5 +115,5 @@ function fitsInFile(file: string, free: number, { changes, valueBytes, large }: 
   const inFile = left.reduce((sum, run) => sum + run, 0);
   const used = pages.pages - runs.reduce((sum, run) => sum + run, 0);
   const others = Math.ceil((2 * Math.max(0, valueBytes - largeBytes)) / pageBytes);
-  return onDisk + inFile >= (all ? changes : Math.min(changes, used)) + others;
+  return onDisk + inFile >= (isReserve ? changes : Math.min(changes, used)) + others;
 }

@@ -154,7 +154,6 @@ function readersOf(database: FastDatabase): string[] {
   return rows.map((row) => /^\s*(\d+)\s/.exec(row)?.[1]).filter((pid) => pid !== undefined);
 }
 
-/** `folder`: for messages, until the file has another place. */
 function createTree(database: FastDatabase, firstSnapshot: Snapshot, folder: string): Tree {
   /** What reads are given. */
   let current: Reading = { transaction: firstSnapshot };
@@ -243,7 +242,6 @@ function createTree(database: FastDatabase, firstSnapshot: Snapshot, folder: str
     get isDamaged() {
       return refusal?.code === "damaged";
     },
-    moveTo: (path) => void (folder = path),
   };
 }
 

@@ -1,30 +1,42 @@
-/**
- * What is left of a disk for deletions, which have to be written as well: a disk that is full would stay full otherwise. It is for the journal, and for the pages that
- * deletions change.
- */
+/** How much disk space is set aside so that a node with a full disk can still start and delete: for the WAL, and for the pages that deletions copy. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import { diskBytes } from "./free-space.ts";
 import { JOURNAL_FILE } from "../wal/wal-file.ts";
 import { blockAfter } from "../wal/wal-record.ts";
-import { JOURNAL_LIMITS } from "../wal/wal-segment.ts";
+import { JOURNAL_LIMITS, SHORT_JOURNAL_BYTES } from "../wal/wal-segment.ts";
+import { pageBytesOf } from "./free-pages.ts";
+import { diskBytes } from "./free-space.ts";
+import { DATA_FILE } from "./probe.ts";
 
-const DELETIONS_BYTES = 1024 * 1024;
+const DELETION_PAGES = 256;
 
-/** Two records of the largest kind. */
+/** Two records of the largest size. */
 const SMALLEST_HALF_BYTES = 2 * JOURNAL_LIMITS.recordBytesMax;
 
-/** Of the journal. On a small disk it is small too: a sixteenth of it. */
+/** On a small disk, the two WAL segments together take a sixteenth of it. */
 export function journalHalfBytes(folder: string): number {
   return Math.max(SMALLEST_HALF_BYTES, Math.min(JOURNAL_LIMITS.halfBytes, blockAfter(diskBytes(folder) / 32)));
 }
 
+/** The free space that new values must leave. */
 export function reservedBytes(folder: string): number {
-  return DELETIONS_BYTES + 2 * journalHalfBytes(folder);
+  return deletionBytes(folder) + 2 * journalHalfBytes(folder);
 }
 
-/** The same, less what the journal has of it already. */
+/** The part of `reservedBytes` that the WAL has not allocated yet. */
 export function reserveLeft(folder: string): number {
-  const journal = statSync(join(folder, JOURNAL_FILE), { throwIfNoEntry: false });
-  return Math.max(DELETIONS_BYTES, reservedBytes(folder) - (journal?.size ?? 0));
+  return Math.max(deletionBytes(folder), reservedBytes(folder) - walBytes(folder));
+}
+
+/** The target size of the ballast (ballast.ts): enough to checkpoint the WAL and then delete, with no other free space. */
+export function ballastBytes(folder: string): number {
+  return 2 * deletionBytes(folder) + Math.min(walBytes(folder), SHORT_JOURNAL_BYTES);
+}
+
+function deletionBytes(folder: string): number {
+  return DELETION_PAGES * pageBytesOf(join(folder, DATA_FILE));
+}
+
+function walBytes(folder: string): number {
+  return statSync(join(folder, JOURNAL_FILE), { throwIfNoEntry: false })?.size ?? 0;
 }

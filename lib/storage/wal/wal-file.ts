@@ -10,7 +10,9 @@ import { constants, open, readFile, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { assert } from "../../core/errors.ts";
 import { openDirect, type DirectFile } from "./direct-file.ts";
-import { LONG_JOURNAL_FORMAT, markFormat, STORAGE_FORMAT, synchronise } from "../folder.ts";
+import { LONG_JOURNAL_FORMAT, markFormat, STORAGE_FORMAT } from "../folder.ts";
+import { shrinkBallastUntil } from "../ballast.ts";
+import { syncFolder } from "../fsync.ts";
 import { freeBytes } from "../lmdb/free-space.ts";
 import { JOURNAL_BYTES_MAX, JOURNAL_LIMITS, SHORT_JOURNAL_BYTES } from "./wal-segment.ts";
 import { blockAfter } from "./wal-record.ts";
@@ -58,7 +60,11 @@ class JournalFile implements JournalMedium {
   async open(): Promise<void> {
     this.#opened = await open(this.#path, constants.O_RDWR | constants.O_CREAT | SYNCHRONOUS, FILE_MODE);
     this.#size = (await this.#opened.stat()).size;
-    await synchronise(dirname(this.#path));
+    await syncFolder(dirname(this.#path));
+  }
+
+  hasSpaceUpTo(end: number): boolean {
+    return end <= this.#size || freeBytes(this.#path) >= this.#sizeFor(end) - this.#size;
   }
 
   async write(record: Buffer, at: number): Promise<void> {
@@ -102,14 +108,19 @@ class JournalFile implements JournalMedium {
 
   /** By whole blocks, wherever a crash has left its end. */
   async #grow(file: FileHandle, end: number): Promise<void> {
-    const step = this.#isLong ? LONG_GROW_BYTES : GROW_BYTES;
-    const wanted = Math.ceil(end / step) * step;
+    shrinkBallastUntil(dirname(this.#path), () => this.hasSpaceUpTo(end));
+    const wanted = this.#sizeFor(end);
     while (this.#size < wanted) {
       const from = blockAfter(this.#size);
       const zeros = Buffer.alloc(Math.min(wanted - from, JOURNAL_LIMITS.halfBytes));
       await writeAll(file, this.#direct?.blocksOf(zeros) ?? zeros, from);
       this.#size = from + zeros.length;
     }
+  }
+
+  #sizeFor(end: number): number {
+    const step = this.#isLong ? LONG_GROW_BYTES : GROW_BYTES;
+    return Math.ceil(end / step) * step;
   }
 
   async #closeDirect(): Promise<void> {

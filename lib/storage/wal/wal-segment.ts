@@ -72,13 +72,19 @@ export class JournalHalf {
     return this.isBurst ? end <= burst!.stretchesMax * halfBytes && rows.bytes < burst!.memoryBytesMax : end <= halfBytes;
   }
 
-  /** Takes the room for a record. Returns where in the file it goes. */
-  place(recordBytes: number, nowMs: number): number {
+  /** The file offset at which the next record would start. */
+  offsetFor(recordBytes: number): number {
     const { halfBytes } = this.#limits;
     const start = this.#startOf(recordBytes);
-    this.bytes = start + blockAfter(recordBytes);
-    this.#begunMs ??= nowMs;
     return (2 * Math.floor(start / halfBytes) + this.#side) * halfBytes + (start % halfBytes);
+  }
+
+  /** Allocates space for a record, and returns its file offset. */
+  place(recordBytes: number, nowMs: number): number {
+    const offset = this.offsetFor(recordBytes);
+    this.bytes = this.#startOf(recordBytes) + blockAfter(recordBytes);
+    this.#begunMs ??= nowMs;
+    return offset;
   }
 
   /** Whether the tree should be given its rows, although it has room for more. */

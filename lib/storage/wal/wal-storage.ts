@@ -36,6 +36,8 @@ export interface JournalMedium {
   read(): Promise<Buffer | undefined>;
   /** Makes the place, durably, when there is none. */
   open(): Promise<void>;
+  /** Whether the disk has enough free space for a write that ends at this offset. Without it, always. */
+  hasSpaceUpTo?(end: number): boolean;
   /** Resolves when the bytes are durable. The buffer stays as it is until then. */
   write(bytes: Buffer, at: number): Promise<void>;
   /** Resolves with whether more than two stretches (journal-half.ts) may be written from now on. Without it, never. */
@@ -253,10 +255,10 @@ class JournaledStorage implements Journaled {
     const rowsBytes = group.reduce((sum, waiting) => sum + waiting.rowsBytes, 0);
     if (rowsBytes === 0) return;
     const bytes = JOURNAL_HEAD_BYTES + rowsBytes;
-    const { recordBytesMax, halfBytes, rowsMax } = this.#limits;
-    const isInBurst = this.#half.isBurst || this.#older.size > 2 * rowsMax;
-    if (bytes > halfBytes || (bytes > recordBytesMax && !isInBurst && !batches.some(isScattered))) return this.#writeToTree(batches);
+    const { recordBytesMax, halfBytes } = this.#limits;
+    if (this.#bypassesWal(batches, bytes)) return this.#writeToTree(batches);
     if (!this.#half.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#turnWhenFree(true);
+    if (this.#medium.hasSpaceUpTo?.(this.#half.offsetFor(bytes) + bytes) === false) await this.#rewind();
     if (bytes > recordBytesMax) batches.forEach(checkRows);
     const packs = batches.map((batch) => RowPack.of(batch));
     if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, halfBytes));
@@ -265,6 +267,22 @@ class JournaledStorage implements Journaled {
     for (const pack of packs) this.#fresh.apply(pack);
     this.#number += 1;
     if (this.#half.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#older.size === 0) this.#turnHalves(true);
+  }
+
+  #bypassesWal(batches: readonly StorageBatch[], bytes: number): boolean {
+    const { recordBytesMax, halfBytes, rowsMax } = this.#limits;
+    if (bytes > halfBytes) return true;
+    const isInBurst = this.#half.isBurst || this.#older.size > 2 * rowsMax;
+    if (bytes <= recordBytesMax || isInBurst || batches.some(isScattered)) return false;
+    // A checkpoint can be split into small transactions, which need less free space than one large transaction.
+    const changes = batches.reduce((sum, batch) => sum + batch.length, 0);
+    return this.#tree.hasRoom?.(changes, bytes) !== false;
+  }
+
+  /** Checkpoints everything and continues at the start of the file, so that the WAL need not grow on a full disk. */
+  async #rewind(): Promise<void> {
+    await this.#handOverAll();
+    this.#half = new JournalHalf(this.#limits);
   }
 
   async #writeToTree(batches: readonly StorageBatch[]): Promise<void> {
