@@ -1,8 +1,9 @@
 /** A cluster that a release formed is upgraded one node at a time, under writes, and stays one cluster. */
+import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { NodeHere } from "../e2e/in-process-node.ts";
-import { freePorts, putAll, sameData, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { contentOf, freePorts, putAll, sameData, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { releasedProgram, releases, releasesWith } from "./releases.ts";
 
@@ -82,5 +83,24 @@ for (const release of sinceSecond) {
     }
     for (const node of [old, today])
       for (const mark of ["a", "b", "c"]) t.deepEqual(await readCollections(node.url, mark), await readCollections(alone.url, mark));
+  });
+
+  test.serial(`${release}: its cluster exchanges nothing with a named copy of a folder, or with a node that joins elsewhere`, async (t) => {
+    const { nodes, home } = await formCluster(t, release, LISTED);
+    const [old, , dead] = nodes as [TestNode, TestNode, TestNode];
+    const [copyPort = 0, targetPort = 0] = await freePorts(2);
+    await dead.end("SIGTERM");
+    await cp(dead.options.folder!, join(home, "copy"), { recursive: true });
+    const copy = await new NodeHere(t, copyPort, { folder: join(home, "copy") }).start({ extra: ["--cluster=trial"] });
+    t.true(await copy.client.delete("before"));
+    t.deepEqual((await copy.status())?.peers, []);
+
+    const joiner = await new NodeHere(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
+    const isTakenForMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
+    await waitFor("the released node to accept the joining one", isTakenForMember, { nodes });
+    const written = await fetch(`${old.url}/v1/kv/pushed?w=3`, { method: "PUT", body: "1" });
+    t.is(written.status, 503, "the joining node acknowledges nothing");
+    t.deepEqual(Object.keys(await contentOf(joiner)), []);
+    t.true("before" in (await contentOf(old)));
   });
 }

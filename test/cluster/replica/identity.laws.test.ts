@@ -1,0 +1,142 @@
+/** Two clusters on one network, and operators who make mistakes: no data crosses from one to the other. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
+import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
+import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
+import { createClock } from "../../support/chance.ts";
+import { createTestNode, quiet, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+
+type Folder = Pick<TestNodeOptions, "id" | "remembered" | "storage">;
+
+class Site {
+  readonly nodes = new Map<string, TestNode>();
+  readonly #network = createMemoryNetwork();
+  readonly #clock = createClock();
+  #starts = 0;
+
+  async start(address: string, options: TestNodeOptions = {}): Promise<TestNode> {
+    const shared = this.#network;
+    const network = { ...shared, transport: () => shared.transport(address), attach: () => undefined };
+    // A test node's name seeds its random numbers, and each start needs its own.
+    const node = await createTestNode(`${address}.${++this.#starts}`, { ...options, address, network, clock: this.#clock });
+    shared.attach(address, node.node);
+    this.nodes.set(address, node);
+    return node;
+  }
+
+  folderOf(address: string): Folder & { readonly remembered: Remembered } {
+    const { node, storage } = this.nodes.get(address)!;
+    return { id: node.replica.self.id, remembered: node.replica.members.remembered, storage };
+  }
+
+  async stop(address: string): Promise<Folder> {
+    const folder = this.folderOf(address);
+    await this.nodes.get(address)!.node.stop();
+    this.nodes.delete(address);
+    this.#network.detach(address);
+    return folder;
+  }
+
+  async run(seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      this.#clock.advance(1_000);
+      for (const { node } of this.nodes.values()) node.tick();
+      await quiet();
+    }
+  }
+}
+
+const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from("1") }]);
+const keysOf = ({ kv }: TestNode) => kv.list({ limit: 100 }).entries.map(({ key }) => key);
+const attentionOf = ({ node }: TestNode) => attentionOfMembers(node.replica.members);
+
+const X = ["x1", "x2", "x3"];
+
+/** Cluster X has three nodes that list each other. Cluster Y is the node y1 and whoever joins it. */
+async function twoClusters(): Promise<Site> {
+  const site = new Site();
+  for (const address of X) await site.start(address, { peers: X });
+  await site.start("y1");
+  await site.run(5);
+  await write(site.nodes.get("x1")!, "x");
+  await write(site.nodes.get("y1")!, "y");
+  await site.run(1);
+  return site;
+}
+
+/** Each mistake happens at the address of a member of X, which it replaces. */
+const MISTAKES: Readonly<Record<string, (site: Site, address: string, folder: Folder) => Promise<unknown>>> = {
+  "a restart with a node of Y among the peers": (site, address, folder) => site.start(address, { ...folder, peers: [...X, "y1"] }),
+  "an empty node that joins Y, which is down for a while": async (site, address) => {
+    const target = await site.stop("y1");
+    await site.start(address, { peers: ["y1"], joins: true });
+    await site.run(12);
+    await write(site.nodes.get("x1")!, `x-${address}`);
+    await site.start("y1", target);
+  },
+  "a standalone store": async (site, address) => {
+    await write(await site.start("elsewhere"), `store-${address}`);
+    await site.run(1);
+    await site.start(address, await site.stop("elsewhere"));
+  },
+  "the folder under a new name, without peers": async (site, address, folder) =>
+    write(await site.start(address, { ...folder, cluster: `trial-${address}` }), "trial"),
+  "the folder under a new name, at another address": async (site, address, folder) =>
+    write(await site.start(`${address}-copy`, { ...folder, peers: X, cluster: `trial-${address}` }), "trial"),
+};
+
+test("whatever happens at the addresses of two members, and whenever, the first cluster's data stays its own", async (t) => {
+  const mistake = fc.record({ what: fc.constantFrom(...Object.keys(MISTAKES)), downSeconds: fc.nat(12), thenSeconds: fc.nat(12) });
+  const property = fc.asyncProperty(mistake, mistake, async (...mistakes) => {
+    const site = await twoClusters();
+    for (const [i, { what, downSeconds, thenSeconds }] of mistakes.entries()) {
+      const address = X[i + 1]!;
+      const folder = await site.stop(address);
+      await site.run(downSeconds);
+      await MISTAKES[what]!(site, address, folder);
+      await site.run(thenSeconds);
+    }
+    await site.run(12);
+    await write(site.nodes.get("x1")!, "x-last");
+    await site.run(25);
+    for (const [address, node] of site.nodes) {
+      const keys = keysOf(node);
+      const isOfX = keys.includes("x-last");
+      assert.ok(!isOfX || keys.every((key) => key.startsWith("x")), `${address} holds ${keys.join()}`);
+      assert.ok(isOfX || keys.includes("trial") || !keys.includes("x"), `${address} holds ${keys.join()}`);
+    }
+    assert.notDeepEqual([...site.nodes.values()].flatMap(attentionOf), [], "the mistakes are reported");
+  });
+  await holdsAsync(t, property, { numRuns: 60 });
+});
+
+test("a refusal is no longer reported once the wrong member is forgotten", async (t) => {
+  const site = await twoClusters();
+  const folder = await site.stop("x3");
+  await site.run(12);
+  await MISTAKES["a standalone store"]!(site, "x3", folder);
+  await site.run(30);
+  t.deepEqual(X.map((address) => attentionOf(site.nodes.get(address)!).length), [1, 1, 2]);
+  for (const address of ["x1", "x2"]) {
+    const { node } = site.nodes.get(address)!;
+    node.operate({ type: "forget", id: node.replica.membership.find("x3")!.id, address: "x3" });
+  }
+  await site.run(40);
+  t.deepEqual(X.flatMap((address) => attentionOf(site.nodes.get(address)!)), []);
+});
+
+test("a node with --peers reports after 30 seconds that none has answered, once, and until one does", async (t) => {
+  const site = new Site();
+  const [first, standalone] = [await site.start("a", { peers: ["b"] }), await site.start("c")];
+  await site.run(25);
+  t.deepEqual(attentionOf(first), []);
+  await site.run(25);
+  t.regex(attentionOf(first).join(), /has joined nobody.* b \(nobody listens there\)/);
+  t.is(first.events.filter(({ kind }) => kind === "alone").length, 1);
+  await site.start("b", { peers: ["a"] });
+  await site.run(2);
+  t.deepEqual([attentionOf(first), attentionOf(standalone)], [[], []]);
+});
