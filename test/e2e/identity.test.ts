@@ -83,10 +83,10 @@ test.serial("a copy of a folder under a new name stays apart from the original's
   const quiet = await site.start("copy", { cluster: "trial" });
   t.deepEqual(quiet.kv.status().peers, [], "without --peers it calls nobody");
   const withPeers = await site.start("second", { cluster: "second-trial", peers });
+  await site.reports(a, /"second-trial"/);
   const atSamePort = await site.start("b", { cluster: "third-trial" });
   for (const { kv } of [quiet, withPeers, atSamePort]) await kv.write([{ key: "k", value: undefined }]);
   for (const node of [withPeers, atSamePort]) await site.reports(node, REFUSES);
-  await site.reports(a, /"second-trial"/);
   await site.reports(a, /"third-trial"/);
   t.deepEqual([keysOf(a), upAt(a)], [["k"], []]);
 });

@@ -36,7 +36,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/membership/cluster-identity.ts",
     find: 'if (either((one) => one.ids.length === 0)) return "together";',
     replace: 'if (a.ids.length + b.ids.length === 0) return "together";',
-    faults: ["restart-empty"],
+    faults: ["different-peers"],
   },
   {
     name: "cluster identity: a first node that has lost its folder is not taken back",

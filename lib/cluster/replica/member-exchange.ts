@@ -13,7 +13,7 @@ import type { KeptMember, Remembered, ToldCluster, ToldMember, ToldMembers } fro
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { Hearsay } from "../membership/liveness-gossip.ts";
 import type { Member } from "../membership/member.ts";
-import type { Membership } from "../membership/membership.ts";
+import type { Membership, NodeIds } from "../membership/membership.ts";
 import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { Outlook, PingerOptions, Self, Sighting } from "../membership/pinger.ts";
 import { Roll } from "../membership/member-list.ts";
@@ -282,10 +282,11 @@ export class MemberExchange implements Outlook {
     const address = output.type === "send" ? output.to : (asker?.address ?? "");
     const peer = asker === undefined ? membership.find(address) : (this.#memberOf(asker) ?? membership.find(address));
     const known = asker?.extras?.members?.hash ?? this.#told.get(peer?.id ?? "")?.hash;
-    const isStranger = this.#refusals.hasInstance(asker?.instance ?? peer?.instance ?? "");
+    const instance = asker?.instance ?? peer?.instance ?? "";
+    const isStranger = this.#refusals.hasInstance(instance);
     const id = asker?.extras?.id ?? peer?.id ?? "";
     return {
-      cluster: this.#tellCluster(address, peer, id),
+      cluster: this.#tellCluster(address, peer, { id, instance }),
       members: isStranger ? { hash: this.#roll.hash } : this.#tellMembers(id, known, now),
     };
   }
@@ -307,7 +308,8 @@ export class MemberExchange implements Outlook {
     return this.#roll.ids.filter((id) => this.#hearsay.isMissed(id)).join("");
   }
 
-  #tellCluster(address: string, peer: Member | undefined, id: string): ToldCluster {
+  #tellCluster(address: string, peer: Member | undefined, { id, instance }: NodeIds): ToldCluster {
+    const { membership } = this.#deps;
     const { name, kept } = this.#identity;
     return {
       ids: kept.ids,
@@ -315,7 +317,8 @@ export class MemberExchange implements Outlook {
       isWaiting: this.#isWaiting,
       isAlone: kept.isAlone,
       isNew: this.#deps.isNew(),
-      listsYou: peer?.listed === true,
+      // Not by the lasting id, which a copy of a listed peer's folder has too.
+      listsYou: membership.find(address)?.listed === true || membership.findNode({ id: "", instance })?.listed === true,
       // A named folder may be a renamed copy, whose member list is that of another cluster.
       knowsYou: this.#isOnRoll(id) && (kept.name === "" || this.#told.has(id)),
       knowsYourAddress: this.#knowsAddress(address, peer),
@@ -382,10 +385,7 @@ export class MemberExchange implements Outlook {
   /** Applies the identity rule. Returns undefined if the two nodes belong together. */
   #admit(ping: Ping, theirs: ToldCluster, peer: string, now: Now): Told | undefined {
     const id = ping.extras?.id ?? "";
-    const { membership } = this.#deps;
-    const [atAddress, byId] = [membership.find(peer), this.#memberOf(ping)];
-    // A pong comes from the address that was pinged; a ping only claims its address.
-    const ours = this.#tellCluster(peer, ping.kind === "pong" && atAddress?.listed === true ? atAddress : (byId ?? atAddress), id);
+    const ours = this.#tellCluster(peer, this.#memberOf(ping) ?? this.#deps.membership.find(peer), { id, instance: ping.instance });
     const verdict = judge(ours, theirs);
     if (verdict === "together") {
       this.#identity.adopt(theirs);

@@ -119,13 +119,19 @@ test("a refusal is no longer reported once the wrong member is forgotten", async
   await site.run(12);
   await MISTAKES["a standalone store"]!(site, "x3", folder);
   await site.run(30);
-  t.deepEqual(X.map((address) => attentionOf(site.nodes.get(address)!).length), [1, 1, 2]);
+  t.deepEqual(
+    X.map((address) => attentionOf(site.nodes.get(address)!).length),
+    [1, 1, 2],
+  );
   for (const address of ["x1", "x2"]) {
     const { node } = site.nodes.get(address)!;
     node.operate({ type: "forget", id: node.replica.membership.find("x3")!.id, address: "x3" });
   }
   await site.run(40);
-  t.deepEqual(X.flatMap((address) => attentionOf(site.nodes.get(address)!)), []);
+  t.deepEqual(
+    X.flatMap((address) => attentionOf(site.nodes.get(address)!)),
+    [],
+  );
 });
 
 test("a node with --peers reports after 30 seconds that none has answered, once, and until one does", async (t) => {
