@@ -1,0 +1,69 @@
+/** Resets, increments and TTLs that cross between two node processes, through Redis and HTTP. */
+import test from "ava";
+import { Redis } from "ioredis";
+import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
+import { sameHash, startedCluster, waitFor } from "./support.ts";
+
+async function startPair(t: Parameters<typeof startedCluster>[0]) {
+  const cluster = await startedCluster(t, { count: 2 });
+  const redis = cluster.nodes.map(({ url }) => new Redis(Number(new URL(url).port), "127.0.0.1")) as [Redis, Redis];
+  t.teardown(() => redis.forEach((client) => client.disconnect()));
+  /** Waits until both nodes give this answer: a merge may be followed by a write that aligns deadlines. */
+  const expect = async (what: string, holds: (client: Redis) => Promise<boolean>): Promise<void> => {
+    await waitFor(what, async () => (await Promise.all(redis.map(holds))).every(Boolean), { nodes: cluster.nodes });
+    t.pass();
+  };
+  return { ...cluster, redis, expect };
+}
+
+test.serial("concurrent resets do not add up, and a limiter's key expires, with and without a network cut", async (t) => {
+  const { nodes, redis, cut, heal, expect } = await startPair(t);
+  const [a, b] = redis;
+  const [httpA, httpB] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
+  const limit = async (client: Redis, key: string): Promise<void> => {
+    for (let request = 0; request < 3; request++) if ((await client.incr(key)) === 1) await client.expire(key, 600);
+  };
+  const rounds = Array.from({ length: 20 }, (_, i) => i);
+  for (const key of ["cut", "http", "float", "taken", ...rounds.map((i) => `reset${i}`)]) await a.incrby(key, 100);
+  await a.hincrby("hash", "n", 100);
+  await a.incr("limit");
+  await sameHash(nodes);
+  for (const i of rounds) await Promise.all(redis.flatMap((client) => [client.set(`reset${i}`, 0), limit(client, `limit${i}`)]));
+
+  cut();
+  await Promise.all([a.set("cut", 5), httpA.put("http", 5), a.set("float", "0.5"), a.hset("hash", "n", 5), a.getset("taken", 0)]);
+  await Promise.all([a.expire("limit", 600), b.incr("limit"), b.incr("taken"), b.incrbyfloat("float", "0.25")]);
+  // The second node's resets are to be the later ones, also if its shared time lags a little.
+  const nowAt = async (client: Redis): Promise<number> => (await client.time()).reduce((s, us) => Number(s) + Number(us) / 1e6);
+  const resetAt = await nowAt(a);
+  await waitFor("the second node's time to pass the resets", async () => (await nowAt(b)) > resetAt + 0.01);
+  await Promise.all([b.set("cut", 7), httpB.put("http", 7), b.hset("hash", "n", 7)]);
+  await Promise.all([httpA.increment("http", 1), a.hincrby("hash", "n", 1)]);
+  heal();
+  await sameHash(nodes);
+
+  await expect("the merged numbers", async (client) => {
+    const found = [...(await client.mget("cut", "http", "float", "taken", "limit")), await client.hget("hash", "n")];
+    return found.join() === "7,8,0.75,1,2,8";
+  });
+  for (const i of rounds) t.deepEqual([await a.get(`reset${i}`), await b.get(`reset${i}`), await a.get(`limit${i}`)], ["0", "0", "6"]);
+  for (const key of ["limit", ...rounds.map((i) => `limit${i}`)])
+    await expect(`${key} to have a TTL`, async (client) => (await client.ttl(key)) > 0);
+});
+
+test.serial("an extension survives a cut that outlasts the old deadline, for every type", async (t) => {
+  const { nodes, redis, cut, heal, expect } = await startPair(t);
+  const [a, b] = redis;
+  const keys = ["string", "counter", "hash", "set"];
+  await Promise.all([a.set("string", "s"), a.incrby("counter", 100), a.hset("hash", "f", "v"), a.sadd("set", "m")]);
+  for (const key of keys) await a.expire(key, 5);
+  await sameHash(nodes);
+  cut();
+  for (const key of keys) t.is(await b.expire(key, 1_000), 1);
+  await waitFor("the first node to remove the expired keys", async () => (await nodes[0]!.status())?.keys === 0, { nodes });
+  heal();
+  await expect("the keys to be back with the longer TTL", async (client) =>
+    (await Promise.all(keys.map((key) => client.ttl(key)))).every((seconds) => seconds > 5),
+  );
+  t.deepEqual([await a.mget("string", "counter"), await a.hgetall("hash"), await a.smembers("set")], [["s", "100"], { f: "v" }, ["m"]]);
+});
