@@ -159,7 +159,8 @@ function joined({ base, now, operation: before }: Drafted, given: KvOperation, n
   if (both !== undefined) return { ...both, ttlMs: ttlMs ?? before.ttlMs };
   if (before.touch === true && isCount(given) && now.expiresInMs !== undefined) return { ...given, ttlMs: now.expiresInMs };
   const parts = given.increments === undefined ? before.parts : "fields";
-  return { key, value: now.value, contentType: now.contentType, ttlMs: now.expiresInMs, parts, partTtlsMs };
+  const keptExpiryMs = isTouch || ttlMs !== undefined ? undefined : before.keptExpiryMs;
+  return { key, value: now.value, contentType: now.contentType, ttlMs: now.expiresInMs, keptExpiryMs, parts, partTtlsMs };
 }
 
 /** A field that was written anew on the way has lost its time, also when it holds again what it held. */
