@@ -13,11 +13,11 @@ async function startPair(t: Parameters<typeof startedCluster>[0]) {
     await waitFor(what, async () => (await Promise.all(redis.map(holds))).every(Boolean), { nodes: cluster.nodes });
     t.pass();
   };
-  return { ...cluster, redis, expect };
+  return { cluster, nodes: cluster.nodes, redis, expect };
 }
 
 test.serial("concurrent resets do not add up, and a limiter's key expires, with and without a network cut", async (t) => {
-  const { nodes, redis, cut, heal, expect } = await startPair(t);
+  const { cluster, nodes, redis, expect } = await startPair(t);
   const [a, b] = redis;
   const [httpA, httpB] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
   const limit = async (client: Redis, key: string): Promise<void> => {
@@ -30,7 +30,7 @@ test.serial("concurrent resets do not add up, and a limiter's key expires, with 
   await sameHash(nodes);
   for (const i of rounds) await Promise.all(redis.flatMap((client) => [client.set(`reset${i}`, 0), limit(client, `limit${i}`)]));
 
-  cut();
+  cluster.cut();
   await Promise.all([a.set("cut", 5), httpA.put("http", 5), a.set("float", "0.5"), a.hset("hash", "n", 5), a.getset("taken", 0)]);
   await Promise.all([a.expire("limit", 600), b.incr("limit"), b.incr("taken"), b.incrbyfloat("float", "0.25")]);
   // The second node's resets are to be the later ones, also if its shared time lags a little.
@@ -39,7 +39,7 @@ test.serial("concurrent resets do not add up, and a limiter's key expires, with 
   await waitFor("the second node's time to pass the resets", async () => (await nowAt(b)) > resetAt + 0.01);
   await Promise.all([b.set("cut", 7), httpB.put("http", 7), b.hset("hash", "n", 7)]);
   await Promise.all([httpA.increment("http", 1), a.hincrby("hash", "n", 1)]);
-  heal();
+  cluster.heal();
   await sameHash(nodes);
 
   await expect("the merged numbers", async (client) => {
@@ -52,16 +52,16 @@ test.serial("concurrent resets do not add up, and a limiter's key expires, with 
 });
 
 test.serial("an extension survives a cut that outlasts the old deadline, for every type", async (t) => {
-  const { nodes, redis, cut, heal, expect } = await startPair(t);
+  const { cluster, nodes, redis, expect } = await startPair(t);
   const [a, b] = redis;
   const keys = ["string", "counter", "hash", "set"];
   await Promise.all([a.set("string", "s"), a.incrby("counter", 100), a.hset("hash", "f", "v"), a.sadd("set", "m")]);
   for (const key of keys) await a.expire(key, 5);
   await sameHash(nodes);
-  cut();
+  cluster.cut();
   for (const key of keys) t.is(await b.expire(key, 1_000), 1);
   await waitFor("the first node to remove the expired keys", async () => (await nodes[0]!.status())?.keys === 0, { nodes });
-  heal();
+  cluster.heal();
   await expect("the keys to be back with the longer TTL", async (client) =>
     (await Promise.all(keys.map((key) => client.ttl(key)))).every((seconds) => seconds > 5),
   );

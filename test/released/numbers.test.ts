@@ -12,7 +12,8 @@ for (const release of releases)
         super(teardown, port, options.name === "node1" ? { ...options, program } : options);
       }
     }
-    const { nodes, cut, heal } = await createCluster(t, { count: 2, Node: FirstReleased });
+    const cluster = await createCluster(t, { count: 2, Node: FirstReleased });
+    const { nodes } = cluster;
     await Promise.all(nodes.map((node) => node.start()));
     await allUp(nodes);
     const [old, today] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
@@ -26,11 +27,11 @@ for (const release of releases)
     await today.touch("kept", 600_000);
     await today.put("kept", 5);
     await expect({ reset: 100, plain: 10, limit: 1, kept: 5 });
-    cut();
+    cluster.cut();
     await Promise.all([today.put("reset", 5), today.increment("plain", 1), today.increment("limit", 2), today.increment("kept", 1)]);
     await old.touch("limit", 600_000);
     await Promise.all(["reset", "plain", "kept"].map((key) => old.increment(key, 2)));
-    heal();
+    cluster.heal();
     await expect({ reset: 7, plain: 13, limit: 3, kept: 8 });
     for (const node of [old, today])
       await waitFor("the limit to have a TTL", async () => (await node.read("limit"))?.expiresInMs !== undefined, { nodes });

@@ -25,14 +25,14 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an increment that has not seen a TTL removes it",
-    from: 4,
+    from: 35,
     file: "lib/core/data/ttl-version.ts",
     find: "ttl.version - best.version || ttl.expiresAtMs - best.expiresAtMs",
     replace: "siblings.some(({ expiresAtMs }) => expiresAtMs === 0) ? 0 : ttl.expiresAtMs - best.expiresAtMs",
   },
   {
     name: "concurrent values of a counter keep different deadlines",
-    from: 4,
+    from: 35,
     file: "lib/core/store/touches.ts",
     find: "const isShared = touches.some((sibling) => sharesTtl(sibling, live));",
     replace: "const isShared = touches.some((sibling) => !sharesTtl(sibling, live) && live.length < 0);",
