@@ -1,6 +1,6 @@
 /** The executable itself, as a process: what is printed where, and with which exit code. */
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "ava";
@@ -45,8 +45,12 @@ test("a misspelt variable is named at the start, one of another command is not",
 
 test("a command loads no other command, and the list of commands loads none", async (t) => {
   const loaded = async (argv: string): Promise<string[]> => {
-    const { stderr } = await shell(`${concord} ${argv}`, { NODE_DEBUG: "esm", CONCORD_PINGFREQ: "3" });
-    return [...new Set(Array.from(stderr.matchAll(/Storing file:\S*\/cmd\/commands\/([\w/-]+)/g), ([, name]) => name!))];
+    // V8's coverage files list every script that ran.
+    const folder = mkdtempSync(join(tmpdir(), "concord-loaded-"));
+    t.teardown(() => rmSync(folder, { recursive: true }));
+    await shell(`${concord} ${argv}`, { NODE_V8_COVERAGE: folder, CONCORD_PINGFREQ: "3" });
+    const coverage = readdirSync(folder).map((file) => readFileSync(join(folder, file), "utf8"));
+    return [...new Set(Array.from(coverage.join().matchAll(/"url":"[^"]*\/cmd\/commands\/([\w/-]+)/g), ([, name]) => name!))];
   };
   t.deepEqual(await Promise.all([loaded("keygen --help"), loaded("--help")]), [["keygen"], []]);
 });
