@@ -2,7 +2,6 @@
  * A hostile peer against a real process: whatever it sends, and however it answers, the node goes on, its data is what it was, what was
  * refused is counted by its reason, and its memory grows by 64 MiB at the most.
  */
-import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { pathToFileURL } from "node:url";
 import test, { type ExecutionContext } from "ava";
@@ -20,17 +19,13 @@ import { freePorts, pairs, putAll, sleep, TestNode, waitFor } from "./support.ts
 
 const MEMORY_MAX_MIB = 64;
 const KEYS = 3_000;
-/** What is held is held each time; garbage that a busy machine has no time to collect is chance. */
-const TRIES_MAX = 3;
 /** Half of the largest value. Four frames of it side by side are honest work too. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
-/** Before the command: what is measured is what the node holds, not what nobody has collected yet. */
-const COLLECTING_OFTEN = [
+/** Sampling cannot see a peak inside one synchronous step. The heap limit does: the node would crash. */
+const MEASURED = [
   "env",
-  "-u",
-  "GLIBC_TUNABLES",
-  `NODE_OPTIONS=--import=${new URL("test/support/collect-often.mjs", pathToFileURL(ROOT)).href}`,
+  `NODE_OPTIONS=--expose-gc --max-old-space-size=128 --import=${pathToFileURL(`${ROOT}/test/support/live-memory.mjs`).href}`,
 ];
 
 interface Siege {
@@ -50,7 +45,7 @@ interface Siege {
 async function besiege(t: ExecutionContext, { isMeasured = true } = {}): Promise<Siege> {
   const peer = await HostilePeer.start(t);
   const [port = 0] = await freePorts(1);
-  const node = await new TestNode(t, port, { peers: [peer.url], timeout: 5 }).start(isMeasured ? { wrap: COLLECTING_OFTEN } : {});
+  const node = await new TestNode(t, port, { peers: [peer.url], timeout: 5 }).start(isMeasured ? { wrap: MEASURED } : {});
   if (isMeasured) await warmUp(node, peer);
   await putAll(node, pairs("k", KEYS));
   const entries: WireEntry[] = [];
@@ -63,7 +58,7 @@ async function besiege(t: ExecutionContext, { isMeasured = true } = {}): Promise
     seen.join(covered);
     more = goesOn;
   }
-  const workMib = memoryPeakOf(node.pid);
+  const workMib = isMeasured ? await peakLiveMib(node) : 0;
   const live = entries.filter(({ record }) => record.length > 0);
   const dots = new Map(live.map(({ key, record }) => [key, decodeSiblings(record)[0]!.dot]));
   t.is(dots.size, KEYS);
@@ -86,23 +81,22 @@ async function warmUp(node: TestNode, peer: HostilePeer): Promise<void> {
 
 const statusOf = async ({ node }: Siege) => node.client.status();
 
-/** Resident memory in MiB at its highest since it was last reset. */
-function memoryPeakOf(pid: number): number {
-  return Number(/VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
+/** The peak since the previous call. */
+async function peakLiveMib(node: TestNode): Promise<number> {
+  const from = node.lines.length;
+  process.kill(node.pid, "SIGUSR2");
+  const report = () => node.lines.slice(from).find((line) => line.startsWith("peak live bytes "));
+  return Number((await waitFor("the memory report", report, { nodes: [node] })).split(" ").at(-1)) / 2 ** 20;
 }
 
 /** Runs the attack; afterwards the node answers, holds what it held, and has not grown by more than it may. */
 async function withstand(t: ExecutionContext, siege: Siege, what: string, attack: () => Promise<unknown>): Promise<void> {
   const { node } = siege;
-  let grown = Infinity;
-  for (let tries = 0; tries < TRIES_MAX && grown > MEMORY_MAX_MIB; tries++) {
-    const before = await statusOf(siege);
-    writeFileSync(`/proc/${node.pid}/clear_refs`, "5");
-    await attack();
-    const after = await statusOf(siege);
-    t.deepEqual([after.keys, after.hash, after.stopped], [before.keys, before.hash, undefined], what);
-    grown = memoryPeakOf(node.pid) - siege.workMib;
-  }
+  const before = await statusOf(siege);
+  await attack();
+  const after = await statusOf(siege);
+  t.deepEqual([after.keys, after.hash, after.stopped], [before.keys, before.hash, undefined], what);
+  const grown = (await peakLiveMib(node)) - siege.workMib;
   t.log(`${what}: ${grown.toFixed(1)} MiB more`);
   t.true(grown <= MEMORY_MAX_MIB, `${what}: ${grown.toFixed(1)} MiB more`);
   t.is(await node.client.get("k1"), 1);
@@ -218,6 +212,8 @@ async function answerWithLies(t: ExecutionContext, siege: Siege): Promise<void> 
     await withstand(t, siege, what, async () => {
       const before = peer.requests;
       peer.lie = lie;
+      // After many failed repairs the node would back off for minutes.
+      void fetch(`${node.url}/repair`, { method: "POST" }).catch(() => undefined);
       await waitFor(`the node to ask: ${what}`, () => peer.requests > before, { nodes: [node], withinMs: 60_000 });
       await sleep(2_000);
     });

@@ -21,9 +21,6 @@ const isUpdate = process.env.UPDATE_LESSONS === "1";
 /** A lesson takes ten seconds on a machine that does nothing else. */
 const LESSON_MS_MAX = 120_000;
 
-/** Runs of a lesson whose picture is far from the one that it shows: what the code sends is the same in all of them. */
-const ROUNDS_MAX = 4;
-
 export interface PageOptions {
   /** Only this one of a longer text. */
   readonly section?: string;
@@ -48,34 +45,28 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   t.deepEqual(metered, [], "curl draws a progress meter there, on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));
   t.deepEqual(repairs, [], "which node repairs from which is chance, so that this line is not compared and grows old: leave it out");
-  for (let round = 1; ; round++) {
-    t.timeout(LESSON_MS_MAX);
-    const outputs = new Map<Step, readonly string[]>();
-    const clone = await cloneFor(t, { compiles });
-    await runSteps(steps, {
-      clone,
-      onDifference({ step, printed }) {
-        outputs.set(step, printed);
-        return isUpdate;
-      },
-    });
-    if (isUpdate) writeFileSync(new URL(path, root), replaceOutputs(text, outputs));
-    else for (const [step, printed] of outputs) compare(t, path, step, printed);
-    if (outputs.size > 0 && !isUpdate) return;
-    const pictures = [...text.matchAll(/!\[[^\]]*\]\(([\w-]+\.svg)\)/g)].map(([, name = ""]) => name);
-    const far = pictures.flatMap((name) => comparePicture(t, path, name, clone.read(`data/${name}`)));
-    if (far.length === 0) return;
-    if (round === ROUNDS_MAX) return t.fail(far.join("; "));
-    await clone.remove();
-  }
+  t.timeout(LESSON_MS_MAX);
+  const outputs = new Map<Step, readonly string[]>();
+  const clone = await cloneFor(t, { compiles });
+  await runSteps(steps, {
+    clone,
+    onDifference({ step, printed }) {
+      outputs.set(step, printed);
+      return isUpdate;
+    },
+  });
+  if (isUpdate) writeFileSync(new URL(path, root), replaceOutputs(text, outputs));
+  else for (const [step, printed] of outputs) compare(t, path, step, printed);
+  if (outputs.size > 0 && !isUpdate) return;
+  const pictures = [...text.matchAll(/!\[[^\]]*\]\(([\w-]+\.svg)\)/g)].map(([, name = ""]) => name);
+  for (const name of pictures) comparePicture(t, path, name, clone.read(`data/${name}`));
 }
 
 /**
- * A picture that a lesson shows is one that its commands drew, by the code as it is now: the same but for the figures, which are the
- * lesson's own, and near those of this run; returns those that are not. How many pings pass in a run is chance, and so is which node asks
- * first: on a busy machine a lesson is run again.
+ * Checks that the lesson's commands still draw the picture that it shows, and that the text quotes the picture's figures. The figures of
+ * this run are not compared: they depend on how many pings were sent. test/e2e/wire.test.ts checks the size of a repair.
  */
-function comparePicture(t: ExecutionContext, path: string, name: string, drawn: string): string[] {
+function comparePicture(t: ExecutionContext, path: string, name: string, drawn: string): void {
   const shown = new URL(path.replace(/[^/]*$/, name), root);
   if (isUpdate) writeFileSync(shown, drawn);
   const kept = existsSync(shown) ? readFileSync(shown, "utf8") : "";
@@ -85,12 +76,7 @@ function comparePicture(t: ExecutionContext, path: string, name: string, drawn: 
   for (const figure of figures) {
     if (figure < FIGURE_MAX) t.true(readText(path).includes(figure.toLocaleString("en")), `${path} does not say the ${figure} of ${name}`);
   }
-  const isNear = (figure: number, now: number): boolean => figure / FIGURE_FACTOR <= now && now <= FIGURE_FACTOR * figure;
-  return figures.flatMap((figure, i) => (isNear(figure, bytes[i]!) ? [] : [`${path}: ${name} says ${figure} bytes, this run ${bytes[i]}`]));
 }
-
-/** Enough to notice that something else is sent than the lesson says. */
-const FIGURE_FACTOR = 4;
 
 /** What a picture says beyond it is for comparison, and need not be in the text. */
 const FIGURE_MAX = 100_000;
