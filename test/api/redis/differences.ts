@@ -35,13 +35,12 @@ function mayBeEmptied({ words: [name, ...rest], earlier }: Mismatch): boolean {
   );
 }
 
-/** Numbers that only one of JSON and Redis accepts, or accepts as an integer. Editing a number's text can produce one too. */
+/** Numbers that only one of JSON and Redis accepts, or accepts as an integer. */
+const ODD_NUMBER = /^(?:-0|007|\+5|1\.0|\.5|5\.|1e\d+)$/i;
+
+/** Editing a number's text can make it odd, too. */
 function mayStoreOddNumber([name, ...rest]: Words): boolean {
-  return (
-    name === "APPEND" ||
-    name === "SETRANGE" ||
-    (/SET/.test(name!) && rest.some((word) => /^(?:-0|007|\+5|1\.0|\.5|5\.|1e\d+)$/i.test(word)))
-  );
+  return name === "APPEND" || name === "SETRANGE" || (/SET/.test(name!) && rest.some((word) => ODD_NUMBER.test(word)));
 }
 
 function mayChangeNothing([name, , ...rest]: Words): boolean {
@@ -94,6 +93,16 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
       const rejects = (reply: Resp): boolean => says(reply, /^-ERR .*(?:not an integer|not a (?:valid )?float|LIMIT)/);
       if (words.includes("007") && rejects(redis)) return true;
       return /INCR|DECR/.test(words[0]!) && rejects(redis) !== rejects(node) && earlier.some(([before]) => mayStoreOddNumber(before));
+    },
+    changesState: true,
+  },
+  "counted fields": {
+    example: "HINCRBY h f 1; HSET h f 1.0; HGET h f",
+    explains: ({ words, earlier }) => {
+      const counted = earlier.filter(([[name]]) => name!.startsWith("HINCR")).map(([[, , field]]) => field);
+      const respells = (set: Words): boolean =>
+        /^HM?SET$/.test(set[0]!) && set.some((word, i) => counted.includes(set[i - 1]) && ODD_NUMBER.test(word));
+      return words[0]!.startsWith("H") && earlier.some(([before]) => respells(before));
     },
     changesState: true,
   },

@@ -194,6 +194,12 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   t.deepEqual(written, ["data", "out", "data", "ready"]);
 });
 
+test("a number beyond 2^53 is refused inside a transaction as it is outside, and not rounded", async (t) => {
+  const store = storeOf(await createTestNode("a"));
+  const setAndCount = async (draft: Store) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
+  await t.throwsAsync(runTogether(store, setAndCount), { message: /would overflow/ });
+});
+
 test("a body that fails writes nothing and frees its keys", async (t) => {
   const store = storeOf(await createTestNode("a"));
   const failing = (draft: Store) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));

@@ -142,7 +142,7 @@ function fieldsAfter(now: KvValue | undefined, increments: Increments): string {
 
 function sumOf(held: Decimal, by: number | string): string {
   const sum = addDecimals(held, decimalOf(String(by))!);
-  if (!isCountable(sum)) throw new ConcordError("invalid", "the sum would be over 2^53 - 1");
+  if (!isCountable(held) || !isCountable(sum)) throw new ConcordError("invalid", "the sum would be over 2^53 - 1");
   return textOfDecimal(sum);
 }
 
@@ -192,7 +192,7 @@ function addedUp(before: KvOperation, given: KvOperation): KvOperation | undefin
 }
 
 function sumOfBoth(a: number | string, b: number | string): number | string {
-  if (typeof a === "number" && typeof b === "number") return a + b;
+  if (typeof a === "number" && typeof b === "number" && Number.isSafeInteger(a + b)) return a + b;
   return textOfDecimal(addDecimals(decimalOf(String(a))!, decimalOf(String(b))!));
 }
 
