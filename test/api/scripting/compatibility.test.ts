@@ -1,0 +1,124 @@
+/** Scripts give the same replies on a node as on a real redis-server. */
+import assert from "node:assert/strict";
+import test, { type ExecutionContext } from "ava";
+import fc from "fast-check";
+import { startTestNode } from "../../support/nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { startRedisServer } from "../redis/compare.ts";
+import { connectResp, type Resp, type Send } from "../redis/resp-client.ts";
+
+/** Error messages are worded differently, and only their codes are compared. */
+function withoutWording(reply: Resp): Resp {
+  if (typeof reply !== "string") return { ...reply, items: reply.items.map(withoutWording) };
+  return reply.startsWith("-") ? reply.split(" ")[0]! : reply;
+}
+
+/** The function sends a command to both, and returns the replies of the node and of Redis. */
+async function startBoth(t: ExecutionContext): Promise<(...words: string[]) => Promise<[Resp, Resp]>> {
+  const ports = [(await startTestNode(t)).port, await startRedisServer(t)];
+  const [node, redis] = (await Promise.all(ports.map((port) => connectResp(t, port)))) as [Send, Send];
+  return async (...words) => [withoutWording(await node(...words)), withoutWording(await redis(...words))];
+}
+
+const SCRIPTS = String.raw`
+  return {KEYS[1], ARGV[1], #KEYS, #ARGV, 3.7, -3.7, true, false, 9, nil, 10}
+  return {2^53, 2^62, -2^62, -2^63}
+  return {{double = 1.5}, {map = {a = 1}}, {set = {a = true}}, {ok = 'fine'}, {err = 'WRONG thing'}, {{{}}}, type}
+  return 1, 2
+  return ...
+  return '\0\255' .. ARGV[1] -- a comment at the end
+  return {string.format('%d %5.2f %s %% %q', 1798246700123, 2.5, 'x', 'a"b'), string.format('%d', '1798246700123'), string.format('%d', 3.9)}
+  return {('%d'):format(2^40), ('%s|%x'):format(('%d'):format(2^41), 2^42):upper(), (function() return '%d' end)():format(2^43)}
+  local t = {p = '%d'} function t:format(n) return self.p : format(n) end t:format(1) return {t:format(2^40), t.p:format '12', 'a:format(1)'}
+  return string.format('%d', 'x')
+  return string.format('%s')
+  return {tonumber('ffffffffff', 16), tonumber('0xffffffffff'), tonumber(' 0x1F ', 16), tonumber('zzzzzzzz', 36), tonumber('1e3'), tonumber('12', 10)}
+  return {tostring(tonumber('8', 8)), tostring(tonumber('x')), tostring(tonumber(nil)), tostring(tonumber('-1', 16)), tonumber(11, 2)}
+  return {math.max('5', '10'), math.floor(2^40 + 0.5), math.fmod(2^40, 7), 2^40 % 7, math.pow(2, 10), tostring(10 / 2), tostring(2^53), 1e15 .. ''}
+  return {string.sub('abcdef', 1, 5 / 2), ('ab'):rep(2.5), string.byte('a'), ('a,b'):gsub(',', ';'), table.concat({1, 2.5}, ','), table.getn({1}), _VERSION}
+  return {xpcall(function() error('x') end, function(problem) return 'handled ' .. problem end)}
+  return {select('#', pcall(function() return nil, nil end)), type(select(2, pcall(error, {}))), pcall(error, {err = 'E x'})}
+  return {redis.sha1hex(''), redis.sha1hex(ARGV[1]), loadstring('return 7')()}
+  return {redis.call('PING'), redis.call('ping', 'x'), redis.call('ECHO', 'y'), redis.call('GET', 'none')}
+  redis.call('SET', KEYS[1], 1798246700123456) return {redis.call('GET', KEYS[1]), redis.call('INCRBY', KEYS[1], 1e15), redis.call('ECHO', 0.5)}
+  redis.call('SET', KEYS[1], ARGV[1]) return {redis.call('GET', KEYS[1]), redis.pcall('HGET', KEYS[1], 'f'), (pcall(redis.call, 'INCR', KEYS[1]))}
+  redis.call('SET', KEYS[1], 'written before the error') return redis.call('HGET', KEYS[1], 'f')
+  return redis.call('GET', KEYS[1])
+  return type(select(2, pcall(redis.call, 'HGET', KEYS[1], 'f')))
+  redis.call('HSET', 'h', 'f', 'v') redis.call('SADD', 's', 'm') return {redis.call('HGETALL', 'h'), redis.call('SMEMBERS', 's')}
+  return {redis.pcall(), redis.pcall('GET', {}), redis.pcall('GET'), redis.pcall('NOTHING'), redis.pcall('EVAL', 'return 1', 0)}
+  return {redis.error_reply('MINE text'), redis.error_reply('word'), redis.error_reply('-MINE text'), redis.status_reply('a\r\nb')}
+  redis.log(redis.LOG_DEBUG, 'x') redis.set_repl(redis.REPL_ALL) redis.setresp(2) return redis.replicate_commands()
+  return {cjson.encode({a = {1, 2.5, 'x', cjson.null}}), cjson.decode('{"n":1798246700123}').n, (pcall(cjson.decode, '{'))}
+  return {cmsgpack.pack({1798246700123, 'x'}), cmsgpack.unpack(cmsgpack.pack(-2^40)), bit.bxor(2^31, 5), bit.tohex(-1)}
+  return {struct.pack('>I4hd', 2^32 - 1, -2, 2^40), struct.unpack('>I4', '\255\255\255\255')}
+  error({err = 'MINE text'})
+  error('MINE text', 0)
+  undeclared = 1
+  return undeclared
+  return os.time()
+  getmetatable('').__index = {}
+  return 1 +
+  end, function()`
+  .trim()
+  .split("\n");
+
+test.serial("values, the Lua 5.1 library, the redis API and errors", async (t) => {
+  const both = await startBoth(t);
+  for (const script of SCRIPTS) t.deepEqual(...(await both("EVAL", script, "1", "key", "\xff\x00é")), script);
+});
+
+test.serial("shebang lines, read-only scripts and the script cache", async (t) => {
+  const both = await startBoth(t);
+  const write = "return redis.call('SET', 'a', 'b')";
+  const shebangs = ["", "#!lua\n", "#!lua flags=\n", "#!lua flags=no-writes,allow-oom\n", "#!lua flags=x\n", "#!lua x=1\n", "#!js\n", "#!lua "];
+  const scripts = shebangs.flatMap((shebang) => [shebang + write, `${shebang}return select(2, pcall(function() error('line') end))`]);
+  const sha1 = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+  for (const words of [
+    ...scripts.flatMap((script) => ["EVAL", "EVAL_RO"].map((name) => [name, script, "0"])),
+    ...["-1", "1", "x"].map((count) => ["EVAL", "return 1", count]),
+    ["SCRIPT", "LOAD", "return 1"],
+    ["SCRIPT", "LOAD", "return +"],
+    ["EVALSHA_RO", sha1.toUpperCase(), "0"],
+    ["SCRIPT", "EXISTS", sha1, "0".repeat(40)],
+    ["SCRIPT", "KILL"],
+    ["SCRIPT", "FLUSH"],
+    ["EVALSHA", sha1, "0"],
+  ])
+    t.deepEqual(...(await both(...words)), words.join(" "));
+});
+
+test.serial("integers of up to 64 bits are formatted and parsed alike", async (t) => {
+  const both = await startBoth(t);
+  const script = "local n = tonumber(ARGV[2]) return {string.format(ARGV[1], n), tostring(tonumber(('%o'):format(n), 8))}";
+  const format = fc
+    .tuple(fc.subarray([..."-+ #0"]), fc.constantFrom("", "5", "24"), fc.constantFrom("", ".3", ".22"), fc.constantFrom(..."diouxX"))
+    .map(([flags, ...rest]) => `<%${flags.join("")}${rest.join("")}>`);
+  // Negative numbers are undefined behaviour in C for the unsigned formats, and Redis differs between processors.
+  const pairs = fc.tuple(format, fc.double({ min: 0, max: 2 ** 62, noNaN: true }), fc.integer({ min: 0, max: 2 ** 40 }));
+  const law = fc.asyncProperty(pairs, async ([pattern, large, small]) => {
+    for (const n of [large, small]) assert.deepEqual(...(await both("EVAL", script, "0", pattern, String(n))), `${pattern} ${n}`);
+    const signed = pattern.replace(/.>$/, "d>");
+    assert.deepEqual(...(await both("EVAL", "return string.format(ARGV[1], -ARGV[2])", "0", signed, String(small))), `${signed} -${small}`);
+  });
+  await holdsAsync(t, law, { numRuns: 150 });
+});
+
+test.serial("numbers outside 64 bits become the smallest integer, as in Redis on x86-64", async (t) => {
+  const send = await connectResp(t, (await startTestNode(t)).port);
+  for (const number of ["1/0", "-1/0", "0/0", "1e21", "2^63"]) t.is(await send("EVAL", `return ${number}`, "0"), ":-9223372036854775808");
+});
+
+test.serial("errors name their cause", async (t) => {
+  const send = await connectResp(t, (await startTestNode(t)).port);
+  for (const [script, message] of [
+    ["\nerror('mine')", /^-ERR user_script:2: mine$/],
+    ["return 1 +", /^-ERR Error compiling script.*user_script:1: unexpected symbol/],
+    ["return io", /^-ERR Script attempted to access nonexistent global variable 'io'$/],
+    ["return redis.call('LPUSH', 'a', 'b')", /LPUSH is not answered here/],
+    ["return redis.call('KEYS', '*')", /KEYS cannot be a part of a script/],
+    ["return struct.pack('>i8', 2^40)", /integers of up to 4 bytes/],
+    ["redis.setresp(3)", /RESP2 only/],
+  ] as const)
+    t.regex((await send("EVAL", script, "0")) as string, message);
+});
