@@ -149,6 +149,7 @@ export const SERVE_ARGS = {
   },
   "mqtt-bridge": {
     type: "boolean",
+    default: true,
     description:
       "Exchanges writes with other stores at kvstore/replication, without a token. On by default; --no-mqtt-bridge turns it off.",
   },

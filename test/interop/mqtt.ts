@@ -20,6 +20,8 @@ interface Mosquitto {
   start(): Promise<void>;
   /** What mosquitto_sub hears from now on. */
   listen(): Promise<readonly string[]>;
+  /** Resolves when this many nodes have subscribed to the topic. The broker keeps nothing for a node before that. */
+  subscribed(count: number): Promise<unknown>;
   say(message: unknown): void;
 }
 
@@ -30,6 +32,7 @@ export const checks: Readonly<Record<string, Check>> = {
     const broker = await openMosquitto(t);
     const heard = await broker.listen();
     const nodes = await startNodes(t, 2, `--mqtt=mqtt://127.0.0.1:${broker.port}`);
+    await broker.subscribed(2);
     await nodes[0]!.client.put("hello", "world");
     await waitFor("the write to be published", () => heard.some((line) => /^\{"Key":"hello",.*"value":"world"/.test(line)));
     broker.say({ Key: "town", Versions: [{ value: "Bern", vector_clock: { entries: [{ node_id: "n1", counter: 2 }] } }] });
@@ -59,6 +62,7 @@ export const checks: Readonly<Record<string, Check>> = {
     const broker = await openMosquitto(t);
     const flag = `--mqtt=mqtt://127.0.0.1:${broker.port}`;
     const nodes = await startNodes(t, 2, flag);
+    await broker.subscribed(2);
     broker.say({ Key: "k", Versions: [{ value: "one", vector_clock: { entries: [{ node_id: "n1", counter: 1 }] } }] });
     await sameData(nodes, 1);
     await Promise.all([nodes[0]!.end("SIGTERM"), nodes[1]!.end("SIGKILL")]);
@@ -142,6 +146,8 @@ async function openMosquitto(t: Teardown, lines: readonly string[] = ["allow_ano
       await waitFor("mosquitto_sub to listen", () => said.slice(before).some((line) => line.includes("SUBACK to auto-")));
       return heard;
     },
+    subscribed: (count) =>
+      waitFor("the nodes to subscribe", () => said.filter((line) => /SUBACK to concord-\w+-kv/.test(line)).length >= count),
     say(message) {
       const { status, stderr } = spawnSync("mosquitto_pub", [...at, "-m", JSON.stringify(message)], { encoding: "utf8" });
       assert.equal(status, 0, stderr);

@@ -71,7 +71,16 @@ test.serial("values, the Lua 5.1 library, the redis API and errors", async (t) =
 test.serial("shebang lines, read-only scripts and the script cache", async (t) => {
   const both = await startBoth(t);
   const write = "return redis.call('SET', 'a', 'b')";
-  const shebangs = ["", "#!lua\n", "#!lua flags=\n", "#!lua flags=no-writes,allow-oom\n", "#!lua flags=x\n", "#!lua x=1\n", "#!js\n", "#!lua "];
+  const shebangs = [
+    "",
+    "#!lua\n",
+    "#!lua flags=\n",
+    "#!lua flags=no-writes,allow-oom\n",
+    "#!lua flags=x\n",
+    "#!lua x=1\n",
+    "#!js\n",
+    "#!lua ",
+  ];
   const scripts = shebangs.flatMap((shebang) => [shebang + write, `${shebang}return select(2, pcall(function() error('line') end))`]);
   const sha1 = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
   for (const words of [

@@ -5,6 +5,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { connectAsync, type MqttClient } from "mqtt";
+import { TestNode } from "../../e2e/support.ts";
 import { freePorts } from "../../support/ports.ts";
 import { clusterKeyFile, tokenFile } from "../../support/secrets.ts";
 import { needTool } from "../../torture/tools.ts";
@@ -127,4 +128,18 @@ test.serial("without the bridge, nodes replicate through the broker and ignore t
     ["theirs", "theirs"],
   );
   t.notRegex(log(), / as concord-\w+-(kv|out) /, "the bridge's clients never connect");
+});
+
+test.serial("on the command line the bridge is on, unless --no-mqtt-bridge is given", async (t) => {
+  const { url, log } = await startMosquitto(t);
+  const connected = (suffix: string): number => log().match(new RegExp(` as concord-\\w+${suffix} `, "g"))?.length ?? 0;
+  for (const flags of [["--no-mqtt-bridge"], []]) {
+    const [port] = await freePorts(1);
+    const node = new TestNode(t, port!, { name: `node${port}`, folder: await temporaryFolder(t) });
+    await node.start({ extra: [`--mqtt=${url}`, ...flags] });
+    await waitFor("the broker to be up", () => node.lines.some((line) => line.includes(`Broker ${url} is up`)));
+    if (flags.length > 0) t.is(connected("-kv"), 0);
+  }
+  await waitFor("the second node's bridge", () => connected("-kv") > 0);
+  t.is(connected("-kv"), 1);
 });
