@@ -1,28 +1,28 @@
 /**
- * Writes a file that is there whole or not at all.
+ * Writes a file atomically.
  *
- * It has its name only when everything is on the disk. Until then it has one that begins with a dot and ends with the number of the process that writes it:
- * by that number the next writer knows what a killed one has left behind, and takes it away.
+ * The data goes to a hidden temporary file, which is renamed when it is durable. The temporary name ends with the writer's process id, so
+ * the next writer can remove what a killed process left behind.
  */
 import { open, readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { syncFolder } from "./fsync.ts";
 
-/** Who reads the data of a node may do all that its owner may. */
+/** A backup contains all data of the node. */
 const FILE_MODE = 0o600;
 
-/** More than that at once would keep others who wait for the same disk. */
+/** A larger sync would delay other writers on the same disk. */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
 
-/** Resolves with its bytes. Rejects with ConcordError for the file, and with what `parts` rejects with; nothing is left behind then. */
+/** Resolves with the file size. Rejects with a ConcordError for the file, or with the error of `parts`, and then leaves nothing behind. */
 export async function writeWholeFile(path: string, parts: AsyncIterable<Uint8Array>): Promise<number> {
   await checkNew(path);
   const draft = join(dirname(path), `${draftsOf(path)}${process.pid}`);
   await removeLeftDrafts(path);
   try {
     const bytes = await writeAll(draft, path, parts);
-    // Somebody may have come first.
+    // Another process may have created the file meanwhile.
     await checkNew(path);
     await rename(draft, path).catch((error: unknown) => Promise.reject(fileError(path, error)));
     await syncFolder(dirname(path));
@@ -61,12 +61,12 @@ function draftsOf(path: string): string {
   return `.${basename(path)}.unfinished-`;
 }
 
-/** Of the name of a draft, the name that the file was to have. */
+/** The final name that belongs to a temporary name. */
 export function nameOfDraft(name: string): string | undefined {
   return /^\.(.*)\.unfinished-\d+$/s.exec(name)?.[1];
 }
 
-/** Of processes that run no more. */
+/** Removes the temporary files of processes that have ended. */
 async function removeLeftDrafts(path: string): Promise<void> {
   const folder = dirname(path);
   const names = await readdir(folder).catch(() => []);
@@ -96,7 +96,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTDIR: "what it lies in is no folder",
 };
 
-/** Of what was done with that file, said for people. */
+/** Turns a file system error into a message for the user. */
 export function fileError(path: string, error: unknown): ConcordError {
   const { code = "", message } = error as NodeJS.ErrnoException;
   const isFull = code === "ENOSPC" || code === "EDQUOT" || code === "EFBIG";

@@ -1,4 +1,4 @@
-/** The storage of a data folder: lmdb's tree, and a journal before it. */
+/** The storage of a data folder: LMDB with a write-ahead log in front. */
 import { randomFillSync } from "node:crypto";
 import { join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
@@ -8,20 +8,20 @@ import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, wayOut } from "./failure.ts";
 import { growBallast } from "./ballast.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
-import { JOURNAL_FILE, journalFile } from "./wal/wal-file.ts";
-import { JOURNAL_LIMITS } from "./wal/wal-segment.ts";
-import { openJournaled } from "./wal/wal-storage.ts";
+import { WAL_FILE, walFile } from "./wal/wal-file.ts";
+import { WAL_LIMITS } from "./wal/wal-segment.ts";
+import { openWalStorage } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
-import { ballastBytes, journalHalfBytes, reservedBytes } from "./lmdb/reserve.ts";
+import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
 
 export interface DiskStorage extends Storage, Pick<CompactableStorage, "compact" | "usage"> {}
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
 export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<DiskStorage> {
   const below = await openLmdbStorage({ folder });
-  const path = join(folder, JOURNAL_FILE);
-  const medium = journalFile(path);
+  const path = join(folder, WAL_FILE);
+  const medium = walFile(path);
   const file = join(folder, DATA_FILE);
   const [a = 0, b = 0] = randomFillSync(new Uint32Array(2));
   const reserve = reservedBytes(folder);
@@ -31,20 +31,20 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     return freeBytes(file);
   };
   try {
-    const storage = await openJournaled({
+    const storage = await openWalStorage({
       below,
       medium,
       hasRoom: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
       hasRoomFor: createAdmission(file, reserve, pollFree),
-      limits: { ...JOURNAL_LIMITS, halfBytes: journalHalfBytes(folder) },
+      limits: { ...WAL_LIMITS, segmentBytes: walSegmentBytes(folder) },
       keystone: META,
       salt: [a, b],
-      damaged: (detail) => damagedJournal(folder, path, detail),
+      damaged: (detail) => damagedWal(folder, path, detail),
       failed: (cause) => storageError(folder, cause),
     });
     const compact = async (stopping: AbortSignal): Promise<Compaction> => {
-      // What the journal alone knows to be deleted would be copied.
-      await storage.flushToTree();
+      // Otherwise, rows whose deletion is only in the WAL would be copied.
+      await storage.flush();
       return below.compact(stopping);
     };
     return Object.assign(storage, { compact, usage: below.usage });
@@ -55,9 +55,9 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
   }
 }
 
-function damagedJournal(folder: string, path: string, detail: string): ConcordError {
+function damagedWal(folder: string, path: string, detail: string): ConcordError {
   const message =
-    `the data in ${folder} is damaged (its journal ${detail}): put an empty file in the place of ${path} and start again: what the journal alone held ` +
-    `then is lost here, and comes back from the peers that have it. Without peers, ${wayOut(folder)}`;
+    `the data in ${folder} is damaged (its write-ahead log ${detail}): put an empty file in the place of ${path} and start again: writes that were only in the log ` +
+    `are lost on this node, and come back from peers that have them. Without peers, ${wayOut(folder)}`;
   return new ConcordError("damaged", message);
 }

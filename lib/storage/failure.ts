@@ -1,32 +1,32 @@
 /**
- * What went wrong on the disk, said so that a person knows what to do next: every error names the folder and the way out.
+ * Turns disk errors into messages that name the folder and the fix.
  *
- * lmdb reports the system's error number, or one of its own from −30799 upwards; Node's file functions report a name such as ENOSPC.
+ * LMDB reports an errno, or its own code from −30799 upwards. Node's file functions report a name such as ENOSPC.
  */
 import { constants, userInfo } from "node:os";
 import { ConcordError } from "../core/errors.ts";
 import { diskSpace } from "./disk-space.ts";
 
-/** lmdb.h: the file grew beyond what may be mapped. */
+/** lmdb.h: the file has outgrown its memory map. */
 const MAP_FULL = -30_792;
-/** lmdb.h: a page is not of the kind that it should be. */
+/** lmdb.h: a page has the wrong type. */
 export const CORRUPTED = -30_796;
 /**
- * lmdb.h: PAGE_NOTFOUND, CORRUPTED, PANIC, VERSION_MISMATCH, INVALID, and what only a broken tree or list of free pages makes of a sound
- * program: CURSOR_FULL, PAGE_FULL, INCOMPATIBLE, BAD_TXN.
+ * lmdb.h: PAGE_NOTFOUND, CORRUPTED, PANIC, VERSION_MISMATCH, INVALID, and the codes that a correct program gets only from a damaged file:
+ * CURSOR_FULL, PAGE_FULL, INCOMPATIBLE, BAD_TXN.
  */
 const DAMAGE: ReadonlySet<unknown> = new Set([-30_797, CORRUPTED, -30_795, -30_794, -30_793, -30_787, -30_786, -30_784, -30_782]);
 
 const { ENOSPC, EDQUOT, EFBIG, EIO, EACCES, EPERM, EROFS } = constants.errno;
-/** A full quota and a file size limit (ulimit) are a full disk to whoever has to make room. */
-const NO_ROOM: ReadonlySet<unknown> = new Set([ENOSPC, EDQUOT, EFBIG, MAP_FULL, "ENOSPC", "EDQUOT", "EFBIG"]);
+/** An exhausted quota or a file size limit (ulimit) is reported as a full disk. */
+const NO_SPACE: ReadonlySet<unknown> = new Set([ENOSPC, EDQUOT, EFBIG, MAP_FULL, "ENOSPC", "EDQUOT", "EFBIG"]);
 
 const NOT_ALLOWED: ReadonlySet<unknown> = new Set([EACCES, EPERM, EROFS, "EACCES", "EPERM", "EROFS"]);
 
-/** lmdb writes at most this much at once: with less room than that, a write that ended early ended for want of room. */
+/** The largest single write of LMDB. With less free space, a short write is attributed to a full disk. */
 const LARGEST_WRITE_BYTES = 32 * 1024 * 1024;
 
-/** For a folder whose data cannot be used. */
+/** Recovery advice for a folder whose data is unusable. */
 export function wayOut(folder: string): string {
   return `move it away; then restore a backup (concord restore FILE --data=${folder}), or start again, so that this node refills from its peers`;
 }
@@ -35,7 +35,7 @@ export function damagedStore(folder: string, detail: string, cause?: unknown): C
   return new ConcordError("damaged", `the data in ${folder} is damaged (${detail.trim()}): ${wayOut(folder)}`, { cause });
 }
 
-/** Damage that shows above the storage, where nobody knows the folder: said with the way out. Other errors as they are. */
+/** Adds the folder and recovery advice to a `damaged` error from a higher layer. Returns other errors unchanged. */
 export function withWayOut(folder: string | undefined, error: unknown): unknown {
   const isBare = error instanceof ConcordError && error.code === "damaged" && !/ start /.test(error.message);
   return isBare && folder !== undefined ? damagedStore(folder, error.message, error) : error;
@@ -45,13 +45,13 @@ export function lockedFolder(folder: string, holder: string): ConcordError {
   return new ConcordError("locked", `${folder} is already open in ${holder}: stop that one first, or give this node a folder of its own`);
 }
 
-/** Any error of lmdb or of Node's file functions, as one of ours. */
+/** Converts an error of LMDB or of Node's file functions. */
 export function storageError(folder: string, cause: unknown): ConcordError {
   if (cause instanceof ConcordError) return cause;
   const code = (cause as { readonly code?: unknown } | null | undefined)?.code;
   const detail = cause instanceof Error ? cause.message : String(cause);
   if (DAMAGE.has(code)) return damagedStore(folder, detail, cause);
-  if (NO_ROOM.has(code) || (code === EIO && isFull(folder))) {
+  if (NO_SPACE.has(code) || (code === EIO && isFull(folder))) {
     const message =
       `the disk that holds ${folder} has no room (${detail}): free some, or raise the quota, then start this node again; ` +
       "what it has acknowledged is safe";
@@ -71,12 +71,12 @@ function userName(): string {
   try {
     return userInfo().username;
   } catch {
-    // A container's user often has a number only.
+    // A user in a container often has no name.
     return `number ${process.getuid?.() ?? "unknown"}`;
   }
 }
 
-/** lmdb answers EIO when the system wrote less than asked, which is how a disk that has just become full answers. */
+/** LMDB reports a short write as EIO, and a disk that has just filled up causes short writes. */
 function isFull(folder: string): boolean {
   try {
     return diskSpace(folder).freeBytes < LARGEST_WRITE_BYTES;

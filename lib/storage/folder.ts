@@ -1,12 +1,11 @@
 /**
- * The data folder: made when missing, recognised by a marker file, and held by one storage of this process at a time.
+ * The data folder: created if missing, recognised by a marker file, and opened at most once per process.
  *
- * The marker says whose folder this is and in which format. Without it, a folder with anything in it is somebody else's and is left
- * alone; with a higher number, a newer program wrote it, and an older one must not guess. It is drafted before the database is made
- * and renamed into place afterwards: a marker without a database means that the data is lost, a draft that the making was cut short
- * and goes on.
+ * The marker names the format. A non-empty folder without a marker is left alone, and a newer format is rejected. A draft of the marker is
+ * written before the database is created, and renamed afterwards. So a marker without a database means data loss, while a draft means that
+ * creation was interrupted and can resume.
  *
- * Other processes are kept out by lmdb's own locks (see lmdb.ts), which know nothing of a second opening in this process.
+ * LMDB's locks keep other processes out (lmdb/lmdb.ts), but do not detect a second opening in this process.
  */
 import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
@@ -15,32 +14,32 @@ import { damagedStore, lockedFolder } from "./failure.ts";
 import { syncFile, syncFolder } from "./fsync.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 
-/** The format this program writes. 1: keys and records. 2: the same, and a journal, without which a program would miss the newest writes. */
+/** The format that this program writes. 1: keys and records. 2: adds the WAL. */
 export const STORAGE_FORMAT = 2;
-/** The same while the journal may be longer than programs of format 2 read (journal-file.ts). */
-export const LONG_JOURNAL_FORMAT = 3;
+/** The format while the WAL may be longer than format 2 allows (wal/wal-file.ts). */
+export const LONG_WAL_FORMAT = 3;
 export const MARKER_FILE = "concord-format.json";
 
 const MARKER_NAME = "concord storage";
 const MARKER_DRAFT = ".concord-format.json";
-/** What may lie in a folder that counts as empty: hidden files, and what a fresh file system brings along. */
+/** Names that an empty folder may contain: hidden files, and the lost+found of a new file system. */
 const HARMLESS = /^\.|^lost\+found$/;
-/** The data belongs to the user that runs the node, as the data of other databases does. */
+/** Only the node's user may access the data. */
 const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
 
 export interface Folder {
-  /** Absolute, without symbolic links: the same folder has one path. */
+  /** The canonical path: absolute, without symbolic links. */
   readonly path: string;
-  /** True when there was no store here before: a database may be missing. */
+  /** The folder had no store before, so the database may be missing. */
   readonly fresh: boolean;
-  /** The database is there. Names the folder ours, and of this format, so that this survives a power cut. */
+  /** Writes the marker durably. Call when the database exists. */
   markAsOurs(): Promise<void>;
-  /** Lets this process open it again. */
+  /** Allows this process to open the folder again. */
   release(): void;
 }
 
-/** Device and inode of the folders open in this process. A module's state, because processes are what it keeps apart. */
+/** Device and inode of each folder that this process has open. */
 const held = new Set<string>();
 
 export async function openFolder(folder: string): Promise<Folder> {
@@ -79,8 +78,8 @@ async function makeFolder(folder: string): Promise<void> {
 }
 
 /**
- * With those above it. Node's own way (`recursive`) never ends where the system says "no such folder" of any new one, as below /proc. Others may be
- * making the same folders, as the nodes of a local cluster do.
+ * Also creates parents, and tolerates other processes that do the same. Node's `recursive` option loops forever where mkdir always fails
+ * with ENOENT, as under /proc.
  */
 async function makeFolders(path: string): Promise<void> {
   if (await isFolder(path)) return;
@@ -99,7 +98,7 @@ async function isFolder(path: string): Promise<boolean> {
   );
 }
 
-/** Returns the format; undefined when the folder is empty, or its making was cut short. */
+/** Returns the format, or undefined if the folder is empty or its creation was interrupted. */
 async function checkMarker(path: string): Promise<number | undefined> {
   const names = await readdir(path);
   if (names.includes(MARKER_FILE)) return readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
@@ -123,9 +122,9 @@ function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > LONG_JOURNAL_FORMAT) {
+  if (format > LONG_WAL_FORMAT) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${LONG_JOURNAL_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${LONG_WAL_FORMAT} at most): ` +
       "start that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -142,7 +141,7 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} is not what Concord writes`);
 }
 
-/** The folder, which is open, says this format from now on. */
+/** Changes the format in the marker of an open folder. */
 export async function markFormat(path: string, format: number): Promise<void> {
   if (readMarker(path, await readFile(join(path, MARKER_FILE), "utf8")) === format) return;
   await draftMarker(path, format);
@@ -162,7 +161,7 @@ async function draftMarker(path: string, format = STORAGE_FORMAT): Promise<void>
 }
 
 async function placeMarker(path: string): Promise<void> {
-  // lmdb leaves its first pages to the system: a marker that survives a power cut without them would name an empty file ours.
+  // LMDB does not sync the first pages of a new file. Without them, a power loss could leave a marker beside an empty database.
   await syncFile(join(path, DATA_FILE));
   await rename(join(path, MARKER_DRAFT), join(path, MARKER_FILE));
   await syncFolder(path);

@@ -1,4 +1,4 @@
-/** Resolves when the event loop has looked at its sockets: between two parts of a work of milliseconds. */
+/** Yields to the event loop, so that sockets are served between two slices of a long task. */
 export function nextRound(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

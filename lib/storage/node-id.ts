@@ -1,7 +1,4 @@
-/**
- * The lasting id of the node whose data lies in a folder, in a file beside it. Programs of the released version leave the file alone, and a
- * folder of theirs gets one when it is opened here.
- */
+/** The node's permanent id, stored in its data folder. Version 0.1.0 ignores the file, and its folders get one when they are opened. */
 import { open, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 import { incarnationIn, newIncarnation } from "../core/data/dot.ts";
@@ -14,7 +11,7 @@ export const NODE_ID_FILE = "concord-node-id";
 const DRAFT = ".concord-node-id";
 const FILE_MODE = 0o600;
 
-/** Eight characters, each a byte. A file that is missing or no id any more is made anew: it only costs the others a moment. */
+/** Returns eight bytes as a string. A missing or invalid file is replaced with a new id, which peers learn quickly. */
 export async function readNodeId(folder: string, random: Random): Promise<string> {
   const text = await readFile(join(folder, NODE_ID_FILE), "latin1").catch(() => "");
   const known = /^([0-9a-f]{16})\n?$/.exec(text)?.[1];

@@ -41,10 +41,10 @@ const durability: readonly Mutant[] = [
     for (const [output] of this.#open.outputs) if (output.type === "answer-client") this.#pending.answer(output.ticket, output.result);`,
   },
   {
-    name: "inputs that were decided during a disk write wait for another input",
+    name: "a batch without changes overtakes the batch in flight",
     file: "lib/cluster/node/node.ts",
-    find: "if (this.#canCollect || this.#canPersist) {",
-    replace: "if (this.#canCollect) {",
+    find: "return this.#inFlight === undefined && !this.#open.isEmpty;",
+    replace: "return (this.#inFlight === undefined || this.replica.store.pendingRows === 0) && !this.#open.isEmpty;",
   },
   {
     name: "goes on after a failed batch",

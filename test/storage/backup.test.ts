@@ -1,4 +1,4 @@
-/** Copies of a storage that is written all the while: as backups in a file, and as a smaller data file. What is damaged, cut short or in the way is refused. */
+/** Online copies of a storage under writes: backups and compaction, and how damaged or misplaced files are rejected. */
 import { readdir, readFile, stat, writeFile, mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,7 +17,7 @@ import { scratch } from "./disk.ts";
 
 const never = new AbortController().signal;
 
-/** Of each batch the number, in a row that is read late and in one that is read early, and some rows written over and removed. */
+/** Writes batches that put their number in the first and the last key, and overwrite or remove random rows. */
 class Writer {
   readonly #storage: Storage;
   readonly #prng: Prng;
@@ -38,7 +38,7 @@ class Writer {
     this.acknowledged++;
   }
 
-  /** What is there after so many batches. */
+  /** The expected rows after `count` batches. */
   after(count: number): [string, string][] {
     const rows = new Map<string, string>();
     for (const { key, value } of this.batches.slice(0, count).flat()) {
@@ -49,7 +49,7 @@ class Writer {
   }
 }
 
-/** Writes until the work is done, several batches at once at times. */
+/** Writes two batches at a time until `work` is done. */
 async function whileWriting<T>(writer: Writer, work: Promise<T>): Promise<T> {
   let isOver = false;
   const done = work.finally(() => (isOver = true));
@@ -74,7 +74,7 @@ function backup(storage: CopiedStorage) {
 }
 
 for (const engine of ["memory", "disk"] as const) {
-  test(`a backup of ${engine} that is written meanwhile is what it held after some batch, with all that was acknowledged before`, async (t) => {
+  test(`a backup of ${engine} under writes is a consistent snapshot with every earlier acknowledged write`, async (t) => {
     const { copied, writer } = await filled(t, engine, engine);
     const folder = await scratch(t);
     for (const round of [1, 2]) {
@@ -92,7 +92,7 @@ for (const engine of ["memory", "disk"] as const) {
   });
 }
 
-test("the data file becomes smaller while it is written, and holds the same", async (t) => {
+test("compaction under writes shrinks the data file and keeps its contents", async (t) => {
   const folder = join(await scratch(t), "data");
   const large = await openDiskStorage({ folder });
   await large.write(Array.from({ length: 200 }, (_, i) => put(`large ${i}`, "x".repeat(20_000))));
@@ -112,7 +112,7 @@ test("the data file becomes smaller while it is written, and holds the same", as
   await whileWriting(writer, storage.compact(never));
   const [first, second] = await Promise.allSettled([storage.compact(never), storage.compact(never), storage.close()]);
   t.like(second, { status: "rejected", reason: { code: "overloaded" } });
-  // It may have come to its end before.
+  // It may already have finished.
   if (first.status === "rejected") t.like(first.reason, { code: "stopping" });
   const again = await openDiskStorage({ folder });
   t.deepEqual(rowsOf(again, "", "\xff", 10_000), writer.after(writer.batches.length));
@@ -120,14 +120,14 @@ test("the data file becomes smaller while it is written, and holds the same", as
   t.deepEqual((await readdir(folder)).sort(), ["concord-format.json", "concord-journal", "data.mdb", "lock.mdb"]);
 });
 
-test("a file that was cut short, changed or added to is no backup, wherever that is", async (t) => {
+test("a truncated, corrupted or extended backup is rejected", async (t) => {
   const { copied } = await filled(t, "memory", "damage");
   const parts: Buffer[] = [];
   for await (const part of backup(copied)) parts.push(part);
   const whole = Buffer.concat(parts);
   const problemOf = async (bytes: Buffer): Promise<string> => {
     try {
-      // In parts of any size.
+      // Split the stream into chunks of arbitrary size.
       const source = async function* () {
         for (let at = 0; at < bytes.length; at += 70_001) yield bytes.subarray(at, at + 70_001);
       };
@@ -159,7 +159,7 @@ test("a file that was cut short, changed or added to is no backup, wherever that
   t.is(await problemOf(Buffer.concat([first, second, new PieceWriter().failed("the node is stopping")])), "storage-failed");
 });
 
-test("a row that cannot be read is put right first, or there is no backup", async (t) => {
+test("a backup repairs an unreadable row first, or fails", async (t) => {
   const storage = createMemoryStorage();
   const copied = withCopies(storage);
   const rows = Array.from({ length: 3_000 }, (_, i) => put(`key ${i}`, "value"));
@@ -179,7 +179,7 @@ test("a row that cannot be read is put right first, or there is no backup", asyn
   t.is(await countWith(() => copied.write([put("key 1500", "value")])), rows.length);
 });
 
-test("a copy comes to its end while large batches are always on the way", async (t) => {
+test("an online copy finishes although large batches are always in flight", async (t) => {
   const copied = withCopies({ ...createMemoryStorage(), write: () => new Promise(() => undefined) });
   void copied.write(Array.from({ length: 5_000 }, (_, i) => put(`key ${i}`, "value")));
   const copy = copied.beginCopy();
@@ -194,7 +194,7 @@ test("a copy comes to its end while large batches are always on the way", async 
   );
 });
 
-test("a file is there whole or not at all, and takes the place of no other", async (t) => {
+test("writeWholeFile is atomic and never overwrites a file", async (t) => {
   const folder = await scratch(t);
   const path = join(folder, "file");
   const parts = async function* (error?: Error) {
@@ -203,7 +203,7 @@ test("a file is there whole or not at all, and takes the place of no other", asy
     if (error !== undefined) throw error;
     yield Buffer.from("two");
   };
-  // Of a process that was killed, and of one that runs.
+  // Temporary files of a dead process and of a live one.
   await writeFile(join(folder, ".file.unfinished-999999999"), "");
   await writeFile(join(folder, `.file.unfinished-${process.ppid}`), "");
   const drafts = [`.file.unfinished-${process.ppid}`];
@@ -216,7 +216,7 @@ test("a file is there whole or not at all, and takes the place of no other", asy
   t.deepEqual(await readdir(folder), [...drafts, "file"]);
 });
 
-test("only an empty folder is restored into, and what went wrong leaves it as it was", async (t) => {
+test("a restore needs an empty folder, and leaves it unchanged on failure", async (t) => {
   const home = await scratch(t);
   const { copied } = await filled(t, "memory", "restore");
   const [file, cut, folder] = ["whole", "cut", "data"].map((name) => join(home, name)) as [string, string, string];
@@ -230,7 +230,7 @@ test("only an empty folder is restored into, and what went wrong leaves it as it
   await t.throwsAsync(restore(file, cut), { code: "invalid" });
   await t.throwsAsync(restore(file, folder, AbortSignal.abort(new Error("stopped"))), { message: "stopped" });
   t.deepEqual((await readdir(home)).sort(), ["cut", "whole"]);
-  // What a restore leaves that is killed at its very end.
+  // The remains of a restore that was killed near its end.
   await mkdir(join(folder, ".concord-restore"), { recursive: true });
   await writeFile(join(folder, "data.mdb"), "half");
   await restore(file);
@@ -238,7 +238,7 @@ test("only an empty folder is restored into, and what went wrong leaves it as it
   await t.throwsAsync(restore(file), { code: "invalid" });
 });
 
-test("a copy comes to an end although more is written between two parts than a usual one holds", async (t) => {
+test("an online copy finishes although writers outpace its usual part size", async (t) => {
   const storage = withCopies(createMemoryStorage());
   const copy = storage.beginCopy();
   const copied = createMemoryStorage();

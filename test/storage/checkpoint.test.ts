@@ -1,10 +1,10 @@
-/** Rows that are given to the tree in parts: whole at the end, and between two parts nothing that anybody would believe. */
+/** Checkpoints in parts: the result is complete, and an unfinished one cannot be mistaken for a valid store. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { handOver } from "../../lib/storage/wal/checkpoint.ts";
+import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { put, rowsOf, type Row } from "../contract/storage-engine.ts";
@@ -26,7 +26,7 @@ function watched(storage: Storage): { readonly below: Storage; readonly states: 
   };
 }
 
-/** Each row has had another value before. */
+/** Every row has an older value. */
 function tableOf(rows: readonly StorageChange[]): Memtable {
   const table = new Memtable();
   table.apply(RowPack.of(rows.map(({ key }) => ({ key, value: undefined }))));
@@ -36,7 +36,7 @@ function tableOf(rows: readonly StorageChange[]): Memtable {
 
 const hasStone = (rows: readonly Row[]): boolean => rows.some(([key]) => key === KEYSTONE);
 
-test("in parts: the same rows as at once, and between two of them no keystone", async (t) => {
+test("a checkpoint in parts writes the same rows, and the keystone is absent between parts", async (t) => {
   const names = fc.uniqueArray(fc.constantFrom(..."abcdefghijklnopqrstuvwxyz"), { minLength: 1 });
   await holdsAsync(
     t,
@@ -46,8 +46,8 @@ test("in parts: the same rows as at once, and between two of them no keystone", 
       const [parted, whole] = [createMemoryStorage(), createMemoryStorage()];
       for (const storage of [parted, whole]) await storage.write([put(KEYSTONE, "old"), put("b", "old")]);
       const { below, states } = watched(parted);
-      await handOver({ below, hasRoom: () => false, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
-      await handOver({ below: whole, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
+      await checkpoint({ below, hasRoom: () => false, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
+      await checkpoint({ below: whole, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
       assert.deepEqual(states.at(-1), rowsOf(whole, ...ALL));
       assert.equal(states.length, Math.max(1, Math.ceil(keys.length / partRows)));
       for (const state of states.slice(0, -1)) {
@@ -62,7 +62,7 @@ test("in parts: the same rows as at once, and between two of them no keystone", 
   );
 });
 
-test("many rows go in parts of one range of keys each, so that no page of the tree is written with two of them", async (t) => {
+test("each part of a large checkpoint covers one key range", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(
@@ -75,7 +75,7 @@ test("many rows go in parts of one range of keys each, so that no page of the tr
         const storage = createMemoryStorage();
         await storage.write([put(KEYSTONE, "old")]);
         const { below, states } = watched({ ...storage, write: (batch) => (batches.push([...batch]), storage.write(batch)) });
-        await handOver({ below, keystone: KEYSTONE, rangeRows }, tableOf(rows), mark);
+        await checkpoint({ below, keystone: KEYSTONE, rangeRows }, tableOf(rows), mark);
         assert.deepEqual(new Map(states.at(-1)), new Map([...rows, ...mark].map(({ key }) => [key, key === "~" ? "mark" : "new"])));
         for (const state of states.slice(0, -1)) assert.equal(hasStone(state), false);
         const ranges = batches.map((batch) =>

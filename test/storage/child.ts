@@ -1,11 +1,11 @@
 /**
- * Another process for the tests of the engines on disk: `engine-child.ts <what> <folder> <engine>`. It speaks in lines of JSON.
+ * A child process for disk tests: `engine-child.ts <what> <folder> <engine>`. It prints JSON lines.
  *
- *   hold    opens, says so, and stays until it is killed
- *   count   writes batch after batch, and says each that is acknowledged
- *   compact the same, and makes its file smaller all the while
- *   burst   the same as count, with so many rows that the journal grows
- *   fill    writes until the disk is full, and reports
+ * - hold: opens the folder, reports that, and waits to be killed.
+ * - count: writes batches, and reports each acknowledgement.
+ * - compact: like count, while compacting continuously.
+ * - burst: like count, with enough rows to make the WAL grow.
+ * - fill: writes until the disk is full, then reports.
  */
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
@@ -13,7 +13,7 @@ import { openDiskStorage, type DiskStorage } from "../../lib/storage/disk.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { fill, type FullDiskReport } from "../contract/full-disk.ts";
 
-/** The tree alone, or all of the data folder's storage. */
+/** LMDB alone, or with the WAL. */
 export const OPEN = { lmdb: openLmdbStorage, disk: openDiskStorage } as const;
 export type DiskEngine = keyof typeof OPEN;
 
@@ -26,13 +26,13 @@ export type ChildLine =
   | { readonly unhandled: string }
   | { readonly full: FullDiskReport };
 
-/** One batch of the counting child: ten rows and the number of the batch itself. */
+/** Ten rows and the batch number. */
 export function countedBatch(number: number): StorageChange[] {
   const rows = Array.from({ length: 10 }, (_, row) => ({ key: `row ${number} ${row}`, value: Buffer.alloc(400 * row, number) }));
   return [...rows, { key: "last", value: Buffer.from(String(number)) }];
 }
 
-/** One batch of a burst: the same five hundred keys as eighty batches before. */
+/** Overwrites the 500 keys that were written 80 batches earlier. */
 export function burstBatch(number: number): StorageChange[] {
   const value = Buffer.alloc(180, `${number} `);
   const rows = Array.from({ length: 500 }, (_, row) => ({ key: `row ${number % 80} ${row}`, value }));

@@ -1,11 +1,11 @@
-/** The contract on the storage of a data folder, tree and journal, and what only a folder does: processes that are killed, formats, files that are damaged or gone. */
+/** The storage contract for LMDB with its WAL, plus killed processes, formats, and damaged or missing files. */
 import { readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
-import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
-import { SHORT_JOURNAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
+import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
@@ -15,14 +15,14 @@ import { fillUnderLimit, folderEngine, scratch, startChild } from "./disk.ts";
 
 testStorage(folderEngine("data folder", "disk"));
 
-test("data folder: a write that the system cuts short is a failed storage, which keeps what it has acknowledged", async (t) => {
+test("data folder: a short write fails the storage and keeps acknowledged writes", async (t) => {
   const report = await fillUnderLimit(t, "disk");
   t.like(report, { codeAfter: report.code, lost: 0, stray: 0 });
   t.true(report.acknowledged > 0);
   t.regex(report.message, /^the (storage in \S+data failed|disk that holds \S+data has no room) \(.*\): .* start this node again/);
 });
 
-/** Writes batch after batch in another process, kills it after so many acknowledged ones, and returns how many there were. */
+/** Kills a writing child after `batches` acknowledgements, and returns the number of the last acknowledged batch. */
 async function killAfter(t: ExecutionContext, folder: string, batches: number, what = "count"): Promise<number> {
   const child = startChild(t, what, folder);
   t.deepEqual(await child.next(), { open: true });
@@ -36,15 +36,15 @@ async function killAfter(t: ExecutionContext, folder: string, batches: number, w
   return acknowledged;
 }
 
-// The first while all is in the journal, the others while the tree has some of it, or while its file is replaced.
+// The first case is killed before any checkpoint, the others after one or during a compaction.
 for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "compact"], [333, "compact"]] as const) {
-  test(`data folder: killed after ${batches} batches (${what ?? "count"}), every acknowledged one is there whole, and no part of another`, async (t) => {
+  test(`data folder: killed after ${batches} batches (${what ?? "count"}), all acknowledged batches are present and none is partial`, async (t) => {
     const folder = join(await scratch(t), "data");
     const acknowledged = await killAfter(t, folder, batches, what);
     const storage = await openDiskStorage({ folder });
     t.teardown(() => storage.close());
     const last = Number(Buffer.from(storage.get("last") ?? "").toString());
-    // What the process said last may have died with it, so more may be there than was heard of.
+    // The child's last reports may be lost, so more batches may be stored than were reported.
     t.true(last >= acknowledged, `${last} is there, ${acknowledged} was acknowledged`);
     for (let number = 0; number <= last + 2; number++) {
       for (const { key, value } of countedBatch(number).slice(0, -1)) {
@@ -55,18 +55,18 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
   });
 }
 
-test("data folder: killed in a burst, it is of format 3 and has all that was acknowledged; once opened, it is of format 2 again", async (t) => {
+test("data folder: a kill during a burst leaves format 3 and loses nothing; reopening returns to format 2", async (t) => {
   let folder: string;
   let acknowledged: number;
   const formOf = async (): Promise<unknown> => ({
     format: (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format,
-    isLong: (await stat(join(folder, JOURNAL_FILE))).size > SHORT_JOURNAL_BYTES,
+    isLong: (await stat(join(folder, WAL_FILE))).size > SHORT_WAL_BYTES,
   });
-  // On a machine that is busy with others' work, a half may take too long to fill.
+  // On a busy machine, a segment may fill too slowly to start a burst.
   for (let tries = 3; ; tries--) {
     folder = join(await scratch(t), "data");
     acknowledged = await killAfter(t, folder, 200, "burst");
-    if (tries === 0 || (await stat(join(folder, JOURNAL_FILE))).size > SHORT_JOURNAL_BYTES) break;
+    if (tries === 0 || (await stat(join(folder, WAL_FILE))).size > SHORT_WAL_BYTES) break;
   }
   t.deepEqual(await formOf(), { format: 3, isLong: true });
   const storage = await openDiskStorage({ folder });
@@ -80,7 +80,7 @@ test("data folder: killed in a burst, it is of format 3 and has all that was ack
   }
 });
 
-test("data folder: one of the format before the journal is taken as it is, and no older program opens it any more", async (t) => {
+test("data folder: format 1 opens and is upgraded, so that older programs reject it", async (t) => {
   const folder = join(await scratch(t), "data");
   const old = await openLmdbStorage({ folder });
   await old.write([put("a", "old")]);
@@ -97,22 +97,22 @@ test("data folder: one of the format before the journal is taken as it is, and n
   await storage.close();
 });
 
-test("data folder: a journal that was damaged or taken away is said so, with the way out, and the way works", async (t) => {
+test("data folder: a damaged or missing WAL is reported with recovery advice that works", async (t) => {
   let folder: string;
-  // Where this process is slow to kill the other, the tree may have the first records already.
+  // If the kill is slow, the first records may already be checkpointed.
   do folder = join(await scratch(t), "data");
   while ((await killAfter(t, folder, 3)) > 50);
-  const path = join(folder, JOURNAL_FILE);
+  const path = join(folder, WAL_FILE);
   const journal = await readFile(path);
   const damaged = Buffer.from(journal);
   damaged[100]! ^= 1;
   await writeFile(path, damaged);
   const lacks =
-    /^the data in \S+data is damaged \(its journal lacks record 1 and has record 2\): put an empty file in the place of \S+concord-journal/;
+    /^the data in \S+data is damaged \(its write-ahead log lacks record 1 and has record 2\): put an empty file in the place of \S+concord-journal/;
   await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: lacks });
   await rm(path);
   for (let attempt = 0; attempt < 2; attempt++)
-    await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: /\(its journal is missing\)/ });
+    await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: /\(its write-ahead log is missing\)/ });
   await writeFile(path, journal);
   const whole = await openDiskStorage({ folder });
   t.true(Number(text(whole.get("last"))) >= 2);
@@ -123,7 +123,7 @@ test("data folder: a journal that was damaged or taken away is said so, with the
   await emptied.close();
 });
 
-test("data folder: a name with a dot in it is one of a folder, too", async (t) => {
+test("data folder: its name may contain a dot", async (t) => {
   const folder = join(await scratch(t), "n1.example.org");
   for (const last of [undefined, "1"]) {
     const storage = await openDiskStorage({ folder });

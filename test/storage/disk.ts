@@ -1,4 +1,4 @@
-/** What the tests of the disk engine share: folders that go away, a failing disk, a small disk, and other processes. */
+/** Helpers for disk tests: temporary folders, corruption, a small disk, and child processes. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -16,17 +16,17 @@ import { scriptOf } from "../support/launch.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
 
 const CHILD = [process.execPath, ...scriptOf(fileURLToPath(new URL("./engine-child.ts", import.meta.url)))];
-/** Room for some 200 of `fill`'s batches. */
+/** Fits about 200 batches of `fill`. */
 const SMALL_DISK_BYTES = 4 * 1024 * 1024;
 
-/** A folder of its own for a test, by its real path, removed when the test ends. */
+/** A temporary folder that is removed when the test ends. */
 export async function scratch(t: ExecutionContext): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), "concord-storage-"));
   t.teardown(() => rm(folder, { recursive: true, force: true }));
   return folder;
 }
 
-/** An engine whose storage is a folder, for the contract. */
+/** A folder-based engine for the contract tests. */
 export function folderEngine(name: string, engine: DiskEngine): StorageEngine {
   return {
     name,
@@ -53,7 +53,7 @@ export function folderEngine(name: string, engine: DiskEngine): StorageEngine {
   };
 }
 
-/** Changes a record of a closed storage, as a failing disk does. */
+/** Corrupts a record of a closed storage. */
 export async function tamper(folder: string, key: string, change: (record: Buffer) => Buffer): Promise<void> {
   const options = { path: folder, encoding: "binary", keyEncoding: "binary", maxDbs: 1, overlappingSync: false } as const;
   const database = open<Buffer, Buffer>(options);
@@ -64,7 +64,7 @@ export async function tamper(folder: string, key: string, change: (record: Buffe
 
 export interface Child {
   readonly process: ChildProcess;
-  /** The next line that it says; undefined when it has ended. */
+  /** The child's next line; undefined after it has exited. */
   next(): Promise<ChildLine | undefined>;
   kill(): Promise<void>;
 }
@@ -81,7 +81,7 @@ export function startChild(
   let complaints = "";
   child.stderr.setEncoding("utf8").on("data", (text: string) => (complaints += text));
   const ended = once(child, "close");
-  // Every line is kept as it comes: the interface's own iterator was seen to end before the last lines of a killed process.
+  // Buffer the lines here, because readline's iterator can end before the last lines of a killed process.
   const said: string[] = [];
   let wake = (): void => undefined;
   let isOver = false;
@@ -113,7 +113,7 @@ export function startChild(
   };
 }
 
-/** Fills a disk of 4 MB in a child process: a memory file system that only that process sees. */
+/** Fills a 4 MB tmpfs that only the child process can see. */
 async function fillSmallDisk(
   t: ExecutionContext,
   engine: DiskEngine,
@@ -131,9 +131,9 @@ async function fillSmallDisk(
   };
 }
 
-/** Fills a file up to a size limit: lmdb sees a write that was cut short, which the system calls an input/output error. */
+/** Fills a file up to a size limit, which LMDB reports as an I/O error. */
 export async function fillUnderLimit(t: ExecutionContext, engine: DiskEngine): Promise<FullDiskReport> {
-  // The unit is 512 or 1,024 bytes, as the shell likes.
+  // The unit is 512 or 1,024 bytes, depending on the shell.
   const limit = `ulimit -f ${SMALL_DISK_BYTES / 1024} && exec "$@"`;
   return fillIn(t, engine, await scratch(t), ["sh", "-c", limit, "sh"]);
 }

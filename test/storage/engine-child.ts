@@ -1,4 +1,4 @@
-/** The process itself of what child.ts says. */
+/** The entry point of the process that child.ts describes. */
 import { main, say } from "./child.ts";
 
 process.on("unhandledRejection", (reason) => say({ unhandled: String(reason) }));

@@ -1,4 +1,4 @@
-/** The system's errors, in words that help. */
+/** System errors become messages that name the cause and the fix. */
 import { constants, tmpdir } from "node:os";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -17,7 +17,7 @@ for (const [code, expected] of [
   [constants.errno.EIO, "storage-failed"],
   ["EACCES", "storage-failed"],
 ] as const) {
-  test(`failure: ${code} is ${expected}, with the folder, the reason and the way out`, (t) => {
+  test(`failure: ${code} is ${expected}, with the folder, the cause and the fix`, (t) => {
     const cause = failed(code);
     const error = storageError(tmpdir(), cause);
     t.is(error.code, expected);
@@ -27,7 +27,7 @@ for (const [code, expected] of [
   });
 }
 
-test("failure: our own errors pass, and whatever else is thrown is one of ours", (t) => {
+test("failure: a ConcordError passes through, and any other error is converted", (t) => {
   const own = new ConcordError("locked", "as it is");
   t.is(storageError("/data", own), own);
   t.is(storageError("/data", "a string").code, "storage-failed");

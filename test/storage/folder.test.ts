@@ -1,11 +1,11 @@
-/** Whose folder it is: made when missing, refused when it is somebody else's, newer, or open in another process. */
+/** A data folder is created if missing, and rejected if it is foreign, newer, or open in another process. */
 import { mkdir, readdir, readFile, rename, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
-import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { scratch, startChild } from "./disk.ts";
 
 async function refused(t: ExecutionContext, folder: string, code: ErrorCode, message: RegExp): Promise<void> {
@@ -19,16 +19,16 @@ async function fillOnce(folder: string): Promise<void> {
   await storage.close();
 }
 
-test("folder: made with its parents, for this user alone, and marked", async (t) => {
+test("folder: created with its parents, private to the user, and marked", async (t) => {
   const folder = join(await scratch(t), "one", "two");
   await fillOnce(folder);
-  t.deepEqual((await readdir(folder)).sort(), [MARKER_FILE, JOURNAL_FILE, "data.mdb", "lock.mdb"]);
+  t.deepEqual((await readdir(folder)).sort(), [MARKER_FILE, WAL_FILE, "data.mdb", "lock.mdb"]);
   t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 2 });
   t.is((await stat(folder)).mode & 0o077, 0);
-  for (const name of ["data.mdb", JOURNAL_FILE]) t.is((await stat(join(folder, name))).mode & 0o077, 0, name);
+  for (const name of ["data.mdb", WAL_FILE]) t.is((await stat(join(folder, name))).mode & 0o077, 0, name);
 });
 
-test("folder: several that are made at once share those above them", async (t) => {
+test("folder: concurrent creations share their parents", async (t) => {
   for (let round = 0; round < 20; round++) {
     const above = join(await scratch(t), "one", "two");
     const opened = await Promise.all(["a", "b", "c"].map((name) => openFolder(join(above, name))));
@@ -37,7 +37,7 @@ test("folder: several that are made at once share those above them", async (t) =
   }
 });
 
-test("folder: an empty one is taken, also with what a fresh disk brings along", async (t) => {
+test("folder: an empty one is accepted, even with lost+found", async (t) => {
   const folder = await scratch(t);
   await mkdir(join(folder, "lost+found"));
   await writeFile(join(folder, ".gitkeep"), "");
@@ -45,7 +45,7 @@ test("folder: an empty one is taken, also with what a fresh disk brings along", 
   t.true((await readdir(folder)).includes(MARKER_FILE));
 });
 
-test("folder: a making that was cut short goes on", async (t) => {
+test("folder: an interrupted creation resumes", async (t) => {
   const folder = await scratch(t);
   await writeFile(join(folder, `.${MARKER_FILE}`), "");
   await writeFile(join(folder, "data.mdb"), "");
@@ -56,8 +56,8 @@ test("folder: a making that was cut short goes on", async (t) => {
   await storage.close();
 });
 
-test("folder: where nothing may be written, or no folder can be, the reason is told", async (t) => {
-  // Nobody may make a folder in the first, not even root; in the second the system says that there is none.
+test("folder: a path that cannot be created or written is reported with the cause", async (t) => {
+  // Not even root can create a folder in the first path; in the second, mkdir fails with ENOENT.
   await refused(
     t,
     "/sys/concord",
@@ -67,7 +67,7 @@ test("folder: where nothing may be written, or no folder can be, the reason is t
   await refused(t, "/proc/concord", "foreign", /cannot be made: there, the system makes no folders/);
 });
 
-test("folder: somebody else's is refused, and left as it is", async (t) => {
+test("folder: a foreign folder is rejected and left unchanged", async (t) => {
   const folder = await scratch(t);
   await writeFile(join(folder, "data.mdb"), "theirs");
   await refused(t, folder, "foreign", /holds data\.mdb and is not a Concord data folder .*: name an empty folder/);
@@ -79,7 +79,7 @@ test("folder: somebody else's is refused, and left as it is", async (t) => {
   t.is(await readFile(join(folder, "data.mdb"), "utf8"), "theirs");
 });
 
-test("folder: a newer format is refused, naming both", async (t) => {
+test("folder: a newer format is rejected with both format numbers", async (t) => {
   const folder = await scratch(t);
   await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 4 }));
   await refused(t, folder, "newer-format", /newer Concord \(storage format 4; this one reads 3 at most\): start that version/);
@@ -112,7 +112,7 @@ test("folder: one storage at a time in one process, by whatever path", async (t)
   await (await openDiskStorage({ folder: join(parent, "link") })).close();
 });
 
-test("folder: a failed opening does not hold it", async (t) => {
+test("folder: a failed opening releases it", async (t) => {
   const folder = join(await scratch(t), "data");
   await fillOnce(folder);
   const marker = await readFile(join(folder, MARKER_FILE));
@@ -123,7 +123,7 @@ test("folder: a failed opening does not hold it", async (t) => {
   t.like(await readdir(folder), { length: 4 });
 });
 
-test("folder: open in another process, it is refused by that one's number; free as soon as that one is killed", async (t) => {
+test("folder: locked by another process, whose id is reported, until that process is killed", async (t) => {
   const folder = join(await scratch(t), "data");
   const holder = startChild(t, "hold", folder);
   t.deepEqual(await holder.next(), { open: true });
@@ -135,7 +135,7 @@ test("folder: open in another process, it is refused by that one's number; free 
   t.true((await readdir(folder)).includes("data.mdb"));
 });
 
-test("folder: held while writes go on, and given back by closing", async (t) => {
+test("folder: stays locked during writes, and is released on close", async (t) => {
   const folder = join(await scratch(t), "data");
   const storage = await openDiskStorage({ folder });
   let writing = true;
@@ -153,7 +153,7 @@ test("folder: held while writes go on, and given back by closing", async (t) => 
   t.deepEqual(await startChild(t, "hold", folder).next(), { open: true });
 });
 
-test("folder: of processes that come at once, one at most gets in", async (t) => {
+test("folder: at most one of several concurrent processes opens it", async (t) => {
   for (const fresh of [true, false]) {
     const folder = join(await scratch(t), "data");
     if (!fresh) await fillOnce(folder);
@@ -167,7 +167,7 @@ test("folder: of processes that come at once, one at most gets in", async (t) =>
   }
 });
 
-test("a data file whose making was cut short by a power loss is made anew, one of a settled folder never", async (t) => {
+test("an unreadable data file is recreated only if the folder has no marker yet", async (t) => {
   const folder = await scratch(t);
   await (await openDiskStorage({ folder })).close();
   await rename(join(folder, MARKER_FILE), join(folder, `.${MARKER_FILE}`));

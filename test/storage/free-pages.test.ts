@@ -1,4 +1,4 @@
-/** The free pages of an lmdb file: what is said of them, and what lmdb makes of them. */
+/** The free pages that we read from an LMDB file match what LMDB actually reuses. */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -8,7 +8,7 @@ import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { scratch } from "./disk.ts";
 
 for (const seed of [1, 2, 3]) {
-  test(`a value finds its place in what was deleted, and the file does not grow: seed ${seed}`, async (t) => {
+  test(`a value reuses free pages without growing the file: seed ${seed}`, async (t) => {
     const prng = new Prng(`free ${seed}`);
     const folder = join(await scratch(t), "data");
     const path = join(folder, "data.mdb");
@@ -22,7 +22,7 @@ for (const seed of [1, 2, 3]) {
     for (let from = 0; from < gone.length; from += 50)
       await storage.write(gone.slice(from, from + 50).map((key) => ({ key, value: undefined })));
     t.true(Math.max(...readFreePages(path)!.runs) < readFreePages(path)!.pages, "some are in use");
-    // What the last transaction has freed is to be had in the one after the next.
+    // Freed pages become reusable two transactions later.
     await storage.write([{ key: "small", value: Buffer.alloc(1) }]);
     const { runs, pages, pageBytes } = readFreePages(path)!;
     const largest = Math.max(...runs);

@@ -1,4 +1,4 @@
-/** The contract on the tree alone, and what only a tree on a disk does: writes that the system cuts short, and pages that are used again. */
+/** The storage contract for LMDB alone, plus short writes and page reuse. */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -8,7 +8,7 @@ import { fillUnderLimit, folderEngine, scratch } from "./disk.ts";
 
 testStorage(folderEngine("lmdb", "lmdb"));
 
-test("lmdb: a write that the system cuts short is a failed storage, which keeps what it has acknowledged", async (t) => {
+test("lmdb: a short write fails the storage and keeps acknowledged writes", async (t) => {
   const report = await fillUnderLimit(t, "lmdb");
   t.like(report, { code: "storage-failed", codeAfter: "storage-failed", lost: 0, stray: 0 });
   t.true(report.acknowledged > 0);

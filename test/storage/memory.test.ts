@@ -1,4 +1,4 @@
-/** The contract on the engine in memory, and what it does with values that are parts of something large. */
+/** The storage contract for the in-memory storage, and its handling of views of large buffers. */
 import test from "ava";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";

@@ -1,11 +1,11 @@
-/** Rows above a tree beside a Map that is told the same: looked up, listed and counted, and given to the tree. */
+/** The memtable compared with a Map: lookups, ranges, counts and checkpoints. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
-import { handOver } from "../../lib/storage/wal/checkpoint.ts";
+import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { Overlaid } from "../../lib/storage/wal/overlaid.ts";
@@ -16,7 +16,7 @@ import { holds, holdsAsync } from "../support/property.ts";
 const ALL = ["", "\xff"] as const;
 const [ONE, OTHER] = ["aaaaaaaa", "aaaaaaa\xff"];
 
-/** Counters at the ends of blocks and of bytes. Keys of other lengths lie between those of the index. */
+/** Counters at block and byte boundaries. Keys of other lengths sort between the index keys. */
 const indexKey = fc
   .tuple(fc.constantFrom(ONE, OTHER), fc.constantFrom(1, 2, 14, 15, 16, 17, 31, 255, 256, 257, 2 ** 32 - 1))
   .map((dot) => indexAt(...dot));
@@ -43,14 +43,14 @@ async function storageOf(...batches: readonly (readonly StorageChange[])[]): Pro
   return storage;
 }
 
-test("pages from both ends and counts are those of a storage that was given everything", async (t) => {
+test("ranges in both directions and counts match a storage that received every batch", async (t) => {
   const asked = fc.array(fc.tuple(fc.oneof(key, fc.constant("")), fc.oneof(key, fc.constant("\xff")), fc.nat(12)), { minLength: 4 });
   await holdsAsync(
     t,
     fc.asyncProperty(batch, batch, batch, batch, asked, async (stored, older, newer, newest, ranges) => {
       const [tree, whole] = [await storageOf(stored), await storageOf(stored, older, newer, newest)];
       const count: Storage["count"] = (from, to) => ({ count: rowsOf(tree, from, to).length, next: undefined });
-      // It has been used and put in order before.
+      // Reuse a table that was filled and sorted before.
       const fresh = tableOf(older);
       fresh.clear();
       fresh.apply(RowPack.of(newer));
@@ -70,7 +70,7 @@ test("pages from both ends and counts are those of a storage that was given ever
   );
 });
 
-test("a page reads little of the tree beyond its last row, also when all rows there are replaced", async (t) => {
+test("a page reads few LMDB rows beyond its end, even if all are overwritten", async (t) => {
   const rows = (age: string) => Array.from({ length: 2_000 }, (_, i) => put(`e${1_000 + i}`, age));
   const tree = await storageOf(rows("old"));
   let read = 0;
@@ -89,19 +89,19 @@ test("a page reads little of the tree beyond its last row, also when all rows th
   }
 });
 
-test("the tree ends up with the same as if it had been given each batch", async (t) => {
+test("a checkpoint gives the same result as writing each batch", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(batch, batch, batch, fc.integer({ min: 1, max: 9 }), async (stored, first, second, rangeRows) => {
       const below = await storageOf(stored);
-      await handOver({ below, rangeRows }, tableOf(first, second), []);
+      await checkpoint({ below, rangeRows }, tableOf(first, second), []);
       assert.deepEqual(rowsOf(below, ...ALL), rowsOf(await storageOf(stored, first, second), ...ALL));
     }),
     { numRuns: 400 },
   );
 });
 
-test("of a key that was written a thousand times the tree gets the last value, and two rows of the index", async (t) => {
+test("a key written 1,000 times is checkpointed as one value and two index rows", async (t) => {
   const tree = await storageOf([put(indexAt(ONE, 20), "k")]);
   const writes = Array.from({ length: 1_000 }, (_, i) => [
     put("ek", String(i)),
@@ -109,7 +109,7 @@ test("of a key that was written a thousand times the tree gets the last value, a
     put(indexAt(ONE, 21 + i), "k"),
   ]);
   const given: StorageChange[] = [];
-  await handOver({ below: tree }, tableOf(...writes), [], (part) => given.push(...part));
+  await checkpoint({ below: tree }, tableOf(...writes), [], (part) => given.push(...part));
   t.deepEqual(
     given.map((row) => [row.key, text(row.value)]),
     [
@@ -120,14 +120,14 @@ test("of a key that was written a thousand times the tree gets the last value, a
   );
 });
 
-test("a value that is a byte longer or shorter each time takes no more room", (t) => {
+test("overwriting with a value of almost the same size uses no more memory", (t) => {
   const table = tableOf([put("ek", "aa")]);
   const { bytes } = table;
   for (let i = 0; i < 100; i++) table.apply(RowPack.of([put("ek", "b".repeat(1 + (i % 3)))]));
   t.is(table.bytes, bytes);
 });
 
-test("rows are in order however many are added between two looks", (t) => {
+test("rows stay sorted however many are added between two reads", (t) => {
   holds(
     t,
     fc.property(fc.uniqueArray(fc.nat(999), { maxLength: 120, size: "max" }), fc.integer({ min: 1, max: 40 }), (numbers, addedMax) => {

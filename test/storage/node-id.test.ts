@@ -1,4 +1,4 @@
-/** The id of a data folder: drawn once, kept, and made anew where it is no id any more. */
+/** The node id of a data folder is created once, kept, and replaced if invalid. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -6,7 +6,7 @@ import { NODE_ID_FILE, readNodeId, writeNodeId } from "../../lib/storage/node-id
 import { createRandom } from "../support/chance.ts";
 import { scratch } from "./disk.ts";
 
-test("a folder keeps the id that it was given first, until it is given another", async (t) => {
+test("a folder keeps its node id until a new one is written", async (t) => {
   const folder = await scratch(t);
   const [first, second] = [createRandom(1), createRandom(2)];
   const id = await readNodeId(folder, first);
@@ -21,6 +21,6 @@ test("a folder keeps the id that it was given first, until it is given another",
   t.is(await readNodeId(folder, first), anew);
 });
 
-test("a folder that cannot be written is said to be one", async (t) => {
+test("an unwritable folder is reported", async (t) => {
   await t.throwsAsync(writeNodeId(join(await scratch(t), "missing"), "another-"), { name: "ConcordError" });
 });

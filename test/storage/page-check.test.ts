@@ -1,4 +1,4 @@
-/** The check of pages: it finds nothing wrong with any file that lmdb has written, whatever was written, and what lmdb would stumble over. */
+/** The page check accepts every file that LMDB writes, and rejects structures that would crash LMDB. */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -11,7 +11,7 @@ const FOREVER_MS = 1e9;
 const PAGE_BYTES = 4_096;
 
 for (const seed of [1, 2, 3, 4]) {
-  test(`page check: nothing is wrong with a file that was written at random, seed ${seed}`, async (t) => {
+  test(`page check: accepts a file after random writes, seed ${seed}`, async (t) => {
     const prng = new Prng(`pages ${seed}`);
     const folder = join(await scratch(t), "data");
     const keys = Array.from({ length: 3_000 }, (_, i) => `${"k".repeat(prng.below(seed === 3 ? 900 : 20))}${i}`);
@@ -30,7 +30,7 @@ for (const seed of [1, 2, 3, 4]) {
   });
 }
 
-test("page check: nothing is wrong with the file of a process that was killed", async (t) => {
+test("page check: accepts the file of a killed process", async (t) => {
   const folder = join(await scratch(t), "data");
   for (let kill = 1; kill <= 4; kill++) {
     const child = startChild(t, "count", folder, "lmdb");
@@ -40,7 +40,7 @@ test("page check: nothing is wrong with the file of a process that was killed", 
   }
 });
 
-test("page check: sizes, places, numbers and order that cannot be", async (t) => {
+test("page check: detects invalid sizes, offsets, page numbers and key order", async (t) => {
   const folder = join(await scratch(t), "data");
   const path = join(folder, "data.mdb");
   const storage = await openLmdbStorage({ folder });
@@ -82,7 +82,7 @@ test("page check: sizes, places, numbers and order that cannot be", async (t) =>
   t.is(await checkPages(path, FOREVER_MS), undefined);
 });
 
-test("page check: when the time is over it has found nothing", async (t) => {
+test("page check: reports nothing when time runs out", async (t) => {
   const folder = join(await scratch(t), "data");
   const storage = await openLmdbStorage({ folder });
   for (let batch = 0; batch < 20; batch++) {

@@ -1,4 +1,4 @@
-/** Data files that were cut, zeroed or overwritten: an error that says what to do, where lmdb itself would take the process down. */
+/** Truncated, zeroed or overwritten data files give a helpful error instead of a crash. */
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";

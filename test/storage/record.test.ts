@@ -1,11 +1,11 @@
-/** The form of a stored record, which old folders depend on. */
+/** The format of a stored record, which existing folders depend on. */
 import { crc32 } from "node:zlib";
 import test from "ava";
 import fc from "fast-check";
 import { DamagedRecordError } from "../../lib/core/rows/damaged.ts";
 import { seal, unseal, unsealCopy } from "../../lib/storage/lmdb/record.ts";
 
-test("record: its form does not change", (t) => {
+test("record: the format is stable", (t) => {
   t.is(seal("key", Buffer.from("value")).toString("hex"), "e6f355c676616c7565");
 });
 
@@ -22,7 +22,7 @@ test("record: CRC-32 over the key's bytes and the value's, for values of any len
   );
 });
 
-test("record: its damage names the key, readable", (t) => {
+test("record: a checksum error names the key in readable form", (t) => {
   const error = t.throws(() => unseal("a\x00ü\n", Buffer.alloc(3)), { instanceOf: DamagedRecordError, code: "damaged" });
   t.is(error?.key, "a\x00ü\n");
   t.is(error?.message, 'the stored record of key "a\\u0000\\xfc\\n" is damaged: its checksum does not match its bytes');

@@ -1,12 +1,12 @@
-/** The shards of the map in memory: which keys they get, and that they do not grow all at once. */
+/** The sharded map: how keys are distributed, and that shards do not all grow at once. */
 import test from "ava";
 import { dotKey } from "../../lib/core/data/dot.ts";
 import { shardOf, ShardedMap } from "../../lib/storage/memory/sharded-map.ts";
 
 const KEYS = 200_000;
-/** Of the whole: a batch of a join has some six thousand rows, and a million keys some two million. */
+/** A share of the total: a join's batch has about 6,000 rows, and a million keys have about two million. */
 const STEP = 0.01;
-/** Were they alike, nearly all would. */
+/** With equal shards, nearly all would. */
 const AT_ONCE_MAX = 0.12;
 
 const kinds: Readonly<Record<string, (i: number) => string>> = {
@@ -22,7 +22,7 @@ for (const [kind, keyOf] of Object.entries(kinds)) {
     for (let i = 0; i < KEYS; i++) sizes[shardOf(keyOf(i))]!++;
     const logs = sizes.filter((size) => size > 0).map((size) => Math.log2(size));
     t.true(logs.length > 200, `${logs.length} shards have keys`);
-    // Where each stands between two doublings; the fullest window of one step, around the ring.
+    // Each shard's position between two doublings; finds the fullest window of one step, wrapping around.
     const places = logs.map((log) => log % 1).sort((a, b) => a - b);
     const window = Math.log2(1 + STEP);
     const within = places.map((from) => places.filter((place) => (place - from + 1) % 1 <= window).length);
@@ -30,7 +30,7 @@ for (const [kind, keyOf] of Object.entries(kinds)) {
   });
 }
 
-test("keys of any length have a place", (t) => {
+test("keys of any length are stored", (t) => {
   const map = new ShardedMap<number>();
   for (const [i, key] of ["a", "ab", "abc", "\xff\xff\xff\xff", "\x00"].entries()) t.true(map.set(key, i));
   t.false(map.set("ab", 7));

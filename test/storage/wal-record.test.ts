@@ -1,17 +1,10 @@
-/** Records come back as they were written, whatever lies around them; what is not whole, or is somebody else's, is none. */
+/** WAL records are recovered among arbitrary bytes, and torn or foreign records are ignored. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import type { StorageChange } from "../../lib/core/ports.ts";
 import { packedBytes } from "../../lib/core/rows/row-pack.ts";
-import {
-  BLOCK_BYTES,
-  blockAfter,
-  encodeJournalRecord,
-  findJournalRecords,
-  JOURNAL_HEAD_BYTES,
-  type Salt,
-} from "../../lib/storage/wal/wal-record.ts";
+import { BLOCK_BYTES, blockAfter, encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "../../lib/storage/wal/wal-record.ts";
 import { holds } from "../support/property.ts";
 
 const SALT: Salt = [0xdead_beef, 7];
@@ -23,13 +16,13 @@ const row = fc.record({
 const batches = fc.array(fc.array(row, { maxLength: 5 }), { minLength: 1, maxLength: 4 });
 
 function recordOf(number: number, rows: readonly (readonly StorageChange[])[], salt = SALT): Buffer {
-  const bytes = JOURNAL_HEAD_BYTES + packedBytes(rows.flat());
-  const record = encodeJournalRecord(Buffer.alloc(bytes), number, salt, rows);
+  const bytes = WAL_HEADER_BYTES + packedBytes(rows.flat());
+  const record = encodeWalRecord(Buffer.alloc(bytes), number, salt, rows);
   assert.equal(record.length, bytes);
   return record;
 }
 
-/** The records one after the other, each at the beginning of a block, on ground that is not empty. */
+/** Lays out the records at block boundaries, over stale bytes. */
 function journalOf(records: readonly Buffer[], ground: number): Buffer {
   const journal = Buffer.alloc(
     records.reduce((sum, { length }) => sum + blockAfter(length), BLOCK_BYTES),
@@ -49,33 +42,33 @@ const plain = (records: readonly { readonly number: number; readonly changes: It
     rows: Array.from(changes, ({ key, value }) => [key, value && Buffer.from(value).toString("hex")]),
   }));
 
-test("records come back by their numbers, in whatever order they lie; those under another salt do not", (t) => {
+test("records are returned by number regardless of position, and other salts are ignored", (t) => {
   holds(
     t,
     fc.property(fc.array(batches, { maxLength: 5 }), fc.nat(255), fc.infiniteStream(fc.boolean()), (list, ground, others) => {
       const isOurs = list.map(() => others.next().value);
       const records = list.map((rows, index) => recordOf(index + 1, rows, isOurs[index] ? SALT : [SALT[0], 8]));
       const expected = list.flatMap((rows, index) => (isOurs[index] ? [{ number: index + 1, changes: rows.flat() }] : []));
-      assert.deepEqual(plain(findJournalRecords(journalOf([...records].reverse(), ground), SALT)), plain(expected));
+      assert.deepEqual(plain(findWalRecords(journalOf([...records].reverse(), ground), SALT)), plain(expected));
     }),
   );
 });
 
-test("a record in which any bit is another is none, and takes no other with it", (t) => {
+test("a record with any flipped bit is ignored, and other records are still found", (t) => {
   holds(
     t,
     fc.property(batches, batches, fc.nat(), fc.nat(7), (first, second, place, bit) => {
       const [damaged, whole] = [recordOf(1, first), recordOf(2, second)];
       damaged[place % damaged.length]! ^= 1 << bit;
       assert.deepEqual(
-        findJournalRecords(journalOf([damaged, whole], 0), SALT).map(({ number }) => number),
+        findWalRecords(journalOf([damaged, whole], 0), SALT).map(({ number }) => number),
         [2],
       );
     }),
   );
 });
 
-test("a record that was cut short is none", (t) => {
+test("a torn record is ignored", (t) => {
   holds(
     t,
     fc.property(batches, fc.nat(), fc.nat(255), (rows, cut, ground) => {
@@ -83,12 +76,12 @@ test("a record that was cut short is none", (t) => {
       const kept = cut % record.length;
       const rest = Buffer.alloc(record.length - kept, ground);
       fc.pre(!rest.equals(record.subarray(kept)));
-      assert.deepEqual(findJournalRecords(journalOf([Buffer.concat([record.subarray(0, kept), rest])], ground), SALT), []);
+      assert.deepEqual(findWalRecords(journalOf([Buffer.concat([record.subarray(0, kept), rest])], ground), SALT), []);
     }),
   );
 });
 
-test("noise is none, also with the right salt and a length of its own making", (t) => {
+test("noise is ignored, even with the right salt and a forged length", (t) => {
   holds(
     t,
     fc.property(fc.uint8Array({ minLength: 0, maxLength: 3 * BLOCK_BYTES }), fc.nat(0xffff_ffff), (bytes, length) => {
@@ -98,18 +91,18 @@ test("noise is none, also with the right salt and a length of its own making", (
         journal.writeUInt32LE(SALT[0], at + 8);
         journal.writeUInt32LE(SALT[1], at + 12);
       }
-      assert.deepEqual(findJournalRecords(journal, SALT), []);
+      assert.deepEqual(findWalRecords(journal, SALT), []);
     }),
   );
 });
 
-test("a value that holds a record, at the beginning of a block, becomes one only under the salt that it knows", (t) => {
+test("a record embedded in a value is found only under its own salt", (t) => {
   const forged = recordOf(2, [[{ key: "a", value: Buffer.from("forged") }]], [1, 2]);
-  const padding = Buffer.alloc(BLOCK_BYTES - JOURNAL_HEAD_BYTES - packedBytes([{ key: "k", value: Buffer.alloc(0) }]));
+  const padding = Buffer.alloc(BLOCK_BYTES - WAL_HEADER_BYTES - packedBytes([{ key: "k", value: Buffer.alloc(0) }]));
   const journal = journalOf([recordOf(1, [[{ key: "k", value: Buffer.concat([padding, forged]) }]])], 0);
   t.is(journal.indexOf(forged) % BLOCK_BYTES, 0);
   t.deepEqual(
-    findJournalRecords(journal, SALT).map(({ number }) => number),
+    findWalRecords(journal, SALT).map(({ number }) => number),
     [1],
   );
 });

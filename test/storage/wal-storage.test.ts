@@ -1,9 +1,8 @@
 /**
- * The journal before a storage, in memory: the contract, and crashes at every moment.
+ * The WAL on a simulated disk: the storage contract, and crashes at every step.
  *
- * A crash leaves of a write to the journal any of its sectors, and of a batch that the tree was given all or nothing. What is there at the next opening
- * is what was acknowledged, and of what was not at most a beginning, batch by batch: never a part of a batch, never a later one without an
- * earlier one.
+ * A crash keeps any subset of the sectors of a WAL write, and all or nothing of an LMDB batch. After recovery, every acknowledged batch
+ * must be present, followed by at most a prefix of the other batches, each complete.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -13,20 +12,20 @@ import { ConcordError } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Prng } from "../../lib/sim/prng.ts";
-import { JournalHalf, type JournalLimits } from "../../lib/storage/wal/wal-segment.ts";
-import { openJournaled, type JournalMedium } from "../../lib/storage/wal/wal-storage.ts";
+import { WalSegment, type WalLimits } from "../../lib/storage/wal/wal-segment.ts";
+import { openWalStorage, type WalMedium } from "../../lib/storage/wal/wal-storage.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { RecentValues } from "../../lib/storage/lmdb/value-cache.ts";
+import { ValueCache } from "../../lib/storage/lmdb/value-cache.ts";
 import { fill } from "../contract/full-disk.ts";
 import { bytes, put, rowsOf, type Row } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
 import { holds, holdsAsync } from "../support/property.ts";
 
-/** So small that every run turns to the other half many times. */
-const LIMITS: JournalLimits = { recordBytesMax: 6_000, halfBytes: 16_384, rowsMax: 12 };
-/** The same with halves that grow. */
-const BURSTS: JournalLimits = {
+/** Small enough that every run switches segments many times. */
+const LIMITS: WalLimits = { recordBytesMax: 6_000, segmentBytes: 16_384, rowsMax: 12 };
+/** The same, with segments that grow. */
+const BURSTS: WalLimits = {
   ...LIMITS,
   rowsMax: 24,
   burst: { withinMs: Infinity, forMs: 1e9, stretchesMax: 3, memoryBytesMax: 40_000 },
@@ -34,19 +33,19 @@ const BURSTS: JournalLimits = {
 const SECTOR_BYTES = 512;
 const ALL = ["", "\xff\xff\xff\xff\xff"] as const;
 
-/** What outlives a crash. */
-class Ground {
+/** The simulated disk, which survives crashes. */
+class SimulatedDisk {
   readonly tree = createMemoryStorage();
   journal: Buffer | undefined;
-  /** Of the journal, before it was cut back. */
+  /** The largest size of the WAL before truncation. */
   longest = 0;
-  /** How likely the journal may grow when it asks. */
+  /** The probability that the WAL may grow. */
   lengthens = 1;
-  /** Steps that reach the disk before the one in whose middle this life ends. */
+  /** The number of disk writes that complete before the crash. */
   stepsLeft = Infinity;
-  /** Called when it ends. */
+  /** Called at the crash. */
   onCrash = (): void => undefined;
-  /** The salt too. */
+  /** Counts openings, and serves as the salt. */
   #life = 0;
   readonly #prng: Prng;
 
@@ -54,10 +53,10 @@ class Ground {
     this.#prng = new Prng(`crash ${seed}`);
   }
 
-  /** Ends the life before, wherever it is. */
-  open(limits: JournalLimits = LIMITS): Promise<Storage> {
+  /** Crashes the previous opening, if it is still running. */
+  open(limits: WalLimits = LIMITS): Promise<Storage> {
     this.#life += 1;
-    return openJournaled({
+    return openWalStorage({
       below: this.#below(this.#life),
       medium: this.#medium(this.#life),
       salt: [this.#life, 1],
@@ -70,7 +69,7 @@ class Ground {
     });
   }
 
-  /** Whether the step is carried out as a whole. One of a life that is over is not carried out at all, and has no end. */
+  /** Whether this write completes. A write of a crashed opening has no effect and never resolves. */
   async #isWhole(life: number): Promise<boolean> {
     if (life !== this.#life) await NEVER;
     if (this.stepsLeft-- > 0) return true;
@@ -86,7 +85,7 @@ class Ground {
       range: (from, to, limit) => tree.range(from, to, limit),
       rangeBack: (from, to, limit) => tree.rangeBack!(from, to, limit),
       write: async (batch) => {
-        // The tree takes longer than the journal.
+        // LMDB is slower than the WAL.
         for (let turn = this.#prng.below(6); turn > 0; turn--) await new Promise(setImmediate);
         const isWhole = await this.#isWhole(life);
         if (isWhole || this.#prng.chance(0.5)) await tree.write(batch);
@@ -96,7 +95,7 @@ class Ground {
     };
   }
 
-  #medium(life: number): JournalMedium {
+  #medium(life: number): WalMedium {
     return {
       read: async () => this.journal && Buffer.from(this.journal),
       open: async () => void (this.journal ??= Buffer.alloc(0)),
@@ -115,7 +114,7 @@ class Ground {
       shorten: async () => {
         if (life !== this.#life) await NEVER;
         this.longest = Math.max(this.longest, this.journal!.length);
-        this.journal = this.journal!.subarray(0, 2 * LIMITS.halfBytes);
+        this.journal = this.journal!.subarray(0, 2 * LIMITS.segmentBytes);
       },
       close: async () => undefined,
     };
@@ -125,22 +124,22 @@ class Ground {
 const NEVER = new Promise<never>(() => undefined);
 
 testStorage({
-  name: "journaled",
+  name: "WAL",
   modelRuns: 200,
 
   async open() {
-    const ground = new Ground(1);
-    let storage = await ground.open();
+    const disk = new SimulatedDisk(1);
+    let storage = await disk.open();
     const reopen = async (): Promise<Storage> => {
       await storage.close();
-      return (storage = await ground.open());
+      return (storage = await disk.open());
     };
     return {
       storage,
       reopen,
       async tamper(key, change) {
         await storage.close();
-        const { records } = ground.tree;
+        const { records } = disk.tree;
         records.set(key, change(Buffer.from(records.get(key) ?? "", "latin1")).toString("latin1"));
         return reopen();
       },
@@ -148,7 +147,7 @@ testStorage({
   },
 
   async fillDisk() {
-    const storage = await openJournaled({
+    const storage = await openWalStorage({
       below: createMemoryStorage({ bytesMax: 4_000_000 }),
       medium: { read: async () => undefined, open: async () => undefined, write: async () => undefined, close: async () => undefined },
       salt: [1, 1],
@@ -159,14 +158,14 @@ testStorage({
   },
 });
 
-test("what is kept of the tree is what the tree holds, or nothing", (t) => {
+test("the value cache never returns a stale value", (t) => {
   const key = fc.constantFrom("a", "b", "c", "d", "e", "f");
   const value = fc.option(fc.uint8Array({ maxLength: 90 }), { nil: undefined });
   const step = fc.tuple(fc.constantFrom("read", "change", "packed", "forget"), key, value);
   holds(
     t,
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
-      const recent = new RecentValues(300);
+      const recent = new ValueCache(300);
       const tree = new Map<string, Uint8Array>();
       for (const [what, at, next] of steps) {
         if (what === "change" || what === "packed") {
@@ -184,7 +183,7 @@ test("what is kept of the tree is what the tree holds, or nothing", (t) => {
   );
 });
 
-/** What a life writes: batches by their sizes, and how many are handed over together. */
+/** The writes of one opening: batch sizes, and how many batches are submitted together. */
 const burst = fc.array(
   fc.array(fc.oneof({ weight: 9, arbitrary: fc.nat(300) }, { weight: 1, arbitrary: fc.nat(9_000) }), { maxLength: 6 }),
   {
@@ -194,22 +193,22 @@ const burst = fc.array(
 );
 const life = fc.record({ crashAt: fc.integer({ min: 0, max: 40 }), bursts: fc.array(burst, { maxLength: 30 }) });
 
-test("after any crash there is what was acknowledged, and of the rest a beginning", async (t) => {
+test("after any crash, all acknowledged batches and a prefix of the others are present", async (t) => {
   let longest = 0;
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(life, { minLength: 1, maxLength: 6 }), fc.nat(), async (lives, seed) => {
       const limits = seed % 2 === 0 ? LIMITS : BURSTS;
-      const ground = new Ground(seed);
-      ground.lengthens = 0.8;
+      const disk = new SimulatedDisk(seed);
+      disk.lengthens = 0.8;
       const keys = new Prng(`keys ${seed}`);
       let number = 0;
       let present: Row[] = [];
       for (const { crashAt, bursts } of lives) {
-        const crashed = new Promise<undefined>((resolve) => (ground.onCrash = () => resolve(undefined)));
-        ground.stepsLeft = crashAt;
-        const storage = await Promise.race([ground.open(limits), crashed]);
-        /** The rows after each batch of this life. */
+        const crashed = new Promise<undefined>((resolve) => (disk.onCrash = () => resolve(undefined)));
+        disk.stepsLeft = crashAt;
+        const storage = await Promise.race([disk.open(limits), crashed]);
+        /** The rows after each batch of this opening. */
         const states = [present];
         let acknowledged = 0;
         for (const sizes of storage === undefined ? [] : bursts) {
@@ -225,17 +224,17 @@ test("after any crash there is what was acknowledged, and of the rest a beginnin
           assert.notEqual(seen, undefined, "reads show whole batches, in their order");
           if ((await Promise.race([Promise.all(writes), crashed])) === undefined) break;
         }
-        ground.stepsLeft = Infinity;
-        const after = await ground.open();
+        disk.stepsLeft = Infinity;
+        const after = await disk.open();
         const kept = stateOf(after, states, acknowledged);
         assert.notEqual(kept, undefined, `${acknowledged} of ${states.length - 1} batches were acknowledged; there is ${brief(after)}`);
         present = states[kept!]!;
       }
-      longest = Math.max(longest, ground.longest);
+      longest = Math.max(longest, disk.longest);
     }),
     { numRuns: 400 },
   );
-  t.true(longest > 2 * LIMITS.halfBytes && longest <= 6 * LIMITS.halfBytes, `the journal took ${longest} bytes`);
+  t.true(longest > 2 * LIMITS.segmentBytes && longest <= 6 * LIMITS.segmentBytes, `the journal took ${longest} bytes`);
 });
 
 function applied(rows: readonly Row[], batch: readonly StorageChange[]): Row[] {
@@ -247,7 +246,7 @@ function applied(rows: readonly Row[], batch: readonly StorageChange[]): Row[] {
   return [...map].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** After how many batches the rows are these: the acknowledged ones at least. */
+/** Finds the prefix of batches that gives these rows. It must include all acknowledged batches. */
 function stateOf(storage: Storage, states: readonly (readonly Row[])[], acknowledged: number): number | undefined {
   const rows = JSON.stringify(rowsOf(storage, ...ALL));
   const found = states.findIndex((state, index) => index >= acknowledged && JSON.stringify(state) === rows);
@@ -256,26 +255,26 @@ function stateOf(storage: Storage, states: readonly (readonly Row[])[], acknowle
 
 const brief = (storage: Storage): string => rowsOf(storage, ...ALL).map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`).join(" "); // prettier-ignore
 
-test("a record that is missing among others is damage; the last may have been cut short", async (t) => {
-  const ground = new Ground(1);
+test("a gap in the records is damage, but a torn last record is not", async (t) => {
+  const disk = new SimulatedDisk(1);
   const limits = { ...LIMITS, rowsMax: 1_000 };
-  const storage = await ground.open(limits);
+  const storage = await disk.open(limits);
   for (let i = 1; i <= 3; i++) await storage.write([put("k", String(i))]);
-  const { journal } = ground;
+  const { journal } = disk;
   const without = (record: number): Buffer => {
     const copy = Buffer.from(journal!);
     copy[(record - 1) * 4_096 + 30]! ^= 1;
     return copy;
   };
-  ground.journal = without(2);
-  await t.throwsAsync(ground.open(), { code: "damaged", message: "the journal lacks record 2 and has record 3" });
-  ground.journal = undefined;
-  await t.throwsAsync(ground.open(), { code: "damaged", message: "the journal is missing" });
-  ground.journal = without(3);
-  t.deepEqual(rowsOf(await ground.open(), ...ALL), [["k", "2"]]);
+  disk.journal = without(2);
+  await t.throwsAsync(disk.open(), { code: "damaged", message: "the journal lacks record 2 and has record 3" });
+  disk.journal = undefined;
+  await t.throwsAsync(disk.open(), { code: "damaged", message: "the journal is missing" });
+  disk.journal = without(3);
+  t.deepEqual(rowsOf(await disk.open(), ...ALL), [["k", "2"]]);
 });
 
-test("whatever happens to the journal's bytes: a beginning of what was written, or refused", async (t) => {
+test("a corrupted WAL yields a prefix of the writes or is rejected", async (t) => {
   const damage = fc.record({ at: fc.nat(), bytes: fc.uint8Array({ minLength: 1, maxLength: 600 }) });
   let [refused, shorter] = [0, 0];
   await holdsAsync(
@@ -284,19 +283,19 @@ test("whatever happens to the journal's bytes: a beginning of what was written, 
       fc.array(fc.nat(3_000), { minLength: 1, maxLength: 8 }),
       fc.array(damage, { minLength: 1, maxLength: 3 }),
       async (sizes, damages) => {
-        const ground = new Ground(1);
-        const storage = await ground.open({ ...LIMITS, halfBytes: 131_072, rowsMax: 1_000 });
+        const disk = new SimulatedDisk(1);
+        const storage = await disk.open({ ...LIMITS, segmentBytes: 131_072, rowsMax: 1_000 });
         const states: Row[][] = [[]];
         for (const [i, size] of sizes.entries()) {
           const batch = [put(`k${i % 3}`, `${i}`.padEnd(size)), put("last", String(i))];
           await storage.write(batch);
           states.push(applied(states.at(-1)!, batch));
         }
-        const journal = ground.journal!;
+        const journal = disk.journal!;
         for (const { at, bytes: others } of damages)
           journal.set(others.slice(0, journal.length - (at % journal.length)), at % journal.length);
         try {
-          const kept = stateOf(await ground.open(), states, 0);
+          const kept = stateOf(await disk.open(), states, 0);
           assert.notEqual(kept, undefined);
           if (kept! < sizes.length) shorter++;
         } catch (error) {
@@ -310,31 +309,31 @@ test("whatever happens to the journal's bytes: a beginning of what was written, 
   t.true(refused > 0 && shorter > 0, `${refused} refused, ${shorter} shorter`);
 });
 
-test("one damaged mark is enough to go on, two are not", async (t) => {
+test("recovery survives one damaged checkpoint mark, but not two", async (t) => {
   const [first = "", second = ""] = ["\xffjournal 1", "\xffjournal 2"];
-  const flip = (ground: Ground, key: string): void => {
-    const record = bytes(ground.tree.records.get(key)!);
+  const flip = (disk: SimulatedDisk, key: string): void => {
+    const record = bytes(disk.tree.records.get(key)!);
     record[6]! ^= 1;
-    ground.tree.records.set(key, record.toString("latin1"));
+    disk.tree.records.set(key, record.toString("latin1"));
   };
   for (const key of [first, second]) {
-    const ground = new Ground(1);
-    await (await ground.open()).write([put("k", "1")]);
-    flip(ground, key);
-    t.deepEqual(rowsOf(await ground.open(), ...ALL), [["k", "1"]]);
+    const disk = new SimulatedDisk(1);
+    await (await disk.open()).write([put("k", "1")]);
+    flip(disk, key);
+    t.deepEqual(rowsOf(await disk.open(), ...ALL), [["k", "1"]]);
   }
-  const ground = new Ground(1);
-  await (await ground.open()).write([put("k", "1")]);
-  flip(ground, first);
-  flip(ground, second);
-  await t.throwsAsync(ground.open(), { code: "damaged", message: /cannot be read/ });
+  const disk = new SimulatedDisk(1);
+  await (await disk.open()).write([put("k", "1")]);
+  flip(disk, first);
+  flip(disk, second);
+  await t.throwsAsync(disk.open(), { code: "damaged", message: /cannot be read/ });
 });
 
 const manyRows = (count: number): StorageChange[] => Array.from({ length: count }, (_, i) => put(`k${i}`, "v"));
 
-test("a half grows when it has filled quickly with many rows of which few are removals", (t) => {
+test("a segment grows when it fills quickly with many rows and few removals", (t) => {
   const mayGrow = (rows: readonly StorageChange[], afterMs: number): boolean => {
-    const [half, table] = [new JournalHalf({ ...BURSTS, burst: { ...BURSTS.burst!, withinMs: 100 } }), new Memtable()];
+    const [half, table] = [new WalSegment({ ...BURSTS, burst: { ...BURSTS.burst!, withinMs: 100 } }), new Memtable()];
     half.place(100, 1_000);
     half.place(100, 1_050);
     table.apply(RowPack.of(rows));
@@ -347,51 +346,51 @@ test("a half grows when it has filled quickly with many rows of which few are re
   );
 });
 
-test("a burst that ends by itself: the tree is given its rows when its time is over, and a large batch has not waited for that", async (t) => {
-  const ground = new Ground(1);
-  const storage = await ground.open({ ...BURSTS, burst: { ...BURSTS.burst!, forMs: 1 } });
+test("a burst is checkpointed at its time limit, and a large batch does not wait for that", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const storage = await disk.open({ ...BURSTS, burst: { ...BURSTS.burst!, forMs: 1 } });
   await storage.write(manyRows(30));
-  while (ground.tree.get("k9") === undefined) await new Promise(setImmediate);
+  while (disk.tree.get("k9") === undefined) await new Promise(setImmediate);
   await storage.close();
-  const lasting = await ground.open(BURSTS);
+  const lasting = await disk.open(BURSTS);
   await lasting.write([...manyRows(30), put("small", "v")]);
   await lasting.write([put("large", "v".repeat(2 * LIMITS.recordBytesMax))]);
-  t.deepEqual(rowsOf(ground.tree, "l", "t"), []);
-  t.is((await ground.open()).get("large")?.length, 2 * LIMITS.recordBytesMax);
+  t.deepEqual(rowsOf(disk.tree, "l", "t"), []);
+  t.is((await disk.open()).get("large")?.length, 2 * LIMITS.recordBytesMax);
 });
 
-test("a large batch goes straight to the tree if its keys are in order, and to the journal if they are not", async (t) => {
+test("a large batch bypasses the WAL only if its keys are in order", async (t) => {
   for (const step of [1, 7]) {
-    const ground = new Ground(1);
-    const storage = await ground.open({ ...LIMITS, rowsMax: 1_000 });
+    const disk = new SimulatedDisk(1);
+    const storage = await disk.open({ ...LIMITS, rowsMax: 1_000 });
     await storage.write(RowPack.of(Array.from({ length: 16 }, (_, i) => put(`e${10 + ((step * i) % 16)}`, "v".repeat(500)))));
-    t.is(rowsOf(ground.tree, "e", "f").length, step === 1 ? 16 : 0);
-    t.is(rowsOf(await ground.open(), "e", "f").length, 16);
+    t.is(rowsOf(disk.tree, "e", "f").length, step === 1 ? 16 : 0);
+    t.is(rowsOf(await disk.open(), "e", "f").length, 16);
   }
 });
 
-test("closing hands everything to the tree", async (t) => {
-  const ground = new Ground(1);
-  const storage = await ground.open();
+test("closing checkpoints everything", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const storage = await disk.open();
   await storage.write([put("a", "1"), put("b", "2")]);
-  t.is(ground.tree.get("a"), undefined);
+  t.is(disk.tree.get("a"), undefined);
   await storage.close();
-  t.deepEqual(rowsOf(ground.tree, "a", "c"), [
+  t.deepEqual(rowsOf(disk.tree, "a", "c"), [
     ["a", "1"],
     ["b", "2"],
   ]);
 });
 
-test("a tree that was put back from a copy takes no records of a later opening", async (t) => {
-  const ground = new Ground(1);
-  const first = await ground.open();
+test("a data file restored from a copy ignores WAL records of a later opening", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const first = await disk.open();
   await first.write([put("a", "1")]);
   await first.close();
-  const copy = ground.tree.range("", "\xff\xff", 100).rows;
-  const second = await ground.open();
+  const copy = disk.tree.range("", "\xff\xff", 100).rows;
+  const second = await disk.open();
   await second.write([put("a", "2"), put("b", "2")]);
-  const restored = new Ground(2);
+  const restored = new SimulatedDisk(2);
   await restored.tree.write(copy);
-  restored.journal = ground.journal;
+  restored.journal = disk.journal;
   t.deepEqual(rowsOf(await restored.open(), ...ALL), [["a", "1"]]);
 });

@@ -1,7 +1,7 @@
 /** What a disk may do to a node, as strace carries it out: which calls, on which files of the folder, end how. */
 import { join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
-import { JOURNAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 
 export interface DiskFault {
   readonly what: string;
@@ -25,8 +25,8 @@ interface Site {
 
 /** In this order, so that few cases still come by each kind of call. */
 const SITES: readonly Site[] = [
-  { calls: "pwrite64", file: JOURNAL_FILE, errors: ["EIO", "ENOSPC", "EDQUOT", "EFBIG"] },
-  { calls: "openat", file: JOURNAL_FILE, errors: ["EIO", "EMFILE", "ENOSPC", "EACCES"], isRare: true },
+  { calls: "pwrite64", file: WAL_FILE, errors: ["EIO", "ENOSPC", "EDQUOT", "EFBIG"] },
+  { calls: "openat", file: WAL_FILE, errors: ["EIO", "EMFILE", "ENOSPC", "EACCES"], isRare: true },
   { calls: "fdatasync", file: "data.mdb", errors: ["EIO", "ENOSPC", "EDQUOT"] },
   { calls: "writev,pwritev", file: "data.mdb", errors: ["ENOSPC", "EIO", "EDQUOT", "EFBIG"] },
   { calls: "pwrite64", file: "data.mdb", errors: ["EIO", "ENOSPC"] },
@@ -47,7 +47,7 @@ export function diskFault(seed: number): DiskFault {
   if (site === undefined) {
     return {
       what: `each write to the journal takes ${SLOW_MICROSECONDS / 1000} ms longer`,
-      wrap: (folder, trace) => strace(trace, join(folder, JOURNAL_FILE), "pwrite64", `delay_enter=${SLOW_MICROSECONDS}`),
+      wrap: (folder, trace) => strace(trace, join(folder, WAL_FILE), "pwrite64", `delay_enter=${SLOW_MICROSECONDS}`),
       isFresh: false,
       isSlow: true,
     };

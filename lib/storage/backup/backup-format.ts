@@ -1,18 +1,18 @@
 /**
- * A backup as bytes: a line that says what it is, and then pieces one after the other, of which the last says that it is the last.
+ * The backup file format: a header line, then numbered chunks (pieces), the last of which is marked.
  *
- * Each piece has a head of 16 bytes: a checksum of all that follows, the bytes after the head, its number from 0 on, and its kind. So a file that was
- * cut short, put together from two, or changed in a single bit is told from a whole one. All numbers are little-endian.
+ * Each piece has a 16-byte header: a checksum of the rest, the body length, the piece number from 0, and the kind. This detects truncated,
+ * concatenated and corrupted files. All numbers are little-endian.
  *
- *   about   JSON: whose backup, and begun when
- *   rows    the bytes of the key (2), the bytes of the value and one (4; 0 when the key is gone), the key, the value; a later row takes the place of an
- *           earlier one with the same key
- *   packed  the same, deflated
- *   end     JSON: how many rows there were
- *   failed  JSON: why the node could not go on; such a backup is of no use
+ * - about: JSON with the node's name and the start time.
+ * - rows: key length (2 bytes), value length plus one (4 bytes; 0 removes the key), key, value. A later row replaces an earlier one with
+ *   the same key.
+ * - packed: the same, deflated.
+ * - end: JSON with the number of rows.
+ * - failed: JSON with the reason why the node gave up. Such a backup is unusable.
  *
- * The rows are those of a data folder (core/data/layout.ts). Whoever changes what they say gives that a new number in `format`, and goes on reading the
- * old ones here as in data folders.
+ * The rows are those of a data folder (core/data/layout.ts). A change to their meaning needs a new `format` number, and old formats must
+ * stay readable.
  */
 import { crc32, deflateRaw, inflateRawSync } from "node:zlib";
 import { promisify } from "node:util";
@@ -25,7 +25,7 @@ const FIRST_LINE = Buffer.from("Concord backup 1\n");
 const HEAD_BYTES = 16;
 const ROW_HEAD_BYTES = 2 + 4;
 
-/** One row of the largest kind, and what goes before it. */
+/** Enough for the largest row plus the rows before it. */
 const PIECE_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 
 const KINDS = ["about", "rows", "packed", "end", "failed"] as const;
@@ -34,28 +34,28 @@ type Kind = (typeof KINDS)[number];
 export interface About {
   /** The node's name. */
   readonly node: string;
-  /** When it was begun, as ISO 8601 has it. */
+  /** The start time in ISO 8601. */
   readonly begun: string;
-  /** Of the rows: the same number as in data folders. */
+  /** The row format, numbered as in data folders. */
   readonly format: number;
 }
 
 const deflate = promisify<Buffer, { readonly level: number }, Buffer>(deflateRaw);
 
-/** Small ones are not worth it. */
+/** Smaller pieces are not worth compressing. */
 const DEFLATE_FROM_BYTES = 1_024;
 
-/** Writes one piece after the other. */
+/** Encodes consecutive pieces. */
 export class PieceWriter {
   #number = 0;
   #rows = 0;
 
-  /** The first, with the line before it. */
+  /** The header line and the first piece. */
   about(about: About): Buffer {
     return Buffer.concat([FIRST_LINE, this.#piece("about", Buffer.from(JSON.stringify(about)))]);
   }
 
-  /** Has read the rows when it returns; another thread deflates them. */
+  /** Reads the rows synchronously, and compresses them on a worker thread. */
   async rows(rows: readonly StorageChange[]): Promise<Buffer> {
     const plain = encodeRows(rows);
     this.#rows += rows.length;
@@ -68,7 +68,7 @@ export class PieceWriter {
     return this.#piece("end", Buffer.from(JSON.stringify({ rows: this.#rows })));
   }
 
-  /** In the place of any other. */
+  /** May replace any other piece. */
   failed(why: string): Buffer {
     return this.#piece("failed", Buffer.from(JSON.stringify({ why })));
   }
@@ -84,18 +84,18 @@ export class PieceWriter {
   }
 }
 
-/** One piece, checked. */
+/** A verified piece. */
 export interface Piece {
-  /** As it was read, with its head. The first has the first line before it. */
+  /** The raw bytes, including the header. The first piece also includes the header line. */
   readonly bytes: Buffer;
-  /** In the first one only. */
+  /** Set only in the first piece. */
   readonly about: About | undefined;
   readonly rows: readonly StorageChange[];
 }
 
 /**
- * The pieces of a backup that comes in any parts. Throws ConcordError: `foreign` for something else, `newer-format`, `damaged`, or `storage-failed` with what
- * the node has said in the place of the rest. Who has been given all pieces has a whole backup.
+ * Parses a stream into pieces. If it ends without an error, the backup is complete. Throws ConcordError `foreign`, `newer-format`,
+ * `damaged`, or `storage-failed` with the reason from a `failed` piece.
  */
 export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerator<Piece, void, void> {
   const parts = new Parts(source);
@@ -127,7 +127,7 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
   }
 }
 
-/** What comes in parts of any size, taken by the number of bytes. */
+/** Reads exact byte counts from a stream. */
 class Parts {
   readonly #parts: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
@@ -136,7 +136,7 @@ class Parts {
     this.#parts = source[Symbol.asyncIterator]();
   }
 
-  /** Throws `damaged` when there are not as many. */
+  /** Throws `damaged` if the stream ends first. */
   async take(bytes: number): Promise<Buffer> {
     const taken = [this.#rest];
     let missing = bytes - this.#rest.length;
@@ -220,12 +220,12 @@ function parse<T extends object>(content: Buffer): T {
     const value: unknown = JSON.parse(content.toString());
     if (typeof value === "object" && value !== null) return value as T;
   } catch {
-    // Said below.
+    // Reported below.
   }
   throw damaged("a piece is not what it should be");
 }
 
-/** The name of the file is for whoever reads it to add. */
+/** The caller adds the file name. */
 function damaged(detail: string): ConcordError {
   return new ConcordError("damaged", detail);
 }

@@ -1,8 +1,8 @@
 /**
- * Makes a backup of a storage in use, a piece at a time.
+ * Makes a backup of a running storage, piece by piece.
  *
- * Clients are served between any two pieces, and for longer than it took to read the last: a backup has a third of this thread at the most, unless clients write
- * so much that it would never end with that. Whoever takes the pieces may take them more slowly.
+ * It pauses between pieces and uses at most a third of the main thread, unless clients write so much that it would never finish. A slow
+ * consumer slows it down further.
  */
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { PieceWriter } from "./backup-format.ts";
@@ -11,19 +11,19 @@ import { rest, type CopiedStorage, type RunningCopy } from "./online-copy.ts";
 
 export interface BackupOptions {
   readonly storage: CopiedStorage;
-  /** Of the node. */
+  /** The node's name. */
   readonly name: string;
   readonly nowMs: number;
-  /** Aborted, it ends the backup with its reason. */
+  /** Aborting it ends the backup with the signal's reason. */
   readonly stopping: AbortSignal;
-  /** Called for a row that cannot be read. Resolves when that may have been put right. */
+  /** Called for an unreadable row. Resolves when the row may have been repaired. */
   readonly heal: () => Promise<void>;
 }
 
-/** What is still damaged when it was healed so often stays so. */
+/** The number of repair attempts before the backup fails. */
 const HEALED_MAX = 3;
 
-/** Throws ConcordError, and whatever the storage throws. */
+/** Throws ConcordError, or the storage's error. */
 export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, void, void> {
   const { storage, name, nowMs, stopping, heal } = options;
   const copy = storage.beginCopy();
@@ -43,7 +43,7 @@ export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, 
   }
 }
 
-/** The same for somebody who hears of a failure only by what it brings. */
+/** Like `backupOf`, but reports a failure inside the stream, for a consumer that has no other channel. */
 export async function* toldBackupOf(options: BackupOptions, whyOf: (error: unknown) => string): AsyncGenerator<Buffer, void, void> {
   try {
     yield* backupOf(options);
@@ -56,7 +56,7 @@ interface PackedPart {
   readonly packing: Promise<Buffer>;
   readonly isLast: boolean;
   readonly isHurried: boolean;
-  /** Of this thread. */
+  /** Main thread time. */
   readonly tookMs: number;
 }
 

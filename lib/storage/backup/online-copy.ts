@@ -1,48 +1,46 @@
 /**
- * A copy of a storage that is written all the while: whole, and as it was at one moment.
+ * A consistent copy of a storage that is being written.
  *
- * The rows are read in order, some at a time, and everybody else is served in between. When a row changes that was read already, its key is noted, and
- * it is read once more later; what lies ahead is read as it is by then. The last part is read at once and brings all that was still noted. So
- * whoever writes down the parts in their order, later rows over earlier ones, holds in the end what the storage held when the last part was read: after
- * some batch, and before the next.
+ * Rows are read in key order, in small parts. If a row changes after it was read, its key is noted and read again later. The last part is
+ * read synchronously and includes all remaining noted keys. Applying the parts in order therefore gives the state at the time of the last
+ * part, between two batches.
  *
- * No old state is held on to. A transaction that stays open for as long as a copy takes would keep lmdb from using its pages again, and a store that is
- * written much would grow by as much as is written.
+ * No snapshot is held. A long read transaction would stop LMDB from reusing pages, and the file would grow with every write.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageBatch, StorageChange, StorageKey, StoragePage } from "../../core/ports.ts";
 import { hasDiskRoom, type Bounded } from "../../core/rows/disk-space.ts";
 import { STORAGE_KEY_BYTES_MAX } from "../lmdb/record.ts";
 
-/** About so much is read at once, which takes a few milliseconds. */
+/** The approximate size of a part, which takes a few milliseconds to read. */
 const PART_BYTES = 512 * 1024;
 const PART_ROWS = 1_024;
-/** A part has twice as many rows as were written since the last one, so that it gains on the writers; and is so many times as large at the most. */
+/** To catch up with writers, a part has twice as many rows as were written since the last one, up to this multiple of the usual size. */
 const LARGER_MAX = 16;
-/** Rows are asked for by so many, because nobody knows how large they are. */
+/** Rows are read in small pages, because their sizes are unknown. */
 const PAGE_ROWS_MAX = 128;
 
-/** So many keys are noted before they are read: a key that is written over and over is then read once. */
+/** Noted keys are reread only from this count on, so a frequently written key is read once. */
 const NOTED_ENOUGH = 50_000;
-/** Whoever takes the parts more slowly than the storage is written would never come to an end. */
+/** The copy fails beyond this, because a consumer that is slower than the writers would never finish. */
 const NOTED_MAX = 1_000_000;
 
 /** Greater than any key. */
 const BEYOND: StorageKey = "\xff".repeat(STORAGE_KEY_BYTES_MAX + 1);
 
-/** For each millisecond of reading so many for everybody else: a copy has a third of this thread at the most. */
+/** The pause per millisecond of reading, which limits a copy to a third of the main thread. */
 const REST_SHARE = 2;
 
-/** To be waited for between two parts. */
+/** The pause between two parts. */
 export function rest(tookMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, REST_SHARE * tookMs));
 }
 
 export interface CopyPart {
-  /** To be used before the next await. Without a value: the key is there no more. */
+  /** Valid until the next await. A row without a value is a deletion. */
   readonly rows: readonly StorageChange[];
   readonly isLast: boolean;
-  /** Writers change rows faster than usual parts bring them: whoever rests now falls behind. */
+  /** Writers are outpacing the copy, so the caller should not pause. */
   readonly isHurried: boolean;
 }
 
@@ -53,13 +51,13 @@ interface Written {
 export class RunningCopy {
   readonly #storage: Storage;
   readonly #underWay: ReadonlySet<Written>;
-  /** The first key that was not read yet; undefined when all were. */
+  /** The first unread key; undefined after the first pass. */
   #next: StorageKey | undefined = "";
   readonly #noted = new Set<StorageKey>();
-  /** Rows since the last part: each is one more to read, here or further on. */
+  /** Rows written since the last part. Each adds one row to read. */
   #written = 0;
   #pageRows = 16;
-  /** So many rows under way may be read with the last part. Whoever fills the storage always has more of them on the way, so it becomes more each time. */
+  /** The number of in-flight rows that the last part may include. It grows with each attempt, so that a copy can finish during a bulk load. */
   #underWayMax = PART_ROWS;
 
   constructor(storage: Storage, underWay: ReadonlySet<Written>) {
@@ -67,18 +65,18 @@ export class RunningCopy {
     this.#underWay = underWay;
   }
 
-  /** So many keys are to be read once more; undefined while there are others that were not read at all. */
+  /** The number of keys to reread; undefined during the first pass. */
   get left(): number | undefined {
     return this.#next === undefined ? this.#noted.size : undefined;
   }
 
-  /** The batch can be read from now on, if not for a while already. */
+  /** Call when a batch is readable. */
   note(batch: StorageBatch): void {
     this.#written += batch.length;
     for (const { key } of batch) if (this.#next === undefined || key < this.#next) this.#noted.add(key);
   }
 
-  /** Throws `damaged` for a row that cannot be read, and is there again when the next call finds it sound. Not to be called after the last part. */
+  /** Throws `damaged` for an unreadable row, and retries that row on the next call. Do not call after the last part. */
   next(): CopyPart {
     if (this.#noted.size > NOTED_MAX)
       throw new ConcordError(
@@ -90,7 +88,7 @@ export class RunningCopy {
     return this.#next !== undefined && this.#noted.size < NOTED_ENOUGH ? this.#readOn(this.#next, larger) : this.#readNoted(larger);
   }
 
-  /** What it has come to is noted last: when a row cannot be read, the whole part is read again. */
+  /** The position advances last, so the whole part is read again after an error. */
   #readOn(from: StorageKey, larger: number): CopyPart {
     const rows: StorageChange[] = [];
     let next: StorageKey | undefined = from;
@@ -124,7 +122,7 @@ export class RunningCopy {
     return { rows, isLast, isHurried: larger > 1 };
   }
 
-  /** Batches that are being written may be there already, all of their rows or none. Nothing can come in between now. Returns whether there were few enough. */
+  /** Reads the keys of in-flight batches, each of which is either fully visible or not at all. Returns false if there are too many. */
   #readUnderWay(read: (key: StorageKey) => void): boolean {
     const batches = Array.from(this.#underWay, ({ batch }) => batch);
     if (batches.reduce((sum, { length }) => sum + length, 0) > this.#underWayMax) {
@@ -136,15 +134,15 @@ export class RunningCopy {
   }
 }
 
-/** Twice as many as before at the most. */
+/** At most doubles the page size. */
 function pageRowsAfter(rows: number, bytes: number): number {
   const fitting = Math.floor((PART_BYTES / 4) * (rows / Math.max(1, bytes)));
   return Math.max(1, Math.min(PAGE_ROWS_MAX, 2 * rows, fitting));
 }
 
-/** The same storage, of which copies can be made. */
+/** A storage that supports online copies. */
 export interface CopiedStorage extends Storage, Bounded {
-  /** To be handed to `endCopy` when it is no longer read, whole or not. */
+  /** Pass the result to `endCopy` when done, even after a failure. */
   beginCopy(): RunningCopy;
   endCopy(copy: RunningCopy): void;
 }

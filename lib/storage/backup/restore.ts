@@ -1,11 +1,10 @@
 /**
- * Makes a data folder out of a backup.
+ * Creates a data folder from a backup.
  *
- * The whole file is read and checked before anything is written. Then the rows are written into a folder within the new one, from which they are moved when
- * they are all on the disk: whoever is cut short leaves nothing that a node would take for its data.
+ * The whole file is verified first. The rows are written to a subfolder and moved into place when they are durable, so an interrupted
+ * restore leaves nothing that a node would open.
  *
- * The folder has no identity of its own: its node draws a new one when it starts, as every node does for its writes. So no write is ever named like one that
- * the old node has made since the backup.
+ * The restored node draws a new id and incarnation, so its dots cannot collide with writes that the original made after the backup.
  */
 import { createReadStream } from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
@@ -22,9 +21,9 @@ import { fileError } from "../atomic-file.ts";
 
 export interface RestoreOptions {
   readonly file: string;
-  /** Made when missing. */
+  /** Created if missing. */
   readonly folder: string;
-  /** Aborted, it ends the restoring with its reason. */
+  /** Aborting it ends the restore with the signal's reason. */
   readonly stopping: AbortSignal;
 }
 
@@ -32,25 +31,25 @@ export interface Restored extends About {
   readonly rows: number;
 }
 
-/** Hidden: a folder that has nothing else counts as empty. */
+/** Hidden, so that a folder with nothing else in it counts as empty. */
 const UNFINISHED = ".concord-restore";
 
-/** A batch, which then waits for the disk. */
+/** Rows per LMDB transaction. */
 const BATCH_ROWS = 16_384;
 const BATCH_BYTES = 8 * 1024 * 1024;
 
-/** What the tree takes beside its rows, and what a node needs to begin with. */
+/** Allows for LMDB's overhead, and for the space that a node needs to start. */
 const LARGER_SHARE = 1.3;
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
-/** Rejects with ConcordError, and leaves the folder as it was then. */
+/** Rejects with ConcordError, and then leaves the folder unchanged. */
 export async function restoreBackup({ file, folder, stopping }: RestoreOptions): Promise<Restored> {
   const wasThere = await checkEmpty(folder);
   const { bytes, ...restored } = await checkBackup(file, stopping);
   const unfinished = join(folder, UNFINISHED);
   try {
     await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
-    checkRoom(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
+    checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
     await writeRows(piecesOf(file, stopping), unfinished);
     await moveInto(folder, unfinished);
     return restored;
@@ -60,7 +59,7 @@ export async function restoreBackup({ file, folder, stopping }: RestoreOptions):
   }
 }
 
-/** Reads the whole file. Rejects with ConcordError when it is not a whole and sound backup. */
+/** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
 export async function checkBackup(file: string, stopping: AbortSignal): Promise<Restored & { readonly bytes: number }> {
   let about: About | undefined;
   let [rows, bytes] = [0, 0];
@@ -77,7 +76,7 @@ export async function checkBackup(file: string, stopping: AbortSignal): Promise<
   return { ...about!, rows, bytes };
 }
 
-/** Resolves with whether it is there. */
+/** Resolves with whether the folder exists. */
 async function checkEmpty(folder: string): Promise<boolean> {
   const found = await stat(folder).catch(() => undefined);
   if (found === undefined) return false;
@@ -85,7 +84,7 @@ async function checkEmpty(folder: string): Promise<boolean> {
     throw new ConcordError("invalid", `${folder} is not a folder that can be read: name another one`);
   });
   const inTheWay = names.find((name) => name !== UNFINISHED && name !== "lost+found");
-  // A restore that was killed at its very end: what it has moved already is in the backup.
+  // A restore that was killed near its end may have moved the data file already. That file can be discarded.
   if (inTheWay !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && inTheWay === DATA_FILE))
     throw new ConcordError("invalid", `${folder} holds ${inTheWay}: name a new folder, or an empty one`);
   for (const name of [DATA_FILE, UNFINISHED]) await rm(join(folder, name), { recursive: true, force: true });
@@ -137,7 +136,7 @@ async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<
   }
 }
 
-/** The file that says whose folder this is comes last. */
+/** The marker file is moved last. */
 async function moveInto(folder: string, unfinished: string): Promise<void> {
   await syncFile(join(unfinished, DATA_FILE));
   for (const name of [DATA_FILE, MARKER_FILE]) {
@@ -148,7 +147,7 @@ async function moveInto(folder: string, unfinished: string): Promise<void> {
   await syncFolder(dirname(folder));
 }
 
-function checkRoom(folder: string, neededBytes: number): void {
+function checkSpace(folder: string, neededBytes: number): void {
   const { freeBytes } = diskSpace(folder);
   if (freeBytes >= neededBytes) return;
   const [free, needed] = [freeBytes, neededBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));

@@ -1,12 +1,11 @@
 /**
- * Lets the data file shrink while it is in use. What was deleted leaves free pages in it, which are used again but never given back to the disk.
+ * Online compaction of the data file. LMDB reuses free pages, but never returns them to the file system.
  *
- * All rows are copied into a new file, in a folder of its own beside the old one, while that goes on to be read and written (running-copy.ts). For the last of them
- * writes are held up, some hundredths of a second; clients do not notice, because the journal takes what they write. Then the new file takes the name of
- * the old one. Until that moment the old one has everything, and from then on the new one: a crash leaves one of them, whole. The rename is on the disk
- * before the next write is: else a power loss could bring the old file back without it.
+ * All rows are copied to a new file in a subfolder while the old file stays in use (backup/online-copy.ts). LMDB writes pause for the last
+ * rows, typically tens of milliseconds; the WAL accepts client writes meanwhile. The new file is then renamed over the old one, so a crash
+ * leaves one complete file. The rename is synced before the next write, or a power loss could bring back the old file without that write.
  *
- * The new file is no larger than what it holds. Without room for it on the disk nothing is begun, and it is given up when others fill the disk meanwhile.
+ * Compaction does not start without enough free space, and aborts if the disk fills up.
  */
 import { mkdir, open, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,16 +21,16 @@ import { DATA_FILE } from "./probe.ts";
 import { reserveLeft } from "./reserve.ts";
 import { rest, withCopies, type RunningCopy } from "../backup/online-copy.ts";
 
-/** A file and its lock. */
-export interface Tree extends Storage {
-  /** A write has found it damaged. */
+/** One open LMDB database. */
+export interface LmdbHandle extends Storage {
+  /** A write has detected damage. */
   readonly isDamaged: boolean;
 }
 
 export interface CompactableStorage extends Storage {
-  /** Rejects with ConcordError, and leaves everything as it was then: `disk-full`, `overloaded` while it runs, or what the storage rejects with. */
+  /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
   readonly compact: (stopping: AbortSignal) => Promise<Compaction>;
-  /** Of the data file. Undefined when it is not of the version that is known here. */
+  /** Undefined if the data file has an unknown LMDB version. */
   readonly usage: () => FileUsage | undefined;
 }
 
@@ -41,58 +40,58 @@ export interface Compaction {
 }
 
 export interface CompactableOptions {
-  readonly first: Tree;
-  /** That of `first`. */
+  readonly first: LmdbHandle;
+  /** The folder of `first`. */
   readonly folder: string;
-  readonly openTree: (folder: string) => Promise<Tree>;
-  /** Called when the last tree is closed. */
+  readonly openLmdb: (folder: string) => Promise<LmdbHandle>;
+  /** Called after the database is closed for the last time. */
   readonly release: (isDamaged: boolean) => Promise<void>;
 }
 
-/** Hidden, so that a folder that has nothing else counts as empty. */
+/** Hidden, so that a folder with nothing else in it counts as empty. */
 const NEW_FOLDER = ".concord-compaction";
 
-/** For so many rows writes are held up. */
+/** Writes pause while this many rows are copied. */
 const LAST_ROWS = 4_096;
-/** A batch of the new file: to hand it over takes this thread some milliseconds, in two parts. */
+/** One batch for the new file costs the main thread a few milliseconds. */
 const BATCH_ROWS = 2_048;
 const BATCH_BYTES = 1024 * 1024;
 
-/** Left to the disk at any time, or a quarter of it: the old file has to take writes meanwhile, which need less of the disk where deletions have left room in it. */
+/** Kept free for writes to the old file: at most a quarter of the disk, and less if the old file has free pages. */
 const RESERVE_BYTES = 64 * 1024 * 1024;
-/** By so much the new file may be larger than what is used of the old one, of which many pages may be fuller. */
+/** The new file may be this much larger than the used part of the old one, whose pages may be fuller. */
 const LARGER_SHARE = 1.25;
 
 export async function createCompactable(options: CompactableOptions): Promise<CompactableStorage> {
-  const { first, folder, openTree, release } = options;
+  const { first, folder, openLmdb, release } = options;
   const [file, newFolder] = [join(folder, DATA_FILE), join(folder, NEW_FOLDER)];
-  let [tree, storage] = [first, withCopies(first)];
+  let [lmdb, storage] = [first, withCopies(first)];
   const writes = new Set<Promise<void>>();
-  /** While it is there, writes wait for it. */
+  /** While it is set, writes wait for it. */
   let gate: Promise<void> | undefined;
   let compacting: Promise<Compaction> | undefined;
   let closing: Promise<void> | undefined;
   const closed = new AbortController();
 
-  /** Resolves when the new file is the file, with all that the old one held. Nobody writes meanwhile. */
-  const replace = async (copy: RunningCopy, fresh: Tree): Promise<void> => {
+  /** Copies the last rows and replaces the old file. Writes must be paused. */
+  const replace = async (copy: RunningCopy, fresh: LmdbHandle): Promise<void> => {
     await Promise.allSettled(writes);
     for (let isLast = false; !isLast;) {
       const part = copy.next();
       ({ isLast } = part);
       await fresh.write(part.rows);
     }
-    // lmdb leaves the first pages of a file to the system.
+    // LMDB does not sync the first pages of a new file.
     await syncFile(join(newFolder, DATA_FILE));
     // Windows cannot rename or replace an open file. An idle database closes and opens without waiting for I/O, so everything up to the reopening runs
     // in this one task, and no read can find the storage closed.
     await nextRound();
-    await Promise.all([tree.close(), fresh.close()]);
+    await Promise.all([lmdb.close(), fresh.close()]);
     try {
       renameSync(join(newFolder, DATA_FILE), file);
     } finally {
-      tree = await openTree(folder);
-      storage = withCopies(tree);
+      lmdb = await openLmdb(folder);
+      storage = withCopies(lmdb);
     }
     await syncFolder(folder);
   };
@@ -101,19 +100,19 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     const before = readUsage(file);
     if (before === undefined) throw new ConcordError("storage-failed", `${file} is of a version of lmdb that is not known here`);
     const reserve = Math.max(reserveLeft(folder), Math.min(RESERVE_BYTES, diskBytes(folder) / 4) - before.freeBytes / 2);
-    checkRoom(folder, reserve + LARGER_SHARE * (before.bytes - before.freeBytes));
+    checkSpace(folder, reserve + LARGER_SHARE * (before.bytes - before.freeBytes));
     // Freeing a large file can take a second. This handle moves that work from the rename to a worker thread, except on Windows, where it would block the rename.
     const oldFile = process.platform === "win32" ? undefined : await open(file);
     const copied = storage;
     const copy = copied.beginCopy();
-    let fresh: Tree | undefined;
+    let fresh: LmdbHandle | undefined;
     try {
       await rm(newFolder, { recursive: true, force: true });
       await mkdir(newFolder, { mode: 0o700 });
-      fresh = await openTree(newFolder);
+      fresh = await openLmdb(newFolder);
       while (copy.left === undefined || copy.left > LAST_ROWS) {
         for (const signal of [stopping, closed.signal]) signal.throwIfAborted();
-        checkRoom(folder, reserve);
+        checkSpace(folder, reserve);
         await copySome(copy, fresh);
       }
       let letIn = (): void => undefined;
@@ -136,17 +135,17 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
   const close = async (): Promise<void> => {
     closed.abort(new ConcordError("stopping", "the storage is closed"));
     await compacting?.catch(() => undefined);
-    await tree.close();
-    await release(tree.isDamaged);
+    await lmdb.close();
+    await release(lmdb.isDamaged);
   };
 
-  // What a crash has left.
+  // Remove the remains of an interrupted compaction.
   await rm(newFolder, { recursive: true, force: true });
   return {
-    get: (key) => tree.get(key),
-    range: (from, to, limit) => tree.range(from, to, limit),
-    rangeBack: (from, to, limit) => tree.rangeBack!(from, to, limit),
-    count: (from, to, limit) => tree.count!(from, to, limit),
+    get: (key) => lmdb.get(key),
+    range: (from, to, limit) => lmdb.range(from, to, limit),
+    rangeBack: (from, to, limit) => lmdb.rangeBack!(from, to, limit),
+    count: (from, to, limit) => lmdb.count!(from, to, limit),
     async write(batch) {
       while (gate !== undefined) await gate;
       const written = storage.write(batch);
@@ -164,7 +163,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
   };
 }
 
-/** Reads rows in parts, with rests in between, and writes them together. */
+/** Reads rows in parts, pausing in between, and writes them as one batch. */
 async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
   const rows: StorageChange[] = [];
   let bytes = 0;
@@ -183,7 +182,7 @@ async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
 }
 
 /** Throws `disk-full`. */
-function checkRoom(folder: string, needed: number): void {
+function checkSpace(folder: string, needed: number): void {
   const free = diskSpace(folder).freeBytes;
   if (free >= needed) return;
   const [freeMiB, neededMiB] = [free, needed].map((bytes) => Math.ceil(bytes / 2 ** 20));

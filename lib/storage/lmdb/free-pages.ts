@@ -1,21 +1,21 @@
 /**
- * The pages of an lmdb file that the next transaction may write over: what was deleted leaves them behind, and the file never shrinks.
+ * Reads the free list of an LMDB file: the pages that the next transaction may reuse.
  *
- * lmdb does not tell where they lie, and a value of more than a page needs as many in a row. So its list of them is read here, from the file as the
- * last transaction left it. What that one freed itself is not to be had yet: readers may still look at it.
+ * LMDB does not report where free pages are, and a large value needs consecutive ones. Pages freed by the last transaction are excluded,
+ * because readers may still use them.
  */
 import { closeSync, fstatSync, openSync } from "node:fs";
 import { BIG, BRANCH, HEADER_BYTES, LEAF, NO_PAGE, nodesOf, readAt, readMeta, type Meta, type PageNode } from "./page-check.ts";
 
 export interface FreePages {
   readonly pageBytes: number;
-  /** How many follow one another, for each piece. */
+  /** The length of each run of consecutive free pages. */
   readonly runs: readonly number[];
-  /** All pages of the file. */
+  /** The number of pages in the file. */
   readonly pages: number;
 }
 
-/** Undefined when the file is not of the version that is known here. To be called while no transaction is under way, or from where one is begun. */
+/** Undefined for an unknown LMDB version. Call only while no write transaction is running, or when starting one. */
 export function readFreePages(path: string): FreePages | undefined {
   const file = openSync(path, "r");
   try {
@@ -50,14 +50,14 @@ const DEFAULT_PAGE_BYTES = 4_096;
 
 export interface FileUsage {
   readonly bytes: number;
-  /** What deletions have left in it: whole pages, and places on others. */
+  /** Free pages, plus the unused space in leaf pages. */
   readonly freeBytes: number;
 }
 
-/** So many pages with rows are looked at, in less than a millisecond. */
-const LOOKED_AT = 32;
+/** The number of leaf pages to sample, which takes less than a millisecond. */
+const SAMPLED_PAGES = 32;
 
-/** Undefined when the file is not of the version that is known here. To be called while the last transaction is held on to. */
+/** Undefined for an unknown LMDB version. Call only while a snapshot of the last transaction is held. */
 export function readUsage(path: string): FileUsage | undefined {
   const file = openSync(path, "r");
   try {
@@ -71,13 +71,13 @@ export function readUsage(path: string): FileUsage | undefined {
   }
 }
 
-/** How much of the pages with rows is empty, by a look at some that lie evenly between the first and the last. */
+/** Estimates the unused share of the leaf pages from an evenly spaced sample. */
 function emptyShareOf(file: number, meta: Meta): number {
   if (meta.mainRoot === NO_PAGE) return 0;
   let empty = 0;
-  for (let i = 0; i < LOOKED_AT; i++) {
+  for (let i = 0; i < SAMPLED_PAGES; i++) {
     let page = Number(meta.mainRoot);
-    for (let place = (i + 0.5) / LOOKED_AT; ;) {
+    for (let place = (i + 0.5) / SAMPLED_PAGES; ;) {
       const bytes = readAt(file, page * meta.pageBytes, meta.pageBytes);
       if ((bytes.readUInt16LE(18) & BRANCH) === 0) {
         empty += (bytes.readUInt16LE(22) - bytes.readUInt16LE(20)) / (meta.pageBytes - HEADER_BYTES);
@@ -90,7 +90,7 @@ function emptyShareOf(file: number, meta: Meta): number {
       place = place * ways - at;
     }
   }
-  return empty / LOOKED_AT;
+  return empty / SAMPLED_PAGES;
 }
 
 function* leavesBelow(file: number, meta: Meta, page: number): Generator<PageNode> {
@@ -107,7 +107,7 @@ function listOf(file: number, { pageBytes }: Meta, { data, dataBytes, flags }: P
   return readAt(file, Number(data.readBigUInt64LE(0)) * pageBytes + HEADER_BYTES, dataBytes);
 }
 
-/** A count, then pages: a number, or less than 0 for how many follow from the number after it. 0 is an empty place. */
+/** A count, then entries: a page number, 0 for an unused slot, or a negated run length followed by the run's first page. */
 function addList(list: Buffer, free: Map<number, number>): void {
   const places = Number(list.readBigInt64LE(0));
   for (let i = 1; i <= places; i++) {
@@ -118,7 +118,7 @@ function addList(list: Buffer, free: Map<number, number>): void {
   }
 }
 
-/** What lies side by side, in whichever transactions it was freed. */
+/** Joins adjacent runs, whichever transactions freed them. */
 function joined(free: ReadonlyMap<number, number>): number[] {
   const runs: number[] = [];
   let end = -1;

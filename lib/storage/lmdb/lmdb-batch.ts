@@ -1,12 +1,9 @@
-/**
- * A batch as lmdb takes it: all records in one piece of memory, each behind its checksum (record.ts), and for each row one call that says where its
- * record lies.
- */
+/** Prepares a batch for LMDB: all records with their checksums (record.ts) in one buffer, and one `put` per row that points into it. */
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
 import { checkKey, CHECKSUM_BYTES, recordBytes, sealInto, sealPack } from "./record.ts";
 
-/** A transaction under way. */
+/** An open write transaction. */
 export interface Puts {
   put(key: StorageKey, records: Uint8Array): unknown;
   remove(key: StorageKey): unknown;
@@ -17,39 +14,39 @@ export interface SealedBatch {
   readonly records: Buffer & Piece;
 }
 
-/** What lmdb's `put` looks at when it is given a buffer: only this part of it is the value. */
+/** The part of a buffer that lmdb's `put` uses as the value. */
 interface Piece {
   start?: number;
   end?: number;
 }
 
-/** A key that lies in a pack. One object stands for all of a batch, because `put` looks at it at once. */
+/** A key inside a pack. One object serves a whole batch, because `put` reads it immediately. */
 export interface PackedKey {
   readonly bytes: Buffer;
   at: number;
   length: number;
 }
 
-/** What the records take, of memory that may be larger. */
+/** The size of the records. Their buffer may be larger. */
 export function recordsBytes({ batch, records }: SealedBatch): number {
   return batch instanceof RowPack ? batch.contentBytes + CHECKSUM_BYTES * batch.length : records.length;
 }
 
-/** Of each record that may take pages of its own, its bytes. */
+/** The sizes of the records that may need overflow pages. */
 export function largeRecords({ batch }: SealedBatch): number[] {
   const large: number[] = [];
   for (const { value } of batch) if (value !== undefined && value.length > SHARED_BYTES_MAX) large.push(recordBytes(value));
   return large;
 }
 
-/** Somewhat less than half a page: lmdb wants two rows on each. */
+/** Just under half of the smallest page, because LMDB puts at least two rows on a page. */
 const SHARED_BYTES_MAX = 1_900;
 
 export function prepareBatch(batch: StorageBatch): SealedBatch {
   return { batch, records: batch instanceof RowPack ? sealPack(batch) : sealAll(batch) };
 }
 
-/** Memory of its own, for lmdb counts from the beginning of what a buffer is a part of. */
+/** Uses its own ArrayBuffer, because lmdb measures offsets from the start of the underlying memory. */
 function sealAll(batch: StorageBatch): Buffer {
   let bytes = 0;
   for (const { key, value } of batch) {

@@ -1,24 +1,23 @@
 /**
- * The tree on disk: one lmdb database, one ordered key space, one folder. Small batches come to it by way of the journal (journaled.ts).
+ * The LMDB storage: one database with one ordered key space. Small batches reach it through the WAL (wal/wal-storage.ts).
  *
- * lmdb is a B-tree in a memory map, copied on write, with two meta pages that are replaced in turn: a crash at any moment leaves the last
- * whole transaction, and opening takes the same time whatever the size. Reads are a few memory accesses.
+ * LMDB is a memory-mapped, copy-on-write B-tree. A crash leaves the last complete transaction, and opening takes constant time.
  *
- * - `overlappingSync: false`: its default shows a batch before it is durable, and after a full disk later writes hang for ever.
- * - One transaction at a time, on lmdb's writer thread: this thread never waits for the disk. Batches that arrive meanwhile share the next.
- * - Reads go to a snapshot that moves on when a write's promise is about to resolve, never earlier: what is read is what was acknowledged.
- *   The snapshot holds back no free pages, for the transaction under way may not reuse what the last one left anyway.
- * - The snapshot is also the claim to the folder: it stands, with our process number, in the reader table that lmdb shares between
- *   processes and clears of the dead with file locks. No lock file can go stale. The next snapshot is taken before the last is let
- *   go, and whoever finds anybody else there leaves: two that come at once may both leave, never both stay.
- * - After a failed write every write is refused (the port says so): whether that batch is there is decided by the next open.
+ * - `overlappingSync` is off. With it, a batch is visible before it is durable, and writes hang after a full disk.
+ * - Transactions run one at a time on lmdb's writer thread. Batches that arrive meanwhile share the next one.
+ * - Reads use a snapshot that advances just before a write resolves, so they see only durable data. It pins no extra pages, because a
+ *   transaction cannot reuse the pages that its predecessor freed anyway.
+ * - The snapshot also locks the folder. It appears in LMDB's shared reader table, from which dead processes are cleared, so the lock cannot
+ *   go stale. The next snapshot is taken before the last is released. A process that finds another reader gives up; two that start together
+ *   may both give up, but never both continue.
+ * - After a failed write, all writes are rejected. The next opening decides whether that batch is stored.
  */
 import { join } from "node:path";
 import { open, type RootDatabase } from "lmdb";
 import { charsOfBytes } from "../../core/data/bytes.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
-import { createCompactable, type CompactableStorage, type Tree } from "./compaction.ts";
+import { createCompactable, type CompactableStorage, type LmdbHandle } from "./compaction.ts";
 import { lockedFolder, storageError } from "../failure.ts";
 import { openFolder } from "../folder.ts";
 import { checkFreeSpace } from "./free-space.ts";
@@ -30,19 +29,19 @@ import { checkKey, checkLimit, unsealCopy } from "./record.ts";
 import { probeOrRemake } from "./unfinished.ts";
 
 export interface LmdbStorageOptions {
-  /** Made when missing. A local disk: lmdb's locks and its memory map do not work on network file systems. */
+  /** Created if missing. Must be on a local disk: LMDB's locks and memory map do not work on network file systems. */
   readonly folder: string;
 }
 
-/** To seal so many rows takes two milliseconds, and to hand them to lmdb takes four: in turns of their own. */
+/** For this many rows, checksums take 2 ms and the puts take 4 ms, so they run in separate tasks. */
 const LONG_ROWS = 2_000;
 
-/** The data belongs to the user that runs the node. */
+/** Only the node's user may access the data. */
 const FILE_MODE = 0o600;
 
-/** Keys go straight into lmdb's memory, without a Buffer each: several come with every write. */
+/** Writes keys directly into lmdb's memory, to avoid one Buffer per key. */
 const KEY_ENCODER = {
-  /** Returns where the key ends. lmdb takes a RangeError for "begin a new buffer". */
+  /** Returns the end offset. A RangeError makes lmdb start a new buffer. */
   writeKey(key: StorageKey | PackedKey, target: Uint8Array, start: number): number {
     const end = start + key.length;
     if (end > target.length) throw new RangeError("the key does not fit");
@@ -55,7 +54,7 @@ const KEY_ENCODER = {
   },
 };
 
-/** Rows of a range come as lmdb's own buffer, which the next row overwrites, and how much of it is the record: one copy then does. */
+/** Exposes lmdb's reused buffer and the record's length, so that a range read copies each value only once. */
 const VALUE_ENCODER = {
   lastBytes: 0,
   encode: (record: Uint8Array): Uint8Array => record,
@@ -70,7 +69,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 type Database = RootDatabase<Uint8Array, StorageKey>;
-/** lmdb's own declarations leave out that every read takes options, and that the size of what it read stands here. */
+/** lmdb's type declarations omit the read options and the size of the last value read. */
 interface FastDatabase extends Database {
   readonly lastSize: number;
   getBinaryFast(key: StorageKey, options?: Reading): Buffer | undefined;
@@ -90,28 +89,28 @@ export async function openLmdbStorage({ folder }: LmdbStorageOptions): Promise<C
   const home = await openFolder(folder).catch((error: unknown) => {
     throw storageError(folder, error);
   });
-  let tree: Tree | undefined;
+  let lmdb: LmdbHandle | undefined;
   try {
     await probeOrRemake(home.path, home.fresh);
-    tree = await openTree(home.path);
+    lmdb = await openLmdb(home.path);
     await home.markAsOurs();
     const release = async (isDamaged: boolean): Promise<void> => {
       if (!isDamaged) await forgetStarts(home.path);
       home.release();
     };
-    return await createCompactable({ first: tree, folder: home.path, openTree, release });
+    return await createCompactable({ first: lmdb, folder: home.path, openLmdb, release });
   } catch (error) {
-    await tree?.close();
+    await lmdb?.close();
     home.release();
     throw storageError(home.path, error);
   }
 }
 
-/** Takes a folder that is known to be sound, or new. */
-async function openTree(path: string): Promise<Tree> {
+/** The folder must be new or already probed. */
+async function openLmdb(path: string): Promise<LmdbHandle> {
   const database = openDatabase(path);
   try {
-    return createTree(database, claim(database, path), path);
+    return createLmdb(database, claim(database, path), path);
   } catch (error) {
     await database.close();
     throw error;
@@ -121,7 +120,7 @@ async function openTree(path: string): Promise<Tree> {
 function openDatabase(path: string): FastDatabase {
   const options = {
     path,
-    // Else a folder whose name has a dot in it is taken for a file.
+    // Otherwise lmdb treats a folder whose name contains a dot as a file.
     noSubdir: false,
     encoding: "binary",
     encoder: VALUE_ENCODER,
@@ -130,14 +129,14 @@ function openDatabase(path: string): FastDatabase {
     mapSize: MAP_BYTES,
     permissionsMode: FILE_MODE,
     overlappingSync: false,
-    // A batch goes to the writer thread whole, when it is complete: not by turns of the event loop, not in parts.
+    // Send each batch to the writer thread whole, when it is complete.
     eventTurnBatching: false,
     batchStartThreshold: Number.MAX_SAFE_INTEGER,
   } as const;
   return open<Uint8Array, StorageKey>(options) as FastDatabase;
 }
 
-/** Takes the first snapshot, and with it the folder, unless anybody else is there before or after. */
+/** Takes the first snapshot, which locks the folder. Throws if another reader is present before or after. */
 function claim(database: FastDatabase, path: string): Snapshot {
   const before = readersOf(database);
   if (before.length > 0) throw lockedFolder(path, `process ${before[0]}`);
@@ -148,27 +147,27 @@ function claim(database: FastDatabase, path: string): Snapshot {
   throw lockedFolder(path, `process ${after.find((pid) => pid !== String(process.pid)) ?? process.pid}`);
 }
 
-/** The process numbers in lmdb's reader table, whose first line is a heading. */
+/** The process ids in LMDB's reader table. */
 function readersOf(database: FastDatabase): string[] {
   const rows = database.readerList().split("\n");
   return rows.map((row) => /^\s*(\d+)\s/.exec(row)?.[1]).filter((pid) => pid !== undefined);
 }
 
-function createTree(database: FastDatabase, firstSnapshot: Snapshot, folder: string): Tree {
-  /** What reads are given. */
+function createLmdb(database: FastDatabase, firstSnapshot: Snapshot, folder: string): LmdbHandle {
+  /** The snapshot that reads use. */
   let current: Reading = { transaction: firstSnapshot };
   let waiting: Waiting[] = [];
   let draining: Promise<void> | undefined;
-  let refusal: ConcordError | undefined;
+  let failure: ConcordError | undefined;
   let closing: Promise<void> | undefined;
 
-  /** Commits what waits, one transaction after the other, until nothing does. */
+  /** Commits transactions until no batch is waiting. */
   const drain = async (): Promise<void> => {
     while (waiting.length > 0) {
       const group = waiting;
       waiting = [];
       try {
-        if (refusal === undefined) {
+        if (failure === undefined) {
           const changes = sum(group, ({ batch }) => batch.length);
           const valueBytes = sum(group, recordsBytes);
           checkFreeSpace(join(folder, DATA_FILE), changes, valueBytes, () => group.flatMap(largeRecords));
@@ -179,11 +178,11 @@ function createTree(database: FastDatabase, firstSnapshot: Snapshot, folder: str
           last.done();
         }
       } catch (error) {
-        refusal = storageError(folder, error);
+        failure = storageError(folder, error);
       }
       for (const { resolve, reject } of group) {
-        if (refusal === undefined) resolve();
-        else reject(refusal);
+        if (failure === undefined) resolve();
+        else reject(failure);
       }
     }
     draining = undefined;
@@ -233,25 +232,25 @@ function createTree(database: FastDatabase, firstSnapshot: Snapshot, folder: str
     async write(batch) {
       checkOpen();
       const ready = prepareBatch(batch);
-      if (refusal !== undefined) throw refusal;
+      if (failure !== undefined) throw failure;
       const written = new Promise<void>((resolve, reject) => waiting.push({ ...ready, resolve, reject }));
       draining ??= drain();
       await written;
     },
     close: () => (closing ??= release()),
     get isDamaged() {
-      return refusal?.code === "damaged";
+      return failure?.code === "damaged";
     },
   };
 }
 
-/** The next read overwrites lmdb's buffer, which is longer than the record in it. One copy, from a pool: most values are small. */
+/** Copies the value, because the next read overwrites lmdb's buffer. */
 function getRecord(database: FastDatabase, reading: Reading, key: StorageKey): Uint8Array | undefined {
   const buffer = database.getBinaryFast(key, reading);
   return buffer === undefined ? undefined : unsealCopy(key, buffer, database.lastSize);
 }
 
-/** The cursor is opened and closed within this call: one held longer would keep every page alive that is freed meanwhile. */
+/** The cursor is closed before returning. An open cursor would pin every page that is freed meanwhile. */
 function getPage(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
   const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
   if (from >= to) return { rows, more: false };
@@ -262,11 +261,11 @@ function getPage(database: FastDatabase, transaction: Snapshot, from: StorageKey
   return { rows, more: false };
 }
 
-/** From the last key before `to` on. */
+/** Reads backwards from the last key before `to`. */
 function getPageBack(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
   const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
   if (from >= to) return { rows, more: false };
-  // lmdb begins with `start` itself when it is there.
+  // lmdb includes `start` itself.
   for (const { key, value } of database.getRange({
     start: to,
     end: from,
@@ -282,7 +281,7 @@ function getPageBack(database: FastDatabase, transaction: Snapshot, from: Storag
   return { rows, more: false };
 }
 
-/** lmdb passes over the keys by itself: nothing of them is copied. */
+/** lmdb skips the keys natively, without copying them. */
 function countRows(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StorageCount {
   if (from >= to) return { count: 0, next: undefined };
   const [next] = database.getKeys({ start: from, end: to, offset: limit, limit: 1, transaction });
@@ -294,7 +293,7 @@ function sum<T>(list: readonly T[], of: (item: T) => number): number {
   return list.reduce((total, item) => total + of(item), 0);
 }
 
-/** Resolves when all of the group is on the disk: without overlappingSync, lmdb's promise waits for that. */
+/** Resolves when the group is durable. */
 async function commit(database: FastDatabase, group: readonly Waiting[]): Promise<void> {
   if (group.every(({ batch }) => batch.length === 0)) return;
   try {
@@ -306,7 +305,7 @@ async function commit(database: FastDatabase, group: readonly Waiting[]): Promis
   }
 }
 
-/** lmdb puts the reason into a second promise beside the rejected one. Nobody listening to it would end the process. */
+/** lmdb reports the cause in a second promise. If that is not handled, the process exits. */
 async function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<never> };
   if (commitError === undefined) return error;

@@ -1,14 +1,12 @@
 /**
- * Reads the pages of an lmdb file without lmdb, and looks whether they are a tree.
+ * Validates the B-tree structure of an LMDB file without using LMDB.
  *
- * lmdb trusts its file. A flipped bit in a value is harmless, for the record's checksum finds it. One in the size of a record is not: the
- * record still looks like a damaged one, but to remove it lmdb moves its neighbours by that size, over the end of the page and
- * into the memory of the process. A bit in the list of free pages makes lmdb write over pages that are in use. Neither shows when the
- * file is read from end to end. So the structure is checked before lmdb opens the file: every page is where it says that it is, its
- * records fill it without gap or overlap, keys are in order and within the bounds that the page above states, nothing is reached
- * twice, and no page that is in use is free as well.
+ * Record checksums catch a flipped bit in a value, but not in the structure. A wrong record size makes LMDB write past the end of a page
+ * when it deletes that record, and a wrong free list makes it overwrite live pages. A full read detects neither. This module checks that
+ * each page has the right number, that records fill it without gaps or overlaps, that keys are sorted and within the parent's bounds, that
+ * no page is reached twice, and that no live page is also free.
  *
- * The format is that of lmdb-js 3 (data version 2). A file of another version is not judged.
+ * It knows the format of lmdb-js 3 (data version 2), and skips other versions.
  */
 import { readSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -16,7 +14,7 @@ import { nextRound } from "../next-round.ts";
 
 export const HEADER_BYTES = 24;
 const NODE_BYTES = 8;
-/** In a record that lies on pages of its own: where, since when, and how many. */
+/** An overflow reference: first page, transaction id, page count. */
 const OVERFLOW_BYTES = 24;
 const META_MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
@@ -26,10 +24,10 @@ export const BIG = 1;
 export const NO_PAGE = 0xffff_ffff_ffff_ffffn;
 /** Deeper than any tree of 2^48 pages. */
 const DEPTH_MAX = 32;
-/** Pages between two looks at the clock. */
-const PAGES_PER_LOOK = 256;
+/** Pages between two clock readings. */
+const PAGES_PER_CHECK = 256;
 
-/** Says what is wrong with the file's structure; undefined when nothing is, or when the time is over. */
+/** Describes a structural problem. Undefined if there is none, or if time runs out. */
 export async function checkPages(path: string, withinMs: number): Promise<string | undefined> {
   const file = await open(path, "r");
   try {
@@ -51,9 +49,9 @@ export interface Meta {
   readonly freeRoot: bigint;
   readonly mainRoot: bigint;
   readonly mainEntries: bigint;
-  /** Those that hold something: the rows, and the list of free pages. */
+  /** Pages in use, for rows and for the free list. */
   readonly usedPages: number;
-  /** Of them those with rows that are no pages of their own. */
+  /** Leaf pages of the main tree. */
   readonly leafPages: number;
 }
 
@@ -61,7 +59,7 @@ class BrokenPage extends Error {}
 
 class TimeIsOver extends Error {}
 
-/** What lmdb takes: the later of the two. */
+/** The newer of the two meta pages, which is the one that LMDB uses. */
 export function readMeta(file: number): Meta | undefined {
   const head = readAt(file, 0, 52);
   const pageBytes = head.readUInt32LE(48);
@@ -88,19 +86,19 @@ export function readMeta(file: number): Meta | undefined {
   return latest;
 }
 
-/** Of both trees the pages on the way, those with rows, and those of large rows; and two like this one. */
+/** The branch, leaf and overflow pages of both trees, plus the two meta pages. */
 function usedPagesIn(meta: Buffer): number {
   return [56, 64, 72, 104, 112, 120].reduce((sum, at) => sum + Number(meta.readBigUInt64LE(at)), 2);
 }
 
-/** At once: a page lies in the system's cache more often than not, and a million promises take longer than the pages. */
+/** Synchronous: pages are usually cached, and a promise per page would cost more than the read. */
 export function readAt(file: number, at: number, length: number): Buffer {
   const bytes = Buffer.allocUnsafe(length);
   if (readSync(file, bytes, 0, length, at) < length) throw new BrokenPage("the file ends within a page");
   return bytes;
 }
 
-/** A record of a leaf, or the way from a branch to a page below. */
+/** A record in a leaf, or a child pointer in a branch. */
 export interface PageNode {
   readonly key: Buffer;
   readonly data: Buffer;
@@ -153,12 +151,12 @@ class Check {
     compare: (a: Buffer, b: Buffer) => number,
     leaf: (node: PageNode) => void,
   ): Promise<void> {
-    if (depth > DEPTH_MAX) throw new BrokenPage("the tree has no end");
+    if (depth > DEPTH_MAX) throw new BrokenPage("the B-tree is too deep");
     const bytes = await this.#read(page);
     const kind = bytes.readUInt16LE(18) & KINDS;
     if (kind !== BRANCH && kind !== LEAF) throw new BrokenPage(`page ${page} is of no kind that belongs there`);
     const nodes = nodesOf(page, bytes, kind === BRANCH);
-    // The first key of a branch is not used, and may be anything.
+    // The first key of a branch is unused and may hold anything.
     const keys = nodes.slice(kind === BRANCH ? 1 : 0).map(({ key }) => key);
     keys.forEach((key, i) => {
       const isInOrder = i === 0 ? bounds.from === undefined || compare(key, bounds.from) >= 0 : compare(keys[i - 1]!, key) < 0;
@@ -175,13 +173,13 @@ class Check {
     }
   }
 
-  /** A record on pages of its own. What lies on them is for its checksum to judge. */
+  /** A record on overflow pages. Its checksum covers the contents. */
   async #overflow({ data, dataBytes }: PageNode): Promise<Buffer> {
     const first = this.#number(data.readBigUInt64LE(0));
     const count = this.#number(data.readBigUInt64LE(16));
     const { pageBytes, lastPage } = this.#meta;
     const needed = Math.floor((HEADER_BYTES - 1 + dataBytes) / pageBytes) + 1;
-    // A value that took the place of a larger one keeps its pages.
+    // A value that replaced a larger one keeps all of its pages.
     if (count < needed || first + count - 1 > lastPage) throw new BrokenPage(`a record on page ${first} has ${count} pages of ${needed}`);
     const head = await this.#read(first);
     if ((head.readUInt16LE(18) & KINDS) !== OVERFLOW || head.readUInt32LE(20) !== count) {
@@ -191,7 +189,7 @@ class Check {
     return readAt(this.#file, first * pageBytes + HEADER_BYTES, dataBytes);
   }
 
-  /** A count, then pages: a number, or less than 0 for how many follow from the number after it. 0 is an empty place. */
+  /** A count, then entries: a page number, 0 for an unused slot, or a negated run length followed by the run's first page. */
   #checkFree(list: Buffer): void {
     const places = list.length >= 8 ? Number(list.readBigInt64LE(0)) : -1;
     if (places < 0 || 8 * (places + 1) > list.length) throw new BrokenPage("the list of free pages is not as long as it says");
@@ -208,7 +206,7 @@ class Check {
   }
 
   async #read(page: number): Promise<Buffer> {
-    if (++this.#pages % PAGES_PER_LOOK === 0) {
+    if (++this.#pages % PAGES_PER_CHECK === 0) {
       if (performance.now() > this.#endMs) throw new TimeIsOver();
       await nextRound();
     }
@@ -266,7 +264,7 @@ function compareBytes(a: Buffer, b: Buffer): number {
   return Buffer.compare(a, b);
 }
 
-/** Keys of the list of free pages are numbers, in the order of this machine. */
+/** Keys of the free list are integers in native byte order. */
 function compareNumbers(a: Buffer, b: Buffer): number {
   if (a.length !== 8 || b.length !== 8) throw new BrokenPage("the list of free pages has a key that is no number");
   const [one, other] = [a.readBigUInt64LE(0), b.readBigUInt64LE(0)];

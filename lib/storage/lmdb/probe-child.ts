@@ -1,21 +1,24 @@
-/** The child process that reads a data file before this one opens it (probe.ts): what it runs, and how it is started. */
+/** The child process that test-reads a data file (probe.ts): its script, and how it is started. */
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { CORRUPTED, storageError } from "../failure.ts";
 
-/** More than the child ever says. */
+/** Far more than the child prints. */
 const OUTPUT_BYTES_MAX = 65_536;
 
 /**
- * Address space, not memory and not disk: what can be mapped without mapping anew. lmdb doubles it when the file outgrows it, which is
- * safe but leaves the old map in place, so most stores should never come there. 64-bit systems have at least 256 GiB of addresses.
+ * Address space, not memory or disk. lmdb doubles the map when the file outgrows it, but keeps the old map, so most stores should never
+ * reach this size.
  */
 export const MAP_BYTES = 16 * 1024 * 1024 * 1024;
 
-/** In both of lmdb's meta pages. With one of them gone lmdb would take the other, and silently lose the last batch. */
+/** Must be in both meta pages. If one were lost, LMDB would use the other and silently drop the last batch. */
 const META_MAGIC = "dec0efbe";
 
-/** Runs as `node -e`, so that it is the same from source and from the built package. Its arguments: lmdb, the folder, milliseconds to read. */
+/**
+ * Runs with `node -e`, so it works both from source and from the built package. Arguments: the lmdb module, the folder, and the time limit
+ * in milliseconds.
+ */
 export const CHILD = `
 const { openSync, fstatSync, readSync } = require("node:fs");
 const [, lmdb, folder, readMs] = process.argv;
@@ -57,10 +60,10 @@ export interface Ending {
   readonly complaints: string;
 }
 
-/** Returns how the child ended, and what it said. */
+/** Returns the child's exit status and output. */
 export function readInChild(folder: string, readMs: number, giveUpMs: number): Promise<Ending> {
   const lmdb = createRequire(import.meta.url).resolve("lmdb");
-  // Without NODE_OPTIONS: loaders and debuggers of this process are none of the child's business.
+  // The child must not inherit loaders or debuggers.
   const { NODE_OPTIONS: _, ...env } = process.env;
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, ["-e", CHILD, lmdb, folder, String(readMs)], {

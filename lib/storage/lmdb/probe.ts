@@ -1,17 +1,15 @@
 /**
- * Looks at a data file in a child process before this one opens it.
+ * Test-reads a data file in a child process before this process opens it.
  *
- * lmdb reads its file through a memory map and trusts what it finds there: a file that was cut short, or whose pages are zeros or
- * noise, often gives no error but kills the process that reads it (SIGBUS, SIGSEGV). A node that dies so at every start says nothing
- * to its operator. So a child goes first: it opens the file, reads the tree's both ends and then as much as it can in a fifth of a
- * second, and reads everything when the file is shorter than it says of itself, which is rarely harmless. If it dies, that is the
- * finding.
+ * LMDB trusts its memory-mapped file. A truncated or corrupt file often kills the reader with SIGBUS or SIGSEGV, which tells the operator
+ * nothing. So a child reads both ends of the database and then as much as it can in 200 ms. It reads everything if the file is shorter than
+ * its header says. If the child crashes, the file is damaged.
  *
- * Then its pages are read once more without lmdb (page-check.ts), because a structure that is broken need not kill its reader: it
- * may wait for the next write. A file that is damaged further in passes. A bit flipped there is found by the record's checksum; a page lost there may still
- * kill the node, whose supervisor starts it again. Reading every page at every start would cost more than that is worth; but starts
- * are counted in a small file, which an orderly end removes, and the third in a row without one reads everything. So a file that
- * kills its reader ends in a refusal that says why, and not in a loop.
+ * The page structure is then validated separately (page-check.ts), because some damage crashes only a later write.
+ *
+ * Damage beyond the time limit is not found here. Checksums catch flipped bits, but a lost page may still crash the node. Starts are
+ * therefore counted in a file that a clean shutdown removes, and the third unclean start in a row checks everything. A crash loop thus ends
+ * in a clear error.
  */
 import { readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,11 +20,11 @@ import { readInChild, type Ending } from "./probe-child.ts";
 
 export const DATA_FILE = "data.mdb";
 
-/** For the child and for the pages, each: some 50,000 records on one slow core; a node with a million still opens in a second. */
+/** The time limit for the child, and again for the page check. About 50,000 records on a slow core. */
 const READ_MS = 200;
-/** Reading everything, at 50 MB/s from a slow disk, is 30 GB. Longer, and somebody should look. */
+/** Enough to read 30 GB at 50 MB/s. */
 const GIVE_UP_MS = 600_000;
-/** Starts without an orderly end after which everything is read: somebody who kills a node twice waits once. */
+/** After this many starts without a clean shutdown, the whole file is checked. */
 const STARTS_MAX = 2;
 const STARTS_FILE = ".concord-starts";
 
@@ -36,7 +34,7 @@ interface Finding {
   readonly code?: number | string;
 }
 
-/** Returns when the data file can be opened, or may be made. Throws ConcordError `damaged`, `locked` or `storage-failed`. */
+/** Returns if the data file can be opened or created. Throws ConcordError `damaged`, `locked` or `storage-failed`. */
 export async function probe(folder: string, fresh: boolean): Promise<void> {
   const begun = await countStart(folder);
   if (!(await hasData(folder))) {
@@ -53,7 +51,7 @@ export async function probe(folder: string, fresh: boolean): Promise<void> {
   if (problem !== undefined) throw damagedStore(folder, problem);
 }
 
-/** An empty file is what lmdb leaves behind when it is killed while it makes one. */
+/** LMDB leaves an empty file if it is killed while creating one. */
 async function hasData(folder: string): Promise<boolean> {
   try {
     const { size } = await stat(join(folder, DATA_FILE));
@@ -64,12 +62,12 @@ async function hasData(folder: string): Promise<boolean> {
   }
 }
 
-/** The folder was closed as it should be. */
+/** Records a clean shutdown. */
 export async function forgetStarts(folder: string): Promise<void> {
   await rm(join(folder, STARTS_FILE), { force: true }).catch(() => undefined);
 }
 
-/** Returns how many starts came before this one since the folder was last closed. A file that cannot be written counts nothing. */
+/** Returns the number of earlier starts since the last clean shutdown. Write errors are ignored. */
 async function countStart(folder: string): Promise<number> {
   const path = join(folder, STARTS_FILE);
   const text = await readFile(path, "utf8").catch(() => "0");
@@ -85,7 +83,7 @@ function findingOf(folder: string, { exitCode, signal, output, complaints }: End
     const message = `the check of the data in ${folder} was stopped by ${signal}: see whether memory ran out, then start this node again`;
     throw new ConcordError("storage-failed", message);
   }
-  // Windows has no signals: a crash there is an exit code from 0xC0000000 upwards.
+  // Windows has no signals; a crash gives an exit code of 0xC0000000 or more.
   if (signal !== null || (exitCode ?? 0) >= 0xc000_0000) {
     throw damagedStore(folder, `reading it crashed with ${signal ?? exitCode}${complaint ? `: ${complaint}` : ""}`);
   }

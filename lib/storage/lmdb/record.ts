@@ -1,13 +1,11 @@
 /**
- * A stored record: four bytes of checksum, then the value.
+ * A stored record: a four-byte checksum, then the value.
  *
- * The checksum covers the key and the value, so that three kinds of damage become one clear error instead of a wrong answer: a
- * flipped bit, a torn value, and a whole record that turns up under another key (a stray page write does that). lmdb has no
- * checksums of its own: after random bytes of a file were flipped, dozens of values came back wrong and nothing said so. And a
- * wrong value would not stay on this node: repair would carry it to the others.
+ * LMDB has no checksums, and repair would spread a corrupt value to other nodes. The checksum covers the key too, so it detects a flipped
+ * bit, a torn value, and a record that a stray page write has moved to another key.
  *
- * CRC-32, because it finds every burst of up to 32 bits and is in Node. Against malice it is nothing; who can write to the
- * data folder needs no forgery. The key is summed in JavaScript, and so is a short value: a native call costs as much as some 80 bytes.
+ * CRC-32 detects every burst error of up to 32 bits and is built into Node.js. It does not protect against tampering. Keys and short values
+ * are summed in JavaScript, because a native call costs as much as about 80 bytes.
  */
 import { crc32 } from "node:zlib";
 import { DamagedRecordError, printableKey } from "../../core/rows/damaged.ts";
@@ -17,32 +15,32 @@ import { uint32At } from "../../core/data/bytes.ts";
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
 
-/** The port's limit, and lmdb's on 4 KB pages, less what later formats may want of it. */
+/** LMDB's key limit with 4 kB pages, minus a margin for later formats. */
 export const STORAGE_KEY_BYTES_MAX = 1_900;
 
 export const CHECKSUM_BYTES = 4;
 
-/** Twice what one key's siblings may hold, and below the 16 MiB from which lmdb hands out its own memory instead of a copy. */
+/** Twice the limit for one entry, and below the 16 MiB at which lmdb returns its own memory instead of a copy. */
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1 - CHECKSUM_BYTES;
 
 const NATIVE_FROM_BYTES = 80;
 const TABLE = createTable();
 const ONE_BYTE_CHARS = /^[\x00-\xff]*$/;
 
-/** The record to store: a copy, so that the caller may use its buffer again. */
+/** Returns a new record, so the caller may reuse its buffer. */
 export function seal(key: StorageKey, value: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(recordBytes(value));
   sealInto(record, 0, key, value);
   return record;
 }
 
-/** Bytes of the record that holds a value. */
+/** The size of the record for this value. */
 export function recordBytes(value: Uint8Array): number {
   if (value.length > VALUE_BYTES_MAX) refuse(`a stored value has ${value.length} bytes, at most ${VALUE_BYTES_MAX}`);
   return CHECKSUM_BYTES + value.length;
 }
 
-/** Puts the record at `start`, where there is room for it, and returns where it ends. */
+/** Writes the record at `start` and returns its end offset. The buffer must be large enough. */
 export function sealInto(bytes: Buffer, start: number, key: StorageKey, value: Uint8Array): number {
   const at = start + CHECKSUM_BYTES;
   if (value.length >= NATIVE_FROM_BYTES) bytes.set(value, at);
@@ -51,10 +49,7 @@ export function sealInto(bytes: Buffer, start: number, key: StorageKey, value: U
   return at + value.length;
 }
 
-/**
- * The records of all rows of a pack, each value at the place that it has there. Its checksum stands before it, over the end of the key: so the keys are to be
- * taken from the pack.
- */
+/** Makes records of all rows of a pack, keeping each value at its offset. Each checksum overwrites the end of its key, so read the keys from the pack. */
 export function sealPack(pack: RowPack): Buffer {
   checkRows(pack);
   const records = Buffer.allocUnsafeSlow(pack.end);
@@ -66,7 +61,7 @@ export function sealPack(pack: RowPack): Buffer {
   return records;
 }
 
-/** Four bytes at a time, which is quicker than a native call up to some hundreds of them. */
+/** Processes four bytes per step, which beats a native call up to a few hundred bytes. */
 function checksumIn(memory: Memory, from: number, end: number): number {
   if (end - from >= 4 * NATIVE_FROM_BYTES) return crc32(memory.view(from, end - from)) | 0;
   const { words } = memory;
@@ -81,7 +76,7 @@ function checksumIn(memory: Memory, from: number, end: number): number {
   return ~sum;
 }
 
-/** The value inside a record: a view, not a copy. Throws DamagedRecordError. */
+/** Returns a view of the value. Throws DamagedRecordError. */
 export function unseal(key: StorageKey, record: Uint8Array): Uint8Array {
   if (record.length < CHECKSUM_BYTES) throw new DamagedRecordError(key);
   const value = record.subarray(CHECKSUM_BYTES);
@@ -89,7 +84,7 @@ export function unseal(key: StorageKey, record: Uint8Array): Uint8Array {
   return value;
 }
 
-/** The value inside a record that lies at the start of a buffer which is about to be used again: a copy. Throws DamagedRecordError. */
+/** Returns a copy of the value of the record at the start of `buffer`. Throws DamagedRecordError. */
 export function unsealCopy(key: StorageKey, buffer: Buffer, size: number): Uint8Array {
   if (size < CHECKSUM_BYTES) throw new DamagedRecordError(key);
   const value = Buffer.allocUnsafe(size - CHECKSUM_BYTES);
@@ -103,7 +98,7 @@ export function checkKey(key: StorageKey): void {
   refuse(`a storage key has ${key.length} bytes, not 1 to ${STORAGE_KEY_BYTES_MAX}`);
 }
 
-/** What `seal` checks, for an engine that does not seal. */
+/** The checks of `seal`, for a storage that does not use checksums. */
 export function checkRows(batch: StorageBatch): void {
   if (!(batch instanceof RowPack)) {
     for (const { key, value } of batch) checkRow(key, value);
@@ -122,7 +117,7 @@ function checkRow(key: StorageKey, value: Uint8Array | undefined): void {
   if (value !== undefined && value.length > VALUE_BYTES_MAX) refuse(`a stored value has ${value.length} bytes, at most ${VALUE_BYTES_MAX}`);
 }
 
-/** Short keys are gone through here, because to call the expression costs as much as some sixty characters. */
+/** Short keys use a loop, because calling the regular expression costs as much as about 60 characters. */
 function isBytes(key: StorageKey): boolean {
   if (key.length > 64) return ONE_BYTE_CHARS.test(key);
   let seen = 0;
@@ -159,12 +154,12 @@ function checksum(key: StorageKey, value: Uint8Array): number {
   return ~sum;
 }
 
-/** As `assert`, for checks made once a record: the message is composed only when it is needed. */
+/** Like `assert`, but the caller builds the message only on failure. */
 function refuse(message: string): never {
   assert(false, message);
 }
 
-/** The remainders of all bytes under CRC-32's polynomial, reflected, as zlib and Ethernet use it; then those of each with one, two and three zeros behind it. */
+/** Slicing-by-4 tables for the reflected CRC-32 polynomial, as used by zlib. */
 function createTable(): Int32Array {
   const table = new Int32Array(4 * 256);
   for (let byte = 0; byte < 256; byte++) {

@@ -1,9 +1,9 @@
 /** How much disk space is set aside so that a node with a full disk can still start and delete: for the WAL, and for the pages that deletions copy. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
-import { JOURNAL_FILE } from "../wal/wal-file.ts";
+import { WAL_FILE } from "../wal/wal-file.ts";
 import { blockAfter } from "../wal/wal-record.ts";
-import { JOURNAL_LIMITS, SHORT_JOURNAL_BYTES } from "../wal/wal-segment.ts";
+import { WAL_LIMITS, SHORT_WAL_BYTES } from "../wal/wal-segment.ts";
 import { pageBytesOf } from "./free-pages.ts";
 import { diskBytes } from "./free-space.ts";
 import { DATA_FILE } from "./probe.ts";
@@ -11,16 +11,16 @@ import { DATA_FILE } from "./probe.ts";
 const DELETION_PAGES = 256;
 
 /** Two records of the largest size. */
-const SMALLEST_HALF_BYTES = 2 * JOURNAL_LIMITS.recordBytesMax;
+const SMALLEST_SEGMENT_BYTES = 2 * WAL_LIMITS.recordBytesMax;
 
 /** On a small disk, the two WAL segments together take a sixteenth of it. */
-export function journalHalfBytes(folder: string): number {
-  return Math.max(SMALLEST_HALF_BYTES, Math.min(JOURNAL_LIMITS.halfBytes, blockAfter(diskBytes(folder) / 32)));
+export function walSegmentBytes(folder: string): number {
+  return Math.max(SMALLEST_SEGMENT_BYTES, Math.min(WAL_LIMITS.segmentBytes, blockAfter(diskBytes(folder) / 32)));
 }
 
 /** The free space that new values must leave. */
 export function reservedBytes(folder: string): number {
-  return deletionBytes(folder) + 2 * journalHalfBytes(folder);
+  return deletionBytes(folder) + 2 * walSegmentBytes(folder);
 }
 
 /** The part of `reservedBytes` that the WAL has not allocated yet. */
@@ -30,7 +30,7 @@ export function reserveLeft(folder: string): number {
 
 /** The target size of the ballast (ballast.ts): enough to checkpoint the WAL and then delete, with no other free space. */
 export function ballastBytes(folder: string): number {
-  return 2 * deletionBytes(folder) + Math.min(walBytes(folder), SHORT_JOURNAL_BYTES);
+  return 2 * deletionBytes(folder) + Math.min(walBytes(folder), SHORT_WAL_BYTES);
 }
 
 function deletionBytes(folder: string): number {
@@ -38,5 +38,5 @@ function deletionBytes(folder: string): number {
 }
 
 function walBytes(folder: string): number {
-  return statSync(join(folder, JOURNAL_FILE), { throwIfNoEntry: false })?.size ?? 0;
+  return statSync(join(folder, WAL_FILE), { throwIfNoEntry: false })?.size ?? 0;
 }

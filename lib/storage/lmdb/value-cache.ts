@@ -1,35 +1,34 @@
 /**
- * Values that were read or written lately, kept in memory before the tree: to find a value there and to check its record takes longer than all the rest of
- * answering a read, and every write begins with a read.
+ * A cache of recently used LMDB values. A lookup with its checksum costs more than the rest of a read, and every write starts with a read.
  *
- * They are the tree's: what the journal alone holds lies above them, and they change when the tree does.
+ * It mirrors LMDB only; the memtables take precedence over it.
  *
- * The memory is bounded. There are two halves: when the younger is full, the older is forgotten as a whole, and what was asked for meanwhile has moved to the
- * younger.
+ * Two generations bound its memory. When the young one is full, the old one is dropped. A hit in the old generation copies the value to the
+ * young one.
  */
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
 
-/** Of each half; a row counts with what the table takes to find it. */
-const HALF_BYTES = 32 * 1024 * 1024;
+/** The size of one generation, including hash table slots. */
+const GENERATION_BYTES = 32 * 1024 * 1024;
 const SLOT_BYTES = 32;
 
 /** A larger value costs more to copy than it saves. */
 const VALUE_BYTES_MAX = 16 * 1024;
 
-export class RecentValues {
-  readonly #halfBytes: number;
+export class ValueCache {
+  readonly #generationBytes: number;
   #young = new RowTable();
   #old = new RowTable();
-  /** By the first character of a key: whether any like it was ever kept. Most rows that are written are of kinds that nobody looks up. */
+  /** For each first byte, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
   readonly #isAskedFor = new Uint8Array(256);
 
-  constructor(halfBytes = HALF_BYTES) {
-    this.#halfBytes = halfBytes;
+  constructor(generationBytes = GENERATION_BYTES) {
+    this.#generationBytes = generationBytes;
   }
 
-  /** Null when the key is known to be missing, undefined when nothing is known of it. */
+  /** Null if the key is known to be missing, undefined on a cache miss. */
   get(key: StorageKey): Uint8Array | null | undefined {
     const young = this.#young.get(key);
     if (young !== undefined) return young;
@@ -38,15 +37,15 @@ export class RecentValues {
     return old;
   }
 
-  /** What the storage holds: it has been read just now. */
+  /** Caches the result of a read. */
   keep(key: StorageKey, value: Uint8Array | undefined): void {
     this.#isAskedFor[key.charCodeAt(0)] = 1;
     if (value !== undefined && value.length > VALUE_BYTES_MAX) return this.forget(key);
     this.#young.set(key, value);
-    this.#turnWhenFull();
+    this.#rotateWhenFull();
   }
 
-  /** The storage holds these rows from now on. Those of a pack are kept if they are of the kind `kept`, or the younger half has what was there before. */
+  /** Applies a written batch. Rows of a pack are cached if their kind is `kept`, or if the young generation has their key. Other rows are evicted. */
   change(batch: StorageBatch, kept?: string): void {
     if (!(batch instanceof RowPack)) {
       for (const { key } of batch) this.forget(key);
@@ -59,7 +58,7 @@ export class RecentValues {
       const held = this.#young.findRow(batch, row);
       if ((held !== NO_ROW || batch.kindOf(row) === keptKind) && batch.valueBytes(row) <= VALUE_BYTES_MAX) {
         this.#young.setRow(batch, row, held);
-        this.#turnWhenFull();
+        this.#rotateWhenFull();
       } else {
         this.#young.forget(held);
         this.#old.forget(this.#old.findRow(batch, row));
@@ -71,9 +70,9 @@ export class RecentValues {
     for (const half of [this.#young, this.#old]) half.forget(half.find(key));
   }
 
-  #turnWhenFull(): void {
+  #rotateWhenFull(): void {
     const { end, length } = this.#young.rows;
-    if (end + SLOT_BYTES * length <= this.#halfBytes) return;
+    if (end + SLOT_BYTES * length <= this.#generationBytes) return;
     [this.#young, this.#old] = [this.#old, this.#young];
     this.#young.clear();
   }

@@ -1,10 +1,8 @@
 /**
- * Keys in byte order, in memory: a list of sorted blocks of a few hundred keys.
+ * A sorted set of keys, stored as a list of sorted blocks of a few hundred keys.
  *
- * A balanced tree has the better bound and the worse constant: an object per key, and a pointer chased per level. Here a key costs one
- * slot in an array, a lookup is two binary searches, an insertion moves half a block (a memmove of 2 KB), and a scan is a
- * walk along arrays. Keys that arrive in order, as dots do, only append and leave full blocks behind; each first byte has a list of
- * blocks to itself, so that the end to which they append is theirs.
+ * This beats a balanced tree in practice: a key costs one array slot, a lookup is two binary searches, and an insertion moves half a block.
+ * Each first byte has its own list, so keys that arrive in order, such as dots, are simply appended.
  */
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
 import { assert } from "../../core/errors.ts";
@@ -17,19 +15,19 @@ export interface KeyPage {
 }
 
 export interface KeyOrder {
-  /** The key must not be there yet. */
+  /** The key must be absent. */
   add(key: StorageKey): void;
-  /** The key must be there. */
+  /** The key must be present. */
   remove(key: StorageKey): void;
   /** Keys k with `from <= k < to`, `limit` of them at most. */
   page(from: StorageKey, to: StorageKey, limit: number): KeyPage;
-  /** The same from the end: the last of them first. */
+  /** Like `page`, in descending order. */
   pageBack(from: StorageKey, to: StorageKey, limit: number): KeyPage;
 }
 
 /** Insertion moves half a block, the list of blocks has n / 512 elements: both stay cheap up to tens of millions of keys. */
 const BLOCK_KEYS_MAX = 512;
-/** Neighbours that fit into half a block together become one, so that many removals do not leave many tiny blocks. */
+/** Neighbouring blocks that together fit in half a block are merged, so that removals do not leave many tiny blocks. */
 const BLOCK_KEYS_MERGE = BLOCK_KEYS_MAX / 2;
 
 export function createKeyOrder(): KeyOrder {
@@ -102,7 +100,7 @@ function merge(blocks: StorageKey[][], at: number): void {
   }
 }
 
-/** Returns whether the range holds more keys than the page may. */
+/** Returns whether the range has more keys than fit in the page. */
 function addPage(blocks: readonly StorageKey[][], from: StorageKey, to: StorageKey, limit: number, page: StorageKey[]): boolean {
   const firstBlock = blockAt(blocks, from);
   for (let at = firstBlock; at < blocks.length; at++) {
@@ -117,7 +115,7 @@ function addPage(blocks: readonly StorageKey[][], from: StorageKey, to: StorageK
   return false;
 }
 
-/** The same from the last key before `to` on. */
+/** Like `addPage`, backwards from the last key before `to`. */
 function addPageBack(blocks: readonly StorageKey[][], from: StorageKey, to: StorageKey, limit: number, page: StorageKey[]): boolean {
   for (let at = Math.min(blockAt(blocks, to), blocks.length - 1); at >= 0; at--) {
     const block = blockOf(blocks, at);

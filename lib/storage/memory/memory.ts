@@ -1,13 +1,11 @@
 /**
- * The storage in memory: for tests, for the simulator, and for a node that may forget all when it stops and be refilled by its peers.
+ * In-memory storage, for tests, the simulator, and nodes that refill from their peers after a restart.
  *
- * It keeps the port's promises as strictly as the disk does, because code that is tested on it must not learn bad habits. A batch is
- * taken when it is handed over and applied one microtask later: no read sees it before its promise is about to resolve. It is
- * checked as a whole before any of it is applied.
+ * It follows the storage contract as strictly as the disk does, so that tests on it are meaningful. A batch is validated as a whole and
+ * applied one microtask later, just before its promise resolves.
  *
- * Values are held as they are given, which the port allows, unless they are parts of something larger, and have no checksum: nothing here tears a page. Whoever wants to play the
- * failing disk sees and changes sealed records all the same (`records`), so that one contract suite, damage included, runs on both
- * engines: a record is sealed when it is looked at, and one that is put back damaged is kept as damaged.
+ * Values have no checksums, and are copied only if they are views of a larger buffer. `records` presents them as checksummed records, so
+ * the same contract tests, including damage, run on both storages.
  */
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -17,15 +15,12 @@ import { checkKey, checkLimit, checkRows, seal, unseal } from "../lmdb/record.ts
 import { ShardedMap } from "./sharded-map.ts";
 
 export interface MemoryStorageOptions {
-  /**
-   * Bytes of keys and records that it takes before it answers `disk-full`. None by default: the machine's memory is the limit,
-   * and what the store may hold is limited above.
-   */
+  /** The capacity in bytes of keys and records, beyond which writes fail with `disk-full`. Default: unlimited. */
   readonly bytesMax?: number;
 }
 
 export interface MemoryStorage extends Storage {
-  /** The records as the disk would hold them. Whoever changes one plays the failing disk; for tests. */
+  /** The records as a disk would hold them. Tests change them to simulate damage. */
   readonly records: SealedRecords;
 }
 
@@ -35,10 +30,10 @@ export interface SealedRecords {
   set(key: StorageKey, record: ByteString): void;
 }
 
-/** One character a byte. */
+/** One character per byte. */
 export type ByteString = string;
 
-/** Stands for a value whose record is damaged. */
+/** Placeholder for a value whose record is damaged. */
 const DAMAGED = new Uint8Array(0);
 
 export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: MemoryStorageOptions = {}): MemoryStorage {
@@ -108,10 +103,7 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
   };
 }
 
-/**
- * A value that is a small part of something large, as an entry is of the page that brought it, would keep all of it in memory for as long
- * as it is held itself. (Values of a write share pieces of `Buffer.poolSize`: as little as that may stay.)
- */
+/** Copies a value that is a small view of a large buffer, which it would otherwise keep alive. Buffers up to `Buffer.poolSize` are tolerated. */
 function aloneInMemory(value: Uint8Array): Uint8Array {
   const wholeBytes = value.buffer.byteLength;
   return wholeBytes !== Buffer.poolSize && wholeBytes > 2 * value.length ? Buffer.from(value) : value;
@@ -146,7 +138,7 @@ function valueIn(key: StorageKey, record: ByteString): Uint8Array {
   }
 }
 
-/** Bytes that a batch adds. A batch that names a key twice is counted as it is applied: the last change stands. */
+/** The bytes that a batch adds. If it names a key twice, the last change counts. */
 function growthOf(batch: StorageBatch, values: ShardedMap<Uint8Array>): number {
   let growth = 0;
   for (const [key, value] of new Map(Array.from(batch, (change) => [change.key, change.value]))) {

@@ -1,19 +1,18 @@
 /**
- * A map of storage keys that grows without a pause: 256 small maps, and the key's last characters say in which it is.
+ * A map that grows without long pauses: 256 small maps, selected by a hash of the end of the key.
  *
- * A JavaScript Map doubles by moving all it holds: with a million keys that is a third of a second in which a node answers nobody. Small maps
- * of the same size would all double within the same few writes. So the last is to hold twice as much as the first, and those between in
- * proportion: each time that the whole doubles, they do one after the other, at even distances.
+ * A JavaScript Map rehashes all entries when it doubles, which blocks for a third of a second at a million keys. Equal shards would all
+ * double at about the same time. Their shares therefore range from one to two, which spreads the rehashing evenly.
  */
 import type { StorageKey } from "../../core/ports.ts";
 
 const SHARDS = 256;
 
-/** As many as a dot has, and most of what keys of one kind differ in. */
+/** The length of a dot. Keys of one kind mostly differ within their last 12 characters. */
 const CHARS = 12;
-/** FNV-1a's (Fowler, Noll, Vo). */
+/** The FNV-1a constants. */
 const [BASIS, PRIME] = [0x811c_9dc5, 0x0100_0193];
-/** 2^32 by the golden ratio, so that the upper bits have something of all (Knuth, The Art of Computer Programming 3, 6.4). */
+/** 2^32 divided by the golden ratio, which mixes all bits into the upper ones (Knuth, The Art of Computer Programming 3, 6.4). */
 const SCATTER = 0x9e37_79b1;
 
 const SLOT_BITS = 14;
@@ -26,7 +25,7 @@ export function shardOf(key: StorageKey): number {
 }
 
 export class ShardedMap<Value> {
-  /** Each is made for its first key: a store of a few keys costs a few maps. */
+  /** Shards are created on first use. */
   readonly #shards = new Array<Map<StorageKey, Value> | undefined>(SHARDS).fill(undefined);
   #size = 0;
 
@@ -47,7 +46,7 @@ export class ShardedMap<Value> {
     return shard.size > before;
   }
 
-  /** Returns whether the key was there. */
+  /** Returns whether the key was present. */
   delete(key: StorageKey): boolean {
     const wasThere = this.#shards[shardOf(key)]?.delete(key) === true;
     if (wasThere) this.#size--;

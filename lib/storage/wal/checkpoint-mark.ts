@@ -1,7 +1,7 @@
 /**
- * What the tree says of the journal before it: up to which record it holds everything, and the salt of the records that follow.
+ * The checkpoint mark, stored in LMDB: the number of the last WAL record that LMDB contains, and the salt of the records after it.
  *
- * It stands twice, because without it nobody could tell which records the tree still lacks; a bit that flips in one leaves the other.
+ * Recovery is impossible without it, so it is stored twice.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../../core/ports.ts";
@@ -12,7 +12,7 @@ export interface Mark {
   readonly salt: Salt;
 }
 
-/** No key of the store begins like this (core/layout.ts). */
+/** No key of the store has this prefix (core/data/layout.ts). */
 export const MARKS: readonly StorageKey[] = ["\xffjournal 1", "\xffjournal 2"];
 
 /** The number as a double, then the salt. */
@@ -30,11 +30,11 @@ export function encodeMark({ number, salt }: Mark): StorageChange[] {
 function decodeMark(value: Uint8Array): Mark {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   const number = bytes.length === MARK_BYTES ? bytes.readDoubleLE(0) : NaN;
-  if (!Number.isSafeInteger(number) || number < 0) throw new ConcordError("damaged", "the mark of the journal is none");
+  if (!Number.isSafeInteger(number) || number < 0) throw new ConcordError("damaged", "the checkpoint mark is invalid");
   return { number, salt: [bytes.readUInt32LE(8), bytes.readUInt32LE(12)] };
 }
 
-/** Undefined when there has been no journal yet. Throws what `damaged` makes when neither can be read. */
+/** Undefined if the folder has never had a WAL. Throws the result of `damaged` if both copies are unreadable. */
 export function readMark(below: Storage, damaged: (detail: string) => ConcordError): Mark | undefined {
   let found = 0;
   for (const key of MARKS) {

@@ -1,50 +1,48 @@
 /**
- * How the tree is given the journal's rows: in one batch if they are few, and otherwise in parts. To hand over a part takes this thread some milliseconds, and
- * between two of them clients are served. On a disk that is nearly full the parts are small, because each needs less room then.
+ * A checkpoint writes the rows of a memtable to LMDB. A large one is split into parts, and clients are served between them. On a nearly
+ * full disk the parts are small, so that each needs little free space.
  *
- * The tree writes each page anew in which a row has changed. So a part has the rows of one range of keys: the same page is then written for all of its
- * rows once, and not with every part.
+ * Each part covers one key range, so LMDB copies each page once instead of once per part.
  *
- * With the last part goes the mark, from which on the journal is not needed for them. What has come without it is given once more after a crash,
- * which makes no difference. But between two parts the tree alone holds rows that contradict each other: the store's context, for instance, and not
- * yet the entries that it has seen. So its keystone is taken out with the first part and put back with the last. Should the journal be lost in
- * between, the store is not believed, but made anew from its entries.
+ * The checkpoint mark goes with the last part. After a crash, earlier parts are replayed from the WAL, which is harmless. Between two
+ * parts, however, LMDB alone is inconsistent: it may hold the context without the entries. The first part therefore deletes the keystone
+ * row, and the last part restores it. If the WAL is lost in between, the store is rebuilt from its entries.
  */
 import type { Storage, StorageBatch, StorageChange, StorageKey } from "../../core/ports.ts";
 import type { Memtable } from "./memtable.ts";
 import { nextRound } from "../next-round.ts";
 
-export interface Tree {
-  /** Nobody else writes to it. */
+export interface CheckpointTarget {
+  /** The LMDB storage. It has no other writer. */
   readonly below: Storage;
-  /** Whether it has room for a batch of so many changes and bytes of values. Without it, it always has. */
+  /** Whether a batch of this size fits on the disk. Default: always. */
   readonly hasRoom?: (changes: number, valueBytes: number) => boolean;
-  /** Whether a value may come, so large, beside the bytes that the tree is still to take, and leave room for deletions. Without it, always. */
+  /** Whether a new value fits beside the bytes that await a checkpoint, and leaves space for deletions. Default: always. */
   readonly hasRoomFor?: (valueBytes: number, waitingBytes: number) => boolean;
-  /** The row without which nobody believes what the others say together. */
+  /** The row whose absence makes the store rebuild itself when it opens. */
   readonly keystone?: StorageKey;
-  /** Rows of a part on a disk that is nearly full. Sixty-four, unless told otherwise, rewrite a quarter of a megabyte at the most. */
+  /** Rows per part on a nearly full disk. Default: 64. */
   readonly partRows?: number;
-  /** Rows of a part where there is room. */
+  /** Rows per part otherwise. */
   readonly rangeRows?: number;
 }
 
-/** To hand them over takes this thread ten milliseconds, in two turns. */
+/** About 10 ms of main thread time, spread over two tasks. */
 const RANGE_ROWS = 8_000;
 
-/** The table is not to change meanwhile. `onWritten` is told each part that the tree has. Rejects with what the tree rejects with. */
-export async function handOver(
-  tree: Tree,
+/** The table must not change during the checkpoint. `onWritten` is called for each durable part. Rejects with LMDB's error. */
+export async function checkpoint(
+  target: CheckpointTarget,
   table: Memtable,
   mark: readonly StorageChange[],
   onWritten?: (part: StorageBatch) => void,
 ): Promise<void> {
-  const { below, hasRoom, keystone, partRows = 64, rangeRows = RANGE_ROWS } = tree;
-  // Whoever waits for the last batch is answered first.
+  const { below, hasRoom, keystone, partRows = 64, rangeRows = RANGE_ROWS } = target;
+  // Let the last batch be acknowledged first.
   await nextRound();
   const stone = keystone === undefined ? undefined : table.get(keystone);
-  const isRoomy = hasRoom?.(table.size + mark.length, table.bytes) !== false;
-  const parts = table.parts(isRoomy ? rangeRows : partRows, below, keystone);
+  const hasAmpleSpace = hasRoom?.(table.size + mark.length, table.bytes) !== false;
+  const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, below, keystone);
   for (;;) {
     const { value: part, done: isLast = false } = parts.next();
     if (stone !== undefined) part.add(keystone!, isLast ? (stone ?? undefined) : undefined);

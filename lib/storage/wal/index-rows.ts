@@ -1,10 +1,10 @@
 /**
- * The rows of the index from dots to keys (core/data/layout.ts), as far as they lie above the tree.
+ * The memtable's rows of the index from dots to keys (core/data/layout.ts).
  *
- * Each write adds one such row and removes another, so they are two thirds of all rows. Their keys count up. So sixteen neighbours share one row of a table, a
- * block, in which each has a number that says where its value is: there is a sixteenth as much to hash and to sort.
+ * Each write adds one index row and removes another, so they make up two thirds of all rows. Their keys are consecutive. Sixteen neighbours
+ * therefore share one table row, called a block, which cuts hashing and sorting to a sixteenth.
  *
- * When a key is written again and again, most of these rows are removed soon after they were added. The tree need not hear of those at all.
+ * When a key is overwritten often, most index rows are removed before the next checkpoint and never reach LMDB.
  */
 import { INDEX, INDEX_KEY_BYTES } from "../../core/data/layout.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
@@ -13,20 +13,20 @@ import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
 import { RowOrder } from "./row-order.ts";
 
-/** Rows of a block. Its key is that of the first. */
+/** Rows per block. A block has the key of its first row. */
 const BLOCK_ROWS = 16;
 const LAST = INDEX_KEY_BYTES - 1;
 const COUNTER_BYTES = 4;
-/** Of so many removed keys one is named all the same: whoever asks may not need to go any further. */
+/** One in this many removed keys is yielded anyway, so that the caller can stop early. */
 const PASSED_MAX = 256;
 const KIND = INDEX.charCodeAt(0);
 
-/** What a block says of a row, besides the place of its value and one. */
+/** Special slot values. A positive slot holds the offset of the value plus one. */
 const UNKNOWN = 0;
 const REMOVED = -1;
 const CAME_AND_WENT = -2;
 
-/** A block that knows nothing. Whoever looks for a block writes its key here. */
+/** An empty block that is reused as the search key. */
 const wanted = RowPack.of([{ key: INDEX.padEnd(INDEX_KEY_BYTES), value: new Uint8Array(4 * BLOCK_ROWS) }]);
 
 export function isIndexKey(key: StorageKey): boolean {
@@ -38,18 +38,18 @@ export function isIndexRow(source: RowPack, row: number): boolean {
 }
 
 export class IndexRows {
-  /** How many rows it holds or removes. */
+  /** The number of rows that are set or removed. */
   size = 0;
   readonly #blocks = new RowTable();
   readonly #order = new RowOrder(this.#blocks.rows);
-  /** Rows without keys. */
+  /** The values, stored as rows with empty keys. */
   readonly #values = new RowPack();
 
   get bytes(): number {
     return this.#blocks.rows.end + this.#values.end;
   }
 
-  /** Null when the key is removed, undefined when nothing is known of it. */
+  /** Null if the key is removed, undefined if it is not in this table. */
   get(key: StorageKey): Uint8Array | null | undefined {
     const said = this.#saidOf(key);
     return said > 0 ? this.#values.valueIn(said - 1) : said === UNKNOWN ? undefined : null;
@@ -59,7 +59,7 @@ export class IndexRows {
     return this.#saidOf(key) !== UNKNOWN;
   }
 
-  /** Sets what a row of a pack says. */
+  /** Applies one row of a pack. */
   set(source: RowPack, row: number): void {
     const slot = wantBlockOf(source, row);
     let block = this.#blocks.findRow(wanted, 0);
@@ -83,10 +83,10 @@ export class IndexRows {
     this.size = 0;
   }
 
-  /** The keys from `from` to before `to`, in order or the last one first. */
+  /** The keys in [from, to), ascending or descending. */
   *keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
     const { places } = this.#order;
-    // The block before the first may reach into the range.
+    // The preceding block may extend into the range.
     const [first, end] = [BLOCK_ROWS * Math.max(0, this.#order.firstFrom(from) - 1), BLOCK_ROWS * this.#order.firstFrom(to)];
     for (let done = 0, passed = 0; done < end - first; done++) {
       const at = isBack ? end - 1 - done : first + done;
@@ -99,21 +99,18 @@ export class IndexRows {
     return undefined;
   }
 
-  /**
-   * Adds the rows that the tree needs to a part, in order, from a position on and until the part has so many. Returns the position of the next one; undefined
-   * when there is none.
-   */
-  copyTo(part: RowPack, from: number, rowsMax: number, tree: Storage): number | undefined {
+  /** Appends the rows that LMDB needs to `part`, in order, until it has `rowsMax` rows. Returns the position to continue from, or undefined at the end. */
+  copyTo(part: RowPack, from: number, rowsMax: number, lmdb: Storage): number | undefined {
     const { places } = this.#order;
-    const ends = new IndexEnds(tree);
-    let treeSlots = 0;
+    const ends = new IndexEnds(lmdb);
+    let lmdbSlots = 0;
     let looked = NO_ROW;
     for (let at = from; at < BLOCK_ROWS * places.length; at++) {
       const block = places[Math.floor(at / BLOCK_ROWS)]!;
       const slot = at % BLOCK_ROWS;
       const said = this.#saidIn(block, slot);
-      if (said === CAME_AND_WENT && looked !== block) treeSlots = ends.slotsIn(this.#blocks.rows.keyOf((looked = block)));
-      if (said === UNKNOWN || (said === CAME_AND_WENT && slot >= treeSlots)) continue;
+      if (said === CAME_AND_WENT && looked !== block) lmdbSlots = ends.slotsIn(this.#blocks.rows.keyOf((looked = block)));
+      if (said === UNKNOWN || (said === CAME_AND_WENT && slot >= lmdbSlots)) continue;
       if (part.length >= rowsMax) return at;
       this.#copy(part, block, slot, said);
     }
@@ -148,7 +145,7 @@ function slotAt(block: number, slot: number): number {
   return block + ROW_HEAD_BYTES + INDEX_KEY_BYTES + 4 * slot;
 }
 
-/** Gives `wanted` the key of the block of a row. Returns which of the block's rows it is. */
+/** Sets the key of `wanted` to the block of a row, and returns the row's slot in that block. */
 function wantBlockOf(source: RowPack, row: number): number {
   wanted.memory.put(ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
   const { bytes } = wanted.memory;
@@ -161,19 +158,19 @@ function withLast(key: StorageKey, last: number): StorageKey {
   return key.slice(0, LAST) + String.fromCharCode(last);
 }
 
-/** How far the tree's rows of an incarnation reach. It is asked once for each; they come in order. */
+/** The last index key in LMDB for each incarnation. Incarnations come in order, so each is looked up once. */
 class IndexEnds {
-  readonly #tree: Storage;
-  /** What the keys of the last incarnation begin with. */
+  readonly #lmdb: Storage;
+  /** The key prefix of the current incarnation. */
   #stem: string | undefined;
-  /** No key of the tree with that beginning is greater. */
+  /** The greatest LMDB key with that prefix. */
   #last: StorageKey = "";
 
-  constructor(tree: Storage) {
-    this.#tree = tree;
+  constructor(lmdb: Storage) {
+    this.#lmdb = lmdb;
   }
 
-  /** Of the rows of the block with this key, the tree may have the first so many, and no others. */
+  /** The number of leading slots of this block that LMDB may contain. */
   slotsIn(block: StorageKey): number {
     if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#ask(block.slice(0, -COUNTER_BYTES));
     if (this.#last < block) return 0;
@@ -184,7 +181,7 @@ class IndexEnds {
     const end = stem + "\xff".repeat(COUNTER_BYTES + 1);
     this.#stem = stem;
     try {
-      const page = this.#tree.rangeBack?.(stem, end, 1);
+      const page = this.#lmdb.rangeBack?.(stem, end, 1);
       this.#last = page === undefined ? end : (page.rows[0]?.key ?? "");
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;

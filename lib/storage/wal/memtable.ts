@@ -1,8 +1,8 @@
 /**
- * Rows that lie over those of another storage: what the journal holds and the tree does not yet.
+ * The memtable: rows that are in the WAL but not yet in LMDB.
  *
- * Some fifty thousand rows, and in a burst of writes (journal-half.ts) a few times as many. A key that is written again takes no more room. Rows whose keys
- * begin with the same character are of one kind; a range of a kind that is not here costs nothing.
+ * It holds about 50,000 rows, and several times as many during a burst (wal-segment.ts). Overwriting a key reuses its space. The first byte
+ * of a key is its kind; a range over a kind that is absent costs nothing.
  */
 import { INDEX } from "../../core/data/layout.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
@@ -13,43 +13,43 @@ import { RowOrder } from "./row-order.ts";
 
 const KINDS = 256;
 
-/** A part for the tree ends with so many bytes, however few rows it has. */
+/** The byte limit of one part of a checkpoint. */
 const PART_BYTES = 2 * 1024 * 1024;
 
 export interface KeysWanted {
-  /** The last one first. */
+  /** Descending order. */
   readonly isBack?: boolean;
-  /** Otherwise removed keys may be among them or not. */
+  /** Guarantees that removed keys are included. Otherwise they may be skipped. */
   readonly withRemoved?: boolean;
 }
 
 export class Memtable {
-  /** How often a row was removed, those of the index apart. */
+  /** The number of removals, not counting index rows. */
   removals = 0;
-  /** All rows but those of the index. */
+  /** All rows except index rows. */
   readonly #table = new RowTable();
-  /** Of each key its first row. */
+  /** Refers to the first row of each key. */
   readonly #order = new RowOrder(this.#table.rows);
   readonly #index = new IndexRows();
-  /** By the first byte of a key: whether there is any like it. */
+  /** For each first byte, whether any key starts with it. */
   readonly #kinds = new Uint8Array(KINDS);
 
-  /** How many keys it holds or removes. */
+  /** The number of keys that are set or removed. */
   get size(): number {
     return this.#table.size + this.#index.size;
   }
 
-  /** What they take in memory, about. */
+  /** Approximate memory use. */
   get bytes(): number {
     return this.#table.rows.end + this.#index.bytes;
   }
 
-  /** Null when the key is removed, undefined when the table does not know of it. */
+  /** Null if the key is removed, undefined if it is not in this table. */
   get(key: StorageKey): Uint8Array | null | undefined {
     return isIndexKey(key) ? this.#index.get(key) : this.#table.get(key);
   }
 
-  /** Whether it holds the key or removes it. No value is copied for that. */
+  /** Whether the key is set or removed. Does not copy the value. */
   knows(key: StorageKey): boolean {
     return isIndexKey(key) ? this.#index.knows(key) : this.#table.find(key) !== NO_ROW;
   }
@@ -69,21 +69,21 @@ export class Memtable {
     }
   }
 
-  /** Begins anew in the same memory. */
+  /** Empties the table and keeps its memory. */
   clear(): void {
     for (const part of [this.#table, this.#order, this.#index]) part.clear();
     this.#kinds.fill(0);
     this.removals = 0;
   }
 
-  /** False when it certainly knows of no key from `from` to before `to`. */
+  /** False if the table certainly has no key in [from, to). */
   mayKnow(from: StorageKey, to: StorageKey): boolean {
-    // A range mostly ends with the first letter of the next kind, of which it holds nothing then.
+    // A range usually ends at the first byte of the next kind, and then contains no key of that kind.
     const end = to === "" ? 0 : to.charCodeAt(0) + (to.length > 1 ? 1 : 0);
     return this.#kinds.subarray(from === "" ? 0 : from.charCodeAt(0), end).includes(1);
   }
 
-  /** The keys from `from` to before `to`, as lists of which each is in order. To be read before the table changes. */
+  /** The keys in [from, to), as several sorted iterators. Read them before the table changes. */
   keys(from: StorageKey, to: StorageKey, { isBack = false, withRemoved = false }: KeysWanted = {}): Iterator<StorageKey, undefined>[] {
     if (!this.mayKnow(from, to)) return [];
     const others = this.#keys(from, to, isBack);
@@ -91,10 +91,10 @@ export class Memtable {
   }
 
   /**
-   * What the tree has to be given, but for one key, in parts of so many rows at the most; the last is returned. First come all other rows in order, then
-   * those of the index. Each part is made when the tree has the one before; the table is not to change meanwhile.
+   * The parts of a checkpoint, without the key `without`; the last part is the return value. Index rows come last. Request each part only
+   * after the previous one is written, and do not change the table meanwhile.
    */
-  *parts(rowsMax: number, tree: Storage, without: StorageKey | undefined): Generator<RowPack, RowPack> {
+  *parts(rowsMax: number, lmdb: Storage, without: StorageKey | undefined): Generator<RowPack, RowPack> {
     const left = without === undefined ? NO_ROW : this.#table.find(without);
     const firstBytes = Math.min(this.bytes, PART_BYTES);
     let part = new RowPack(firstBytes);
@@ -102,14 +102,14 @@ export class Memtable {
       yield part;
       part = new RowPack(firstBytes);
     }
-    for (let at = this.#index.copyTo(part, 0, rowsMax, tree); at !== undefined; at = this.#index.copyTo(part, at, rowsMax, tree)) {
+    for (let at = this.#index.copyTo(part, 0, rowsMax, lmdb); at !== undefined; at = this.#index.copyTo(part, at, rowsMax, lmdb)) {
       yield part;
       part = new RowPack(part.end);
     }
     return part;
   }
 
-  /** As `IndexRows.copyTo`. `left`: the row that is left out. */
+  /** Like `IndexRows.copyTo`. `left`: the row to leave out. */
   #copyTo(part: RowPack, from: number, rowsMax: number, left: number): number | undefined {
     const { places } = this.#order;
     for (let at = from; at < places.length; at++) {

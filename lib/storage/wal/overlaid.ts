@@ -1,7 +1,7 @@
 /**
- * Pages and counts of a range, as it is when tables of newer rows (memtable.ts) lie over a storage. A page looks at little beyond its last row.
+ * Range reads and counts over memtables layered on a storage. A page reads little beyond its last row.
  *
- * A damaged row that another has taken the place of is passed over: to write anew is how it is healed.
+ * A damaged row that a newer row replaces is skipped, because overwriting is how damage is repaired.
  */
 import { assert } from "../../core/errors.ts";
 import type { Storage, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
@@ -10,7 +10,7 @@ import type { KeysWanted, Memtable } from "./memtable.ts";
 
 type Row = StoragePage["rows"][number];
 
-/** For each key above, the storage is asked whether it has it. So many take some milliseconds. */
+/** Each memtable key costs one lookup in the storage; this many take a few milliseconds. */
 const COUNTED_ABOVE_MAX = 2_000;
 
 const STEP_ROWS_MAX = 1_024;
@@ -20,20 +20,20 @@ export class Overlaid {
   readonly #tables: readonly Memtable[];
   readonly #hidden: readonly StorageKey[];
 
-  /** `tables`: the first lies above the second, and so on. `hidden` keys of the storage are in no range. */
+  /** `tables`: newest first. `hidden`: storage keys that no range includes. */
   constructor(below: Storage, tables: readonly Memtable[], hidden: readonly StorageKey[]) {
     this.#below = below;
     this.#tables = tables;
     this.#hidden = hidden;
   }
 
-  /** `isBack`: the last rows of the range, the very last one first. */
+  /** `isBack`: the last rows of the range, in descending order. */
   page(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
     if (!this.#tables.some((table) => table.mayKnow(from, to)) && !this.#hidden.some((key) => from <= key && key < to))
       return this.#read(from, to, limit, isBack);
     const rows: Row[] = [];
     for (const row of this.#rows(from, to, isBack, () => limit + 1 - rows.length)) {
-      // A damaged row is a row.
+      // A damaged row also counts as a further row.
       if (rows.length === limit) return { rows, more: true };
       if (row instanceof DamagedRecordError) throw row;
       rows.push(row);
@@ -41,11 +41,11 @@ export class Overlaid {
     return { rows, more: false };
   }
 
-  /** The count of the storage, which counts by itself, and what the rows above add and take away. */
+  /** The storage's own count, corrected by the additions and removals in the memtables. */
   count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
     const above: StorageKey[] = [];
     for (const key of this.#keysAbove(from, to, { withRemoved: true })) if (above.push(key) > COUNTED_ABOVE_MAX) break;
-    // Where there are too many, the part ends before the first of them that is left out.
+    // With too many memtable keys, this part ends before the first key that is left out.
     const cut = above[COUNTED_ABOVE_MAX] ?? to;
     const counted = this.#below.count!(from, cut, limit);
     const end = counted.next ?? cut;
@@ -57,7 +57,7 @@ export class Overlaid {
     return { count, next: end === to ? undefined : end };
   }
 
-  /** Each key once. */
+  /** Yields each key once. */
   *#keysAbove(from: StorageKey, to: StorageKey, wanted: KeysWanted): Generator<StorageKey, undefined> {
     const lists = this.#tables.flatMap((table) => table.keys(from, to, wanted)).map((keys) => ({ keys, head: keys.next().value }));
     for (;;) {
@@ -69,7 +69,7 @@ export class Overlaid {
     }
   }
 
-  /** Both sides go on in step, so that neither is searched beyond the end of the page. `wanted`: how many rows are still asked for. */
+  /** Merges both sources in step, so that neither is read beyond the page. `wanted`: the number of rows still needed. */
   *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
     const above = this.#keysAbove(from, to, { isBack });
     const under = this.#rowsBelow(from, to, isBack, wanted);
@@ -100,7 +100,7 @@ export class Overlaid {
     return this.#hidden.includes(key);
   }
 
-  /** What the storage holds, damaged rows too. The more of them turn out to be removed above, the more are read at once. */
+  /** The storage's rows, including damaged ones. Reads grow larger when many rows turn out to be removed. */
   *#rowsBelow(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
     for (let step = 1; ; step = Math.min(2 * step, STEP_ROWS_MAX)) {
       const { rows, more, damage } = this.#partBelow(from, to, Math.max(step, wanted()), isBack);
@@ -113,7 +113,7 @@ export class Overlaid {
     }
   }
 
-  /** Some rows of the range; when one of them is damaged, those before it. */
+  /** Some rows of the range, up to the first damaged one. */
   #partBelow(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage & { readonly damage?: DamagedRecordError } {
     try {
       return this.#read(from, to, limit, isBack);
@@ -126,12 +126,12 @@ export class Overlaid {
 
   #read(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
     if (!isBack) return this.#below.range(from, to, limit);
-    assert(this.#below.rangeBack !== undefined, "the storage under a journal can be read from its end");
+    assert(this.#below.rangeBack !== undefined, "the storage under the WAL supports rangeBack");
     return this.#below.rangeBack(from, to, limit);
   }
 }
 
-/** The first key behind this one. */
+/** The smallest key that is greater than this one. */
 function after(key: StorageKey): StorageKey {
   return `${key}\0`;
 }

@@ -1,19 +1,18 @@
 /**
- * The rows of a pack in the order of their keys, without a string for any of them.
+ * Keeps the rows of a pack sorted by key, without creating strings.
  *
- * New rows are sorted some thousands at a time, while they are still in the processor's cache, and merged into the others. So nobody who asks for a range
- * waits for more than a few milliseconds, however many rows there are.
+ * New rows are sorted a few thousand at a time and merged into the rest, so a range read never waits more than a few milliseconds.
  */
 import type { StorageKey } from "../../core/ports.ts";
 import type { RowPack } from "../../core/rows/row-pack.ts";
 
-/** To put so many in their places takes two milliseconds. */
+/** Merging this many rows takes about 2 ms. */
 const ADDED_MAX = 4_096;
 
 export class RowOrder {
   readonly #rows: RowPack;
   readonly #addedMax: number;
-  /** Places of rows; the first `#length` count. */
+  /** Row offsets; the first `#length` are valid. */
   #sorted = new Int32Array(0);
   #length = 0;
   #added: number[] = [];
@@ -23,7 +22,7 @@ export class RowOrder {
     this.#addedMax = addedMax;
   }
 
-  /** No other row here has its key. */
+  /** The row's key must be new. */
   add(row: number): void {
     if (this.#added.push(row) === this.#addedMax) this.#merge();
   }
@@ -32,13 +31,13 @@ export class RowOrder {
     this.#length = this.#added.length = 0;
   }
 
-  /** The places of all rows, until the next is added. */
+  /** The offsets of all rows in key order. Valid until the next `add`. */
   get places(): Int32Array {
     if (this.#added.length > 0) this.#merge();
     return this.#sorted.subarray(0, this.#length);
   }
 
-  /** The position in `places` of the first row whose key is not below this one. */
+  /** The position in `places` of the first row whose key is at least `key`. */
   firstFrom(key: StorageKey): number {
     const { places } = this;
     let [low, high] = [0, places.length];
@@ -50,7 +49,7 @@ export class RowOrder {
     return low;
   }
 
-  /** From the last to the first, so that each old row is moved once. */
+  /** Merges backwards, so that each old row moves once. */
   #merge(): void {
     const rows = this.#rows;
     const added = this.#added.sort((one, other) => rows.compare(one, other));
@@ -71,7 +70,7 @@ export class RowOrder {
     }
   }
 
-  /** Where the row belongs among the first `end` ones. It is looked for from there on, in steps that begin as long as it is expected to be away. */
+  /** Finds the row's position among the first `end` rows by a galloping search from `end`. `step` is the expected distance. */
   #positionOf(row: number, end: number, step: number): number {
     const rows = this.#rows;
     const sorted = this.#sorted;

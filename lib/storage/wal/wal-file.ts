@@ -1,47 +1,46 @@
 /**
- * The file that the journal is in.
+ * The file that holds the WAL.
  *
- * It grows by zeros ahead of what is written, some thirty batches at a time: a write past the end of a file waits for the file system's own
- * journal as well, which has to note that the file has grown and where.
+ * It is extended with zeros ahead of the writes, because a write past the end of a file must also wait for the file system's metadata.
  *
- * A burst of writes makes it longer than programs of format 2 read. So the folder says format 3 before that, and 2 again when the file has been cut back.
+ * A burst makes it longer than format 2 allows. The folder is marked as format 3 before that, and as format 2 again after truncation.
  */
 import { constants, open, readFile, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { assert } from "../../core/errors.ts";
 import { openDirect, type DirectFile } from "./direct-file.ts";
-import { LONG_JOURNAL_FORMAT, markFormat, STORAGE_FORMAT } from "../folder.ts";
+import { LONG_WAL_FORMAT, markFormat, STORAGE_FORMAT } from "../folder.ts";
 import { shrinkBallastUntil } from "../ballast.ts";
 import { syncFolder } from "../fsync.ts";
 import { freeBytes } from "../lmdb/free-space.ts";
-import { JOURNAL_BYTES_MAX, JOURNAL_LIMITS, SHORT_JOURNAL_BYTES } from "./wal-segment.ts";
+import { WAL_BYTES_MAX, WAL_LIMITS, SHORT_WAL_BYTES } from "./wal-segment.ts";
 import { blockAfter } from "./wal-record.ts";
-import type { JournalMedium } from "./wal-storage.ts";
+import type { WalMedium } from "./wal-storage.ts";
 
-export const JOURNAL_FILE = "concord-journal";
+export const WAL_FILE = "concord-journal";
 
-/** The data belongs to the user that runs the node. */
+/** Only the node's user may access the data. */
 const FILE_MODE = 0o600;
 const GROW_BYTES = 256 * 1024;
 const LONG_GROW_BYTES = 2 * 1024 * 1024;
 
-/** With less free on the disk it stays short. */
-const LENGTHEN_FREE_BYTES = 8 * JOURNAL_BYTES_MAX;
+/** With less free space, the WAL stays short. */
+const LENGTHEN_FREE_BYTES = 8 * WAL_BYTES_MAX;
 
-/** With this flag a write waits for the disk. Elsewhere than on Linux it may wait for less, and a second call of the system does. */
+/** O_DSYNC makes each write durable. Other systems than Linux may give weaker guarantees, so they call datasync instead. */
 const SYNCHRONOUS = process.platform === "linux" ? constants.O_DSYNC : 0;
 
-/** Its calls reject with what Node rejects with. */
-export function journalFile(path: string): JournalMedium {
-  return new JournalFile(path);
+/** Its methods reject with Node's errors. */
+export function walFile(path: string): WalMedium {
+  return new WalFile(path);
 }
 
-class JournalFile implements JournalMedium {
+class WalFile implements WalMedium {
   readonly #path: string;
   #opened: FileHandle | undefined;
   #size = 0;
   #isLong = false;
-  /** The same file while it is long, where the system allows that. */
+  /** A second handle with direct I/O, used while the WAL is long. */
   #direct: DirectFile | undefined;
 
   constructor(path: string) {
@@ -50,7 +49,7 @@ class JournalFile implements JournalMedium {
 
   async read(): Promise<Buffer | undefined> {
     try {
-      return (await readFile(this.#path)).subarray(0, JOURNAL_BYTES_MAX);
+      return (await readFile(this.#path)).subarray(0, WAL_BYTES_MAX);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
       throw error;
@@ -69,7 +68,7 @@ class JournalFile implements JournalMedium {
 
   async write(record: Buffer, at: number): Promise<void> {
     const file = this.#direct?.file ?? this.#opened;
-    assert(file !== undefined, "the journal is opened before it is written");
+    assert(file !== undefined, "the WAL is opened before it is written");
     if (at + record.length > this.#size) await this.#grow(file, at + record.length);
     const bytes = this.#direct?.blocksOf(record) ?? record;
     await writeAll(file, bytes, at);
@@ -80,24 +79,24 @@ class JournalFile implements JournalMedium {
     try {
       if (freeBytes(this.#path) < LENGTHEN_FREE_BYTES) return false;
       if (this.#isLong) return true;
-      await markFormat(dirname(this.#path), LONG_JOURNAL_FORMAT);
+      await markFormat(dirname(this.#path), LONG_WAL_FORMAT);
     } catch {
-      // It is only a matter of speed, and clients may have taken all descriptors. Of a disk that fails the next write says so.
+      // A long WAL only improves speed, and clients may hold all file descriptors. The next write reports a failing disk.
       return false;
     }
-    this.#direct = await openDirect(this.#path, JOURNAL_LIMITS.halfBytes);
+    this.#direct = await openDirect(this.#path, WAL_LIMITS.segmentBytes);
     return (this.#isLong = true);
   }
 
   async shorten(): Promise<void> {
     await this.#closeDirect();
-    if (this.#size > SHORT_JOURNAL_BYTES) {
-      await this.#opened!.truncate(SHORT_JOURNAL_BYTES);
+    if (this.#size > SHORT_WAL_BYTES) {
+      await this.#opened!.truncate(SHORT_WAL_BYTES);
       await this.#opened!.sync();
-      this.#size = SHORT_JOURNAL_BYTES;
+      this.#size = SHORT_WAL_BYTES;
     }
     this.#isLong = false;
-    // Format 3 is true of a short journal, too.
+    // A failure is harmless: format 3 also allows a short WAL.
     await markFormat(dirname(this.#path), STORAGE_FORMAT).catch(() => undefined);
   }
 
@@ -106,13 +105,13 @@ class JournalFile implements JournalMedium {
     await this.#opened?.close();
   }
 
-  /** By whole blocks, wherever a crash has left its end. */
+  /** Grows by whole blocks, even if a crash left a partial one. */
   async #grow(file: FileHandle, end: number): Promise<void> {
     shrinkBallastUntil(dirname(this.#path), () => this.hasSpaceUpTo(end));
     const wanted = this.#sizeFor(end);
     while (this.#size < wanted) {
       const from = blockAfter(this.#size);
-      const zeros = Buffer.alloc(Math.min(wanted - from, JOURNAL_LIMITS.halfBytes));
+      const zeros = Buffer.alloc(Math.min(wanted - from, WAL_LIMITS.segmentBytes));
       await writeAll(file, this.#direct?.blocksOf(zeros) ?? zeros, from);
       this.#size = from + zeros.length;
     }

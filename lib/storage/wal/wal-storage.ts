@@ -1,77 +1,74 @@
 /**
- * A storage with a journal before it: a small batch becomes durable by one write to a file, and reaches the tree with hundreds of others.
+ * LMDB with a write-ahead log (WAL) in front. A small batch becomes durable with one file write, and reaches LMDB together with hundreds of
+ * others.
  *
- * A B-tree that is copied on write pays two waits for the disk per batch (its pages, then the page that says where the tree begins), and
- * writes a page or two for every row. A journal pays one wait, and writes the rows. So batches are acknowledged when their record in the
- * journal is durable; their rows lie in memory over those of the tree, and when there are enough of them the tree is given all at once. A row
- * that every batch changes, as the store's own is, is then written there once.
+ * A copy-on-write B-tree needs two disk syncs per batch and copies a page or two per row. The WAL needs one sync and writes only the rows.
+ * A batch is acknowledged when its WAL record is durable. Its rows stay in a memtable until the next checkpoint.
  *
- * - The journal has two halves. While the tree takes the rows of one, records go to the other; a half is written over when the tree has all
- *   of it. When that is, and how a half grows in a burst of writes, is in journal-half.ts.
- * - With the rows the tree is given the mark: up to which record it holds everything, and the salt that tells the records of this opening from
- *   what lay there before. After a crash the records behind the mark are handed to the tree. Each was begun when the one before it was
- *   durable: where one is missing among others the journal is damaged, and the opening says so. The last may be cut short: nobody was told of it.
- * - A large batch goes straight to the tree, after everything before it: it would be written twice, and waits for more than the disk anyway.
- *   Not in a burst, where much is before it, and not if its keys are in no order, so that each would cost a page: then it does only if no half holds it.
- * - A failed write is the end, as the port says. What was acknowledged is in the journal or in the tree.
+ * - The WAL has two segments. While one is checkpointed, records go to the other (wal-segment.ts).
+ * - Each checkpoint stores a mark (checkpoint-mark.ts), and recovery replays the records after it. Records are written strictly one after
+ *   another, so a gap means damage. The last record may be torn; it was never acknowledged.
+ * - A large batch bypasses the WAL after a checkpoint, to avoid writing it twice. It uses the WAL anyway, if it fits in a segment, during a
+ *   burst, when its keys are in random order, or when the disk is nearly full.
+ * - After a failed write, all writes are rejected. Everything acknowledged is in the WAL or in LMDB.
  */
 import { ENTRY } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { packedBytes, RowPack } from "../../core/rows/row-pack.ts";
-import { handOver, type Tree } from "./checkpoint.ts";
-import { JOURNAL_LIMITS, JournalHalf, type JournalLimits } from "./wal-segment.ts";
+import { checkpoint, type CheckpointTarget } from "./checkpoint.ts";
+import { WAL_LIMITS, WalSegment, type WalLimits } from "./wal-segment.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
-import { encodeJournalRecord, findJournalRecords, JOURNAL_HEAD_BYTES, type Salt } from "./wal-record.ts";
+import { encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
 import { Memtable } from "./memtable.ts";
 import { nextRound } from "../next-round.ts";
 import { Overlaid } from "./overlaid.ts";
-import { RecentValues } from "../lmdb/value-cache.ts";
+import { ValueCache } from "../lmdb/value-cache.ts";
 import { checkKey, checkLimit, checkRows } from "../lmdb/record.ts";
 
-/** Where the records are: a file, or what a test puts in its place. */
-export interface JournalMedium {
-  /** What is there, at most JOURNAL_BYTES_MAX of it; undefined when there is no such place. */
+/** Where the records are stored: a file, or memory in tests. */
+export interface WalMedium {
+  /** The contents, up to WAL_BYTES_MAX; undefined if the file does not exist. */
   read(): Promise<Buffer | undefined>;
-  /** Makes the place, durably, when there is none. */
+  /** Creates the file durably if it is missing. */
   open(): Promise<void>;
   /** Whether the disk has enough free space for a write that ends at this offset. Without it, always. */
   hasSpaceUpTo?(end: number): boolean;
-  /** Resolves when the bytes are durable. The buffer stays as it is until then. */
+  /** Resolves when the bytes are durable. The buffer must not change until then. */
   write(bytes: Buffer, at: number): Promise<void>;
-  /** Resolves with whether more than two stretches (journal-half.ts) may be written from now on. Without it, never. */
+  /** Asks whether more than two stretches (wal-segment.ts) may be written from now on. Default: no. */
   lengthen?(): Promise<boolean>;
-  /** Nothing that was written is needed any more: what lies behind the first two stretches may go. */
+  /** Everything is checkpointed, so the file may be truncated to two stretches. */
   shorten?(): Promise<void>;
   close(): Promise<void>;
 }
 
-export interface JournaledOptions extends Tree {
-  readonly medium: JournalMedium;
-  /** Never used before, and not to be guessed: a value that looks like a record must not become one. */
+export interface WalOptions extends CheckpointTarget {
+  readonly medium: WalMedium;
+  /** Must be new and unguessable, so that a value that looks like a record is never replayed as one. */
   readonly salt: Salt;
-  /** What is said when the journal lacks what it should hold, and when it could not be written. */
+  /** Create the errors for missing records and for a failed write. */
   readonly damaged: (detail: string) => ConcordError;
   readonly failed: (cause: unknown) => ConcordError;
-  readonly limits?: JournalLimits;
+  readonly limits?: WalLimits;
 }
 
-export interface Journaled extends Storage {
-  /** Resolves when the tree has all that was written before, and may use the room of what was deleted. Rejects as `write` does. */
-  flushToTree(): Promise<void>;
+export interface WalStorage extends Storage {
+  /** Checkpoints all earlier writes and makes freed pages reusable. Rejects like `write`. */
+  flush(): Promise<void>;
 }
 
-/** Hands the tree what a crash has left in the journal. Rejects with what `damaged` makes, and what `medium` and `below` reject with; closes neither. */
-export async function openJournaled(options: JournaledOptions): Promise<Journaled> {
+/** Replays the WAL into LMDB. Rejects with the result of `damaged`, or with an error of `medium` or `below`, and closes neither. */
+export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
   const { below, medium, salt, damaged } = options;
   const before = readMark(below, damaged);
   const rows = new Memtable();
   let number = before?.number ?? 0;
   if (before !== undefined) {
-    const journal = await medium.read();
-    if (journal === undefined) throw damaged("is missing");
-    for (const record of findJournalRecords(journal, before.salt)) {
+    const wal = await medium.read();
+    if (wal === undefined) throw damaged("is missing");
+    for (const record of findWalRecords(wal, before.salt)) {
       if (record.number <= before.number) continue;
       number += 1;
       if (record.number !== number) throw damaged(`lacks record ${number} and has record ${record.number}`);
@@ -80,12 +77,12 @@ export async function openJournaled(options: JournaledOptions): Promise<Journale
   }
   const mark: Mark = { number, salt };
   await medium.open();
-  await handOver(options, rows, encodeMark(mark));
+  await checkpoint(options, rows, encodeMark(mark));
   await medium.shorten?.();
-  return new JournaledStorage(options, mark);
+  return new LoggedStorage(options, mark);
 }
 
-/** Of entries in no order, every second has a smaller key than the one before. */
+/** Whether the entry keys are in random order, in which case about half are smaller than their predecessor. */
 function isScattered(batch: StorageBatch): boolean {
   if (!(batch instanceof RowPack)) return false;
   let [entries, smaller, last] = [0, 0, 0];
@@ -99,60 +96,60 @@ function isScattered(batch: StorageBatch): boolean {
 
 interface Waiting {
   readonly batch: StorageBatch;
-  /** Those of its rows in a record. */
+  /** The size of its rows in a record. */
   readonly rowsBytes: number;
   readonly resolve: () => void;
   readonly reject: (error: ConcordError) => void;
 }
 
-class JournaledStorage implements Journaled {
-  readonly #tree: Tree;
-  readonly #medium: JournalMedium;
+class LoggedStorage implements WalStorage {
+  readonly #target: CheckpointTarget;
+  readonly #medium: WalMedium;
   readonly #salt: Salt;
-  readonly #limits: JournalLimits;
+  readonly #limits: WalLimits;
   readonly #toFailure: (cause: unknown) => ConcordError;
   #buffer: Buffer;
-  /** Of the newest durable record. */
+  /** The number of the newest durable record. */
   #number: number;
-  #half: JournalHalf;
-  /** Ends the burst of this half. */
+  #segment: WalSegment;
+  /** Ends the current burst. */
   #burstEnd: NodeJS.Timeout | undefined;
-  /** The time of a burst is over. */
+  /** The burst has reached its time limit. */
   #isOverdue = false;
-  /** What the records of this half say. */
+  /** The rows of the active segment. */
   #fresh = new Memtable();
-  /** What those of the other half say, until the tree says it: empty when it says everything. */
+  /** The rows of the other segment, until their checkpoint is done. */
   #older = new Memtable();
-  #handedOver: Promise<void> = Promise.resolve();
-  readonly #recent = new RecentValues();
-  /** What the records of the other half take, for as long as the tree does not have all of it. */
+  #checkpointDone: Promise<void> = Promise.resolve();
+  readonly #recent = new ValueCache();
+  /** The size of the other segment's records, until their checkpoint is done. */
   #olderBytes = 0;
-  /** What the batches take that are not durable yet. */
+  /** The size of the batches that are not durable yet. */
   #waitingBytes = 0;
-  /** The tree is to be given everything before the next batch. */
-  #makesRoom = false;
+  /** A full checkpoint is requested. */
+  #mustReclaim = false;
   #waiting: Waiting[] = [];
   #draining: Promise<void> | undefined;
-  #refusal: ConcordError | undefined;
+  #failure: ConcordError | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(options: JournaledOptions, { number, salt }: Mark) {
-    const { medium, failed, limits = JOURNAL_LIMITS } = options;
-    this.#tree = options;
+  constructor(options: WalOptions, { number, salt }: Mark) {
+    const { medium, failed, limits = WAL_LIMITS } = options;
+    this.#target = options;
     this.#medium = medium;
     this.#salt = salt;
     this.#limits = limits;
     this.#toFailure = failed;
     this.#buffer = Buffer.allocUnsafeSlow(limits.recordBytesMax);
     this.#number = number;
-    this.#half = new JournalHalf(limits);
+    this.#segment = new WalSegment(limits);
   }
 
-  /** When there is none, the tree is given what waits, deletions too: whoever waits for the next write may ask once more. */
+  /** If the value does not fit, starts a checkpoint, because pending deletions may free space. The caller may ask again after the next write. */
   hasRoom(valueBytes: number): boolean {
-    const hasRoom = this.#tree.hasRoomFor?.(valueBytes, this.#half.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
-    if (!hasRoom && this.#closing === undefined && this.#refusal === undefined) {
-      this.#makesRoom = true;
+    const hasRoom = this.#target.hasRoomFor?.(valueBytes, this.#segment.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
+    if (!hasRoom && this.#closing === undefined && this.#failure === undefined) {
+      this.#mustReclaim = true;
       this.#draining ??= this.#drain();
     }
     return hasRoom;
@@ -165,7 +162,7 @@ class JournaledStorage implements Journaled {
     const newer = fresh === undefined ? this.#older.get(key) : fresh;
     const known = newer === undefined ? this.#recent.get(key) : newer;
     if (known !== undefined) return known ?? undefined;
-    const value = this.#tree.below.get(key);
+    const value = this.#target.below.get(key);
     this.#recent.keep(key, value);
     return value;
   }
@@ -174,7 +171,7 @@ class JournaledStorage implements Journaled {
     try {
       return this.#overlaid(limit).page(from, to, limit, isBack);
     } catch (error) {
-      // Whoever asks for it next is to hear of the damage too.
+      // The next read of this key must also see the damage.
       if (error instanceof DamagedRecordError) this.#recent.forget(error.key);
       throw error;
     }
@@ -185,7 +182,7 @@ class JournaledStorage implements Journaled {
   }
 
   count(from: StorageKey, to: StorageKey, limit: number): StorageCount {
-    if (this.#tree.below.count !== undefined) return this.#overlaid(limit).count(from, to, limit);
+    if (this.#target.below.count !== undefined) return this.#overlaid(limit).count(from, to, limit);
     const { rows, more } = this.range(from, to, limit);
     return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
   }
@@ -194,18 +191,18 @@ class JournaledStorage implements Journaled {
     this.#checkOpen();
     const rowsBytes = packedBytes(batch);
     const isSmall = rowsBytes <= this.#limits.recordBytesMax;
-    // The tree takes a large one as it is, and checks it: a row that no storage takes is a bug, and ends the storage then.
+    // Large batches are checked later. An invalid row in one is a bug, and fails the storage.
     if (isSmall) checkRows(batch);
     const rows = isSmall ? RowPack.of(batch) : batch;
-    if (this.#refusal !== undefined) throw this.#refusal;
+    if (this.#failure !== undefined) throw this.#failure;
     const written = new Promise<void>((resolve, reject) => this.#waiting.push({ batch: rows, rowsBytes, resolve, reject }));
     this.#waitingBytes += rowsBytes;
     this.#draining ??= this.#drain();
     await written.finally(() => (this.#waitingBytes -= rowsBytes));
   }
 
-  flushToTree(): Promise<void> {
-    this.#makesRoom = true;
+  flush(): Promise<void> {
+    this.#mustReclaim = true;
     return this.write([]);
   }
 
@@ -220,83 +217,83 @@ class JournaledStorage implements Journaled {
   #overlaid(limit: number): Overlaid {
     this.#checkOpen();
     checkLimit(limit);
-    return new Overlaid(this.#tree.below, [this.#fresh, this.#older], MARKS);
+    return new Overlaid(this.#target.below, [this.#fresh, this.#older], MARKS);
   }
 
-  /** Makes what waits durable, one record after the other, until nothing waits. */
+  /** Writes records until no batch is waiting. */
   async #drain(): Promise<void> {
-    while (this.#waiting.length > 0 || this.#makesRoom || this.#isOverdue) {
-      const [group, makesRoom, isOverdue] = [this.#waiting, this.#makesRoom, this.#isOverdue];
+    while (this.#waiting.length > 0 || this.#mustReclaim || this.#isOverdue) {
+      const [group, mustReclaim, isOverdue] = [this.#waiting, this.#mustReclaim, this.#isOverdue];
       this.#waiting = [];
-      this.#makesRoom = this.#isOverdue = false;
+      this.#mustReclaim = this.#isOverdue = false;
       try {
-        if (isOverdue) await this.#turnWhenFree();
+        if (isOverdue) await this.#switchWhenReady();
         await this.#writeGroup(group);
-        if (makesRoom) await this.#makeRoom();
+        if (mustReclaim) await this.#reclaimSpace();
         for (const { resolve } of group) resolve();
       } catch (error) {
-        this.#refusal ??= this.#toFailure(error);
-        for (const { reject } of group) reject(this.#refusal);
+        this.#failure ??= this.#toFailure(error);
+        for (const { reject } of group) reject(this.#failure);
       }
     }
     this.#draining = undefined;
   }
 
-  /** What a transaction frees is to be had in the one after the next: the mark once more is the next. */
-  async #makeRoom(): Promise<void> {
-    await this.#handOverAll();
+  /** LMDB reuses freed pages only two transactions later. Writing the mark again provides the transaction in between. */
+  async #reclaimSpace(): Promise<void> {
+    await this.#checkpointAll();
     await this.#medium.shorten?.();
-    await this.#tree.below.write(encodeMark({ number: this.#number, salt: this.#salt }));
+    await this.#target.below.write(encodeMark({ number: this.#number, salt: this.#salt }));
   }
 
   async #writeGroup(group: readonly Waiting[]): Promise<void> {
-    this.#checkSound();
+    this.#checkNotFailed();
     const batches = group.map(({ batch }) => batch);
     const rowsBytes = group.reduce((sum, waiting) => sum + waiting.rowsBytes, 0);
     if (rowsBytes === 0) return;
-    const bytes = JOURNAL_HEAD_BYTES + rowsBytes;
-    const { recordBytesMax, halfBytes } = this.#limits;
-    if (this.#bypassesWal(batches, bytes)) return this.#writeToTree(batches);
-    if (!this.#half.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#turnWhenFree(true);
-    if (this.#medium.hasSpaceUpTo?.(this.#half.offsetFor(bytes) + bytes) === false) await this.#rewind();
+    const bytes = WAL_HEADER_BYTES + rowsBytes;
+    const { recordBytesMax, segmentBytes } = this.#limits;
+    if (this.#bypassesWal(batches, bytes)) return this.#writeToLmdb(batches);
+    if (!this.#segment.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#switchWhenReady(true);
+    if (this.#medium.hasSpaceUpTo?.(this.#segment.offsetFor(bytes) + bytes) === false) await this.#rewind();
     if (bytes > recordBytesMax) batches.forEach(checkRows);
     const packs = batches.map((batch) => RowPack.of(batch));
-    if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, halfBytes));
-    const record = encodeJournalRecord(this.#buffer, this.#number + 1, this.#salt, packs);
-    await this.#medium.write(record, this.#half.place(bytes, performance.now()));
+    if (bytes > this.#buffer.length) this.#buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, segmentBytes));
+    const record = encodeWalRecord(this.#buffer, this.#number + 1, this.#salt, packs);
+    await this.#medium.write(record, this.#segment.place(bytes, performance.now()));
     for (const pack of packs) this.#fresh.apply(pack);
     this.#number += 1;
-    if (this.#half.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#older.size === 0) this.#turnHalves(true);
+    if (this.#segment.isDue(this.#fresh) && !(await this.#beginBurst()) && this.#older.size === 0) this.#switchSegments(true);
   }
 
   #bypassesWal(batches: readonly StorageBatch[], bytes: number): boolean {
-    const { recordBytesMax, halfBytes, rowsMax } = this.#limits;
-    if (bytes > halfBytes) return true;
-    const isInBurst = this.#half.isBurst || this.#older.size > 2 * rowsMax;
+    const { recordBytesMax, segmentBytes, rowsMax } = this.#limits;
+    if (bytes > segmentBytes) return true;
+    const isInBurst = this.#segment.isBurst || this.#older.size > 2 * rowsMax;
     if (bytes <= recordBytesMax || isInBurst || batches.some(isScattered)) return false;
     // A checkpoint can be split into small transactions, which need less free space than one large transaction.
     const changes = batches.reduce((sum, batch) => sum + batch.length, 0);
-    return this.#tree.hasRoom?.(changes, bytes) !== false;
+    return this.#target.hasRoom?.(changes, bytes) !== false;
   }
 
   /** Checkpoints everything and continues at the start of the file, so that the WAL need not grow on a full disk. */
   async #rewind(): Promise<void> {
-    await this.#handOverAll();
-    this.#half = new JournalHalf(this.#limits);
+    await this.#checkpointAll();
+    this.#segment = new WalSegment(this.#limits);
   }
 
-  async #writeToTree(batches: readonly StorageBatch[]): Promise<void> {
-    await this.#handOverAll();
-    // Whoever has handed it over has spent some milliseconds on it already.
+  async #writeToLmdb(batches: readonly StorageBatch[]): Promise<void> {
+    await this.#checkpointAll();
+    // The caller has already spent milliseconds on this batch.
     await nextRound();
-    await this.#tree.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
+    await this.#target.below.write(batches.length === 1 ? batches[0]! : batches.flatMap((batch) => [...batch]));
     for (const batch of batches) this.#recent.change(batch);
   }
 
-  /** Resolves with whether this half has become one of a burst. */
+  /** Resolves with whether a burst has started. */
   async #beginBurst(): Promise<boolean> {
-    if (!this.#half.mayBecomeBurst(this.#fresh, performance.now()) || (await this.#medium.lengthen?.()) !== true) return false;
-    this.#half.isBurst = true;
+    if (!this.#segment.mayBecomeBurst(this.#fresh, performance.now()) || (await this.#medium.lengthen?.()) !== true) return false;
+    this.#segment.isBurst = true;
     this.#burstEnd = setTimeout(() => {
       this.#isOverdue = true;
       this.#draining ??= this.#drain();
@@ -304,58 +301,58 @@ class JournaledStorage implements Journaled {
     return true;
   }
 
-  /** Begins to hand the newest rows to the tree, and turns to the other half, of which the tree has everything. `isFull`: writes keep coming. */
-  #turnHalves(isFull: boolean): void {
-    // The memory of a burst is kept only while one follows the other.
+  /** Starts a checkpoint of the active segment and switches to the other, which must be checkpointed already. `isFull`: more writes are expected. */
+  #switchSegments(isFull: boolean): void {
+    // Reuse the large memtable only while bursts continue.
     [this.#older, this.#fresh] = [this.#fresh, isFull ? this.#older : new Memtable()];
-    this.#olderBytes = this.#half.bytes;
-    this.#half = this.#half.next();
+    this.#olderBytes = this.#segment.bytes;
+    this.#segment = this.#segment.next();
     clearTimeout(this.#burstEnd);
     this.#isOverdue = false;
     const mark = encodeMark({ number: this.#number, salt: this.#salt });
-    this.#handedOver = handOver(this.#tree, this.#older, mark, (part) => this.#recent.change(part, ENTRY)).then(
+    this.#checkpointDone = checkpoint(this.#target, this.#older, mark, (part) => this.#recent.change(part, ENTRY)).then(
       () => {
-        if (this.#half.isBurst) this.#older.clear();
+        if (this.#segment.isBurst) this.#older.clear();
         else this.#older = new Memtable();
         this.#olderBytes = 0;
       },
       (error: unknown) => {
-        this.#refusal ??= this.#toFailure(error);
+        this.#failure ??= this.#toFailure(error);
       },
     );
   }
 
-  /** The same when the tree has the rows before. */
-  async #turnWhenFree(isFull = false): Promise<void> {
-    await this.#waitForTree();
-    if (this.#fresh.size > 0) this.#turnHalves(isFull);
+  /** Waits for the running checkpoint, then switches segments. */
+  async #switchWhenReady(isFull = false): Promise<void> {
+    await this.#waitForCheckpoint();
+    if (this.#fresh.size > 0) this.#switchSegments(isFull);
   }
 
-  async #waitForTree(): Promise<void> {
-    await this.#handedOver;
-    this.#checkSound();
+  async #waitForCheckpoint(): Promise<void> {
+    await this.#checkpointDone;
+    this.#checkNotFailed();
   }
 
-  async #handOverAll(): Promise<void> {
-    await this.#turnWhenFree();
-    await this.#waitForTree();
+  async #checkpointAll(): Promise<void> {
+    await this.#switchWhenReady();
+    await this.#waitForCheckpoint();
   }
 
-  #checkSound(): void {
-    if (this.#refusal !== undefined) throw this.#refusal;
+  #checkNotFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure;
   }
 
   async #release(): Promise<void> {
     await this.#draining;
     clearTimeout(this.#burstEnd);
-    // What cannot be handed over now is in the journal, and is at the next opening.
-    await this.#handOverAll()
+    // If the checkpoint fails, the next opening replays the WAL.
+    await this.#checkpointAll()
       .then(() => this.#medium.shorten?.())
       .catch(() => undefined);
     try {
       await this.#medium.close();
     } finally {
-      await this.#tree.below.close();
+      await this.#target.below.close();
     }
   }
 }
