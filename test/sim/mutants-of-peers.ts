@@ -40,6 +40,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "cluster identity: a first node that has lost its folder is not taken back",
+    from: 36,
     file: "lib/cluster/membership/cluster-identity.ts",
     find: "one.isAlone && (one.isNew || other.knowsYourAddress)",
     replace: "one.isAlone && other.isJoining",
