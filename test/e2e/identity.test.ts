@@ -44,7 +44,9 @@ async function createSite(t: ExecutionContext, ...names: string[]) {
       const isWell = async (node: TestNode) =>
         upAt(node).length === running.size - 1 && keysOf(node).join() === keys.join() && (await attentionOf(node)) === "";
       await wait("one cluster", async () => (await Promise.all([...running.values()].map(isWell))).every(Boolean));
-      await wait("a cluster id", async () => (await Promise.all([...running.values()].map(clusterIdOf))).every(Boolean));
+      const distinctIds = async () => [...new Set(await Promise.all([...running.values()].map(clusterIdOf)))];
+      await wait("one cluster id", async () => (await distinctIds()).every((id, i) => id !== undefined && i === 0));
+      for (const node of running.values()) t.deepEqual(keysOf(node), keys);
     },
     reports: (node: TestNode, pattern: RegExp) =>
       wait(`${node.name} reports ${pattern}`, async () => pattern.test(await attentionOf(node))),
@@ -103,7 +105,6 @@ test.serial("naming a cluster node by node: listed peers stay together throughou
   await write(await site.start("c", { join: [site.urlOf("a")], cluster: "shop" }), "m");
   await site.start("b", { peers, cluster: "shop" });
   await site.together("k", "l", "m");
-  t.pass();
 });
 
 /** A TCP load balancer: each new connection goes to `port` as it is then, and stays there. */
@@ -143,7 +144,6 @@ test.serial("a node whose --join names itself by another address founds the clus
   await site.wipe("a");
   await site.start("a", flags);
   await site.together("k");
-  t.pass();
 });
 
 test.serial("an empty node at a dead member's address takes its cluster from its --join target, however slow", async (t) => {
@@ -201,7 +201,6 @@ test.serial("a first node that lost its folder and accepted writes is taken back
   await write(await site.start("a"), "meanwhile");
   await site.start("b", { join: [site.urlOf("a")] });
   await site.together("before", "meanwhile");
-  t.pass();
 });
 
 for (const target of ["a", "gone"]) {

@@ -15,19 +15,13 @@ export interface Line {
 export function lineOf(event: ReplicaEvent): Line | undefined {
   switch (event.kind) {
     case "peer-up":
-      return info(`Peer ${event.peer} is up`);
     case "peer-down":
-      // Nodes that are started together meet like this.
-      if (event.isNew === true && event.why === "connection refused") return info(`Peer ${event.peer} is not up yet`);
-      return warn(`Peer ${event.peer} is down: ${event.why}`);
     case "peer-learned":
     case "peer-foreign":
     case "peer-gone":
-      return lineOfMember(event);
     case "peer-merged":
-      return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are one node`);
     case "alone":
-      return warn(aloneText(event.unreached));
+      return lineOfMember(event);
     case "members-changed":
       return undefined;
     case "leave-started":
@@ -87,8 +81,18 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
 }
 
 /** Who belongs to the cluster, and who does not. */
-function lineOfMember(event: Extract<ReplicaEvent, { readonly kind: "peer-learned" | "peer-foreign" | "peer-gone" }>): Line {
+function lineOfMember(event: Extract<ReplicaEvent, { readonly kind: `peer-${string}` | "alone" }>): Line {
   switch (event.kind) {
+    case "peer-up":
+      return info(`Peer ${event.peer} is up`);
+    case "peer-down":
+      // Nodes that are started together meet like this.
+      if (event.isNew === true && event.why === "connection refused") return info(`Peer ${event.peer} is not up yet`);
+      return warn(`Peer ${event.peer} is down: ${event.why}`);
+    case "peer-merged":
+      return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are one node`);
+    case "alone":
+      return warn(aloneText(event.unreached));
     case "peer-learned":
       if (isAtBroker(event.peer)) return info(`Peer ${event.peer} is at the broker`);
       if (event.isTold === true) return info(`Peer ${event.peer} is a member too, says another one`);
