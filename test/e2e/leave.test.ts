@@ -3,6 +3,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { releasedProgram, releases } from "../released/releases.ts";
 import { openSlowLine } from "../support/slow-line.ts";
 import {
   allUp,
@@ -22,7 +23,8 @@ import {
 const TIMEOUT = 20;
 
 const leaveAt = ({ url }: TestNode) => runCommand(leave, [`--node=${url}`]);
-const put = ({ url }: TestNode, path: string) => fetch(`${url}/v1/kv/${path}`, { method: "PUT", body: "1" });
+const put = ({ url }: TestNode, path: string) =>
+  fetch(`${url}/v1/kv/${path}`, { method: "PUT", headers: { "content-type": "application/json" }, body: "1" });
 const seesUp = async (node: TestNode) => (await node.status())?.peers.filter(({ status }) => status === "alive").length;
 
 /** Both hold 9,000 keys. `change` is applied to `a` while `b` is stopped; `a` leaves as soon as `b` is back behind a slow link. */
@@ -113,3 +115,18 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
   t.deepEqual(await Promise.all(writers), [200, 200, 503]);
   t.deepEqual({ ...(await sameData([a, b], Object.keys(expected).length)) }, expected);
 });
+
+for (const release of releases) {
+  test.serial(`a node whose only peer runs release ${release} stays, and says to upgrade it`, async (t) => {
+    t.timeout(180_000);
+    const [oldPort = 0, port = 0] = await freePorts(2);
+    const old = new TestNode(t, oldPort, { program: await releasedProgram(t, release), timeout: TIMEOUT });
+    const node = new TestNode(t, port, { peers: [old.url], timeout: TIMEOUT });
+    await Promise.all([old.start(), node.start()]);
+    await allUp([node]);
+    const { exitCode, stderr } = await leaveAt(node);
+    t.not(exitCode, 0);
+    t.regex(stderr, /this node stays.*0\.3\.0\. Upgrade one/s);
+    t.is((await put(node, "k?w=2")).status, 200);
+  });
+}

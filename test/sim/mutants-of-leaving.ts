@@ -45,6 +45,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a client writes after the freeze",
+    from: 3,
     file: REPLICA,
     find: "this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#onWrite(",
     replace: "this.#onWrite(",
@@ -52,6 +53,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a push is accepted after the freeze",
+    from: 3,
     file: REPLICA,
     find: 'if (this.#leave.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',

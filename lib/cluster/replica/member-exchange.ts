@@ -186,7 +186,8 @@ export class MemberExchange implements Outlook {
     this.#roll.onTick(now.wallMs);
     this.#refusals.onTick(now.monotonicMs);
     this.#forgetStrangers();
-    this.#formCluster();
+    // The others would never hear of an id that is drawn after the goodbye, and would refuse this node when it returns.
+    if (!this.hasLeft) this.#formCluster();
     return [...this.#removeGone(now), ...this.#sayWhenChanged(), ...this.#reportAlone(now)];
   }
 

@@ -1,0 +1,16 @@
+/** Simulated schedules in which nodes leave the cluster. */
+import test from "ava";
+import { runSeeds } from "../../lib/sim/campaign.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
+import { simulate } from "../../lib/sim/simulate.ts";
+
+test.serial("nodes leave for good, return, leave together and give up, and nothing is lost or revived", async (t) => {
+  const { failed, coverage } = await runSeeds({ from: 1, count: 12, limits: { faults: ["leave"] } });
+  t.is(failed?.outcome.failure, undefined);
+  for (const name of ["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up"] as const)
+    t.true(coverage.of(name) > 0, name);
+});
+
+test.serial("a node that leaves before the cluster has an id draws none of its own, and is accepted when it returns", async (t) => {
+  t.is((await simulate(generatePlan(79, { faults: ["leave", "reorder"] }))).failure, undefined);
+});
