@@ -124,9 +124,9 @@ for (const release of releases) {
     const node = new TestNode(t, port, { peers: [old.url], timeout: TIMEOUT });
     await Promise.all([old.start(), node.start()]);
     await allUp([node]);
-    const { exitCode, stderr } = await leaveAt(node);
+    const { exitCode, failure } = await leaveAt(node);
     t.not(exitCode, 0);
-    t.regex(stderr, /this node stays.*0\.3\.0\. Upgrade one/s);
+    t.regex(failure, /this node stays.*0\.3\.0\. Upgrade one/s);
     t.is((await put(node, "k?w=2")).status, 200);
   });
 }

@@ -61,6 +61,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a member that is leaving issues receipts",
+    from: 5,
     file: LEAVE,
     find: "...puller.pause(now), ",
     replace: "",
