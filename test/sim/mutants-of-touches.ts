@@ -32,7 +32,7 @@ export const TOUCH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "concurrent values of a counter keep different deadlines",
-    from: 35,
+    from: 989,
     file: "lib/core/store/touches.ts",
     find: "const isShared = touches.some((sibling) => sharesTtl(sibling, live));",
     replace: "const isShared = touches.some((sibling) => !sharesTtl(sibling, live) && live.length < 0);",
