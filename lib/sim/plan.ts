@@ -4,8 +4,6 @@
  * Because it is data, the shrinker can take elements out and run the rest again, and a person can read what happened.
  */
 export interface Plan {
-  /** All nodes are given the same `--cluster`. */
-  readonly isNamed?: boolean;
   readonly seed: number;
   readonly nodes: readonly PlannedNode[];
   readonly settings: Settings;

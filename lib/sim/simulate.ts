@@ -12,7 +12,7 @@ import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./limits.ts";
 import { Machine } from "./world/machine.ts";
 import { Network } from "./world/network.ts";
-import { checkAllKnown, checkPeers, expectMeeting, haveFormedApart } from "./checks/peers.ts";
+import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
 import { machineAt } from "./world/spelling.ts";
 import type { Plan } from "./plan.ts";
 import { World, type Failure } from "./world/world.ts";
@@ -56,6 +56,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   const machines = new Map(plan.nodes.map((node) => [node.name, new Machine(world, network, node)]));
   const clients = new Clients(world, machines);
   const faults = new Faults(world, network, machines);
+  world.onForeignPeer = (detail) => faults.onForeignPeer(detail);
   if (plan.nodes.some(({ peers }) => peers.length < plan.nodes.length - 1)) world.coverage.count("different-peers");
   if (plan.nodes.some(({ startMs }) => startMs > 0)) world.coverage.count("late-start");
   if (plan.nodes.some(({ peers }) => peers.some((peer) => peer !== machineAt(peer)))) world.coverage.count("spelled-peers");
@@ -71,9 +72,6 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await run(world, plan.endMs);
   faults.heal();
   const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
-  // The manual says to give such nodes a name. With it all promises must hold.
-  if (world.failure?.check === "peer-foreign" && plan.isNamed !== true && haveFormedApart(world, [...machines.values()]))
-    return simulate({ ...plan, isNamed: true }, options);
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: world.transcript ?? [] };
 }
 

@@ -1,5 +1,6 @@
 /** Carries out the planned faults, and ends them all when their time is over. */
 import { Context } from "../../core/data/context.ts";
+import { haveFormedApart } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 import { formatFault, type PlannedFault } from "../plan.ts";
@@ -22,6 +23,7 @@ export class Faults {
   /** For each machine that is down the number of faults that keep it so. */
   readonly #down = new Map<string, number>();
   #isHealed = false;
+  #isSplit = false;
 
   constructor(world: World, network: Network, machines: Map<string, Machine>) {
     this.#world = world;
@@ -107,6 +109,26 @@ export class Faults {
       machine.crash();
       machine.start();
     }
+  }
+
+  /**
+   * Two groups that formed without meeting are right to refuse each other. The operator then follows the manual and restarts all nodes
+   * with one name, after which every guarantee must hold in this same run. Any other refusal fails the run.
+   */
+  onForeignPeer(detail: string): void {
+    const world = this.#world;
+    if (this.#isSplit) return;
+    if (world.clusterName !== "" || !haveFormedApart(world, [...this.#machines.values()])) return world.fail("peer-foreign", detail);
+    this.#isSplit = true;
+    world.events.at(Math.max(world.events.nowMs, world.plan.endMs) + 1, () => {
+      world.say(() => "the operator restarts all nodes with one cluster name");
+      world.clusterName = "sim";
+      world.lastChangeMs = world.events.nowMs;
+      for (const machine of this.#machines.values()) {
+        machine.crash();
+        machine.start();
+      }
+    });
   }
 
   #onLeft(machine: Machine, returnsAfterMs: number | undefined): void {

@@ -20,7 +20,7 @@ import { Disk } from "./disk.ts";
 import { hear } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
 import { checkOpening } from "./opening.ts";
-import type { DiskFate, Plan, PlannedNode } from "../plan.ts";
+import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { Spelling } from "./spelling.ts";
 import { View } from "../checks/view.ts";
@@ -293,7 +293,7 @@ export class Machine implements Receiver {
       peers: this.#planned.peers,
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
-      cluster: clusterOf(this.#world.plan),
+      cluster: this.#world.clusterName,
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
     const replica = new Replica(store, options, random, clock.now(), clock.time);
@@ -379,10 +379,4 @@ export class Machine implements Receiver {
     else this.#world.coverage.count(this.disk.state === "full" ? "disk-full" : "disk-failed");
     this.#world.say(() => `${this.name} stops: ${String(error)}`);
   }
-}
-
-/** Where several nodes lose their folders, nobody may be left who knows that they belonged together: then people have to say so. */
-function clusterOf({ faults, isNamed }: Plan): string {
-  const losses = faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
-  return isNamed === true || losses.length > 1 ? "sim" : "";
 }

@@ -32,7 +32,7 @@ export function hear(world: World, { name, disk }: Heard, view: View, event: Rep
     case "scrub-failed":
       return world.fail("digest-wrong", `${name} says: ${event.problem}`);
     case "peer-foreign":
-      return world.fail("peer-foreign", `${name} takes ${event.peer} for one of another cluster: ${event.why}`);
+      return world.onForeignPeer(`${name} takes ${event.peer} for one of another cluster: ${event.why}`);
     case "refused":
       return world.fail("peer-refused", `${name} refused what ${event.peer} sent: ${event.why}`);
     case "repair-ended":

@@ -36,12 +36,19 @@ export class World {
   lastChangeMs = 0;
   /** When a disk last lost something. */
   lastLossMs = -Infinity;
+  /** The `--cluster` of every node that starts from now on. */
+  clusterName: string;
+  /** Called when a node refuses a peer as a member of another cluster. */
+  onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
   failure: Failure | undefined;
   /** A promise was resolved: what awaits it must run before the next event. */
   hasPromisesToRun = false;
 
   constructor(plan: Plan, withTranscript: boolean) {
     this.plan = plan;
+    // If several nodes lose their folders, no node may remember the cluster. The manual recommends a name for that case.
+    const losses = plan.faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
+    this.clusterName = losses.length > 1 ? "sim" : "";
     this.prng = new Prng(`run ${plan.seed}`);
     this.lifetimes = new Lifetimes(this);
     this.transcript = withTranscript ? [] : undefined;
