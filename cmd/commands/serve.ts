@@ -221,6 +221,7 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { exit, stdout, stderr
   });
   // Loaded late: help and refused flags do not wait for the storage engine.
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
+  (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
   const node: RunningNode = await startNode(options).catch((error: unknown) => {
     throw nodeFailure(error);
   });

@@ -9,7 +9,7 @@
  *   it; then the proxy's `X-Forwarded-Host` counts. A page cannot set either header without a preflight.
  */
 import type { IncomingMessage } from "node:http";
-import type { MiddlewareHandler } from "hono";
+import type { Context, MiddlewareHandler } from "hono";
 import { isFromLoopback, leadsHere } from "../../net/auth/own-machine.ts";
 import { CLOSE } from "./exchange/answer.ts";
 import type { HttpEnv } from "./exchange/call.ts";
@@ -32,18 +32,23 @@ export function guardBrowsers({ allowed, trustsOwnMachine, address }: BrowsersOp
   const isTrusted = (host: string): boolean => !trustsOwnMachine || leadsHere(host, names);
   // Nearly all requests use the same Host.
   let lastGoodHost: string | undefined;
-  return async (c, next) => {
+  const check = (c: Context<HttpEnv>): Response | undefined => {
     const { incoming, isInProcess } = c.env;
-    if (isInProcess === true) return next();
+    if (isInProcess === true) return undefined;
     const { host, origin } = incoming.headers;
     if (host !== undefined && host !== lastGoodHost) {
       if (!HOST.test(host)) return reject(c, 400, "the request's Host header is not valid");
       if (isTrusted(host)) lastGoodHost = host;
       else if (isFromLoopback(incoming)) return reject(c, 403, unknownHost(host), CLOSE);
     }
-    if (origin === undefined || isSameOrigin(origin, host) || allowed.includes(origin)) return next();
-    if (isTrusted(origin.replace(/^https?:\/\//, "")) && isProxied(incoming, origin)) return next();
+    if (origin === undefined || isSameOrigin(origin, host) || allowed.includes(origin)) return undefined;
+    if (isTrusted(origin.replace(/^https?:\/\//, "")) && isProxied(incoming, origin)) return undefined;
     return reject(c, 403, foreignOrigin(origin), CLOSE);
+  };
+  // Not an async function: that would add three microtasks to every request.
+  return (c, next) => {
+    const rejection = check(c);
+    return rejection === undefined ? next() : Promise.resolve(rejection);
   };
 }
 

@@ -6,11 +6,20 @@ import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
 import { errorAnswerAt } from "../../api/http/exchange/problem.ts";
 import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
 
-/** The listener is created per request because its error handler is not told which request failed. */
+/**
+ * Replaces the global Request and Response with the adapter's lightweight classes, which halves the CPU time of a small request. Only for a
+ * process that Concord owns: the library must not change the globals of the program that embeds it.
+ */
+export function installLightweightGlobals(): void {
+  // The adapter does not export the classes. It installs them when a listener is created.
+  getRequestListener(() => undefined, { overrideGlobalObjects: true });
+}
+
+/** The listener is created per request because its error handler does not receive the request that failed. */
 export function handleRequest(app: FetchApp, env: Bindings): void {
   const { incoming, outgoing } = env;
   const listener = getRequestListener((request) => app.fetch(request, env), {
-    // The default replaces the global Request and Response of the program that runs the node.
+    // See installLightweightGlobals. Once installed, the lightweight classes are used regardless of this option.
     overrideGlobalObjects: false,
     // HTTP/1.0 needs no Host header.
     hostname: "localhost",

@@ -68,9 +68,9 @@ function parseQuery(text: string): Map<string, string> | TargetError {
     const [rawName, rawValue] = cutAt(parameter.replaceAll("+", "%20"), "=");
     const name = decode(rawName, "the query");
     if (typeof name !== "string") return name;
-    const quoted = `query parameter ${JSON.stringify(name)}`;
-    if (query.has(name)) return refuse(`${quoted} is given twice`);
-    const value = decode(rawValue, quoted);
+    const quoted = (): string => `query parameter ${JSON.stringify(name)}`;
+    if (query.has(name)) return refuse(`${quoted()} is given twice`);
+    const value = rawValue.includes("%") ? decode(rawValue, quoted()) : rawValue;
     if (typeof value !== "string") return value;
     query.set(name, value);
   }
