@@ -1,6 +1,6 @@
 /** More than a node can take: everybody is answered, nobody is dropped without a word, and afterwards it is as if nothing had been. */
-import { Agent, request } from "node:http";
-import { connect, type Socket } from "node:net";
+import { Agent, createServer, request } from "node:http";
+import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
@@ -8,23 +8,30 @@ import { json } from "../../../lib/api/http/exchange/answer.ts";
 import { createSlices } from "../../../lib/net/listener/overload.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
+import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { send, sendRaw, type Answer } from "../../support/http.ts";
+import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { appAnswering } from "./apps.ts";
 
 const MIB = 1024 * 1024;
 
-/** A storage whose writes wait until they are let go. */
-function heldStorage(): { readonly storage: Storage; readonly release: () => void } {
+/** A storage whose writes block until `release` is called. `blocked` resolves when the first write arrives. */
+function blockingStorage() {
   const inner = createMemoryStorage();
-  let release: () => void = () => undefined;
+  let release!: () => void;
+  let onBlocked!: () => void;
   const released = new Promise<void>((resolve) => (release = resolve));
-  return { storage: { ...inner, write: (batch) => released.then(() => inner.write(batch)) }, release: () => release() };
+  const blocked = new Promise<void>((resolve) => (onBlocked = resolve));
+  const write: Storage["write"] = (batch) => {
+    onBlocked();
+    return released.then(() => inner.write(batch));
+  };
+  return { storage: { ...inner, write }, blocked, release };
 }
 
 test("writes that wait for a slow disk are bounded by their bytes: the rest is 503 with Retry-After, and all are answered", async (t) => {
-  const { storage, release } = heldStorage();
+  const { storage, blocked, release } = blockingStorage();
   const node = await startTestNode(t, { storage, valueBytesMax: 8 * MIB, timeoutMs: 60_000 });
   await node.ready;
   const value = Buffer.alloc(8 * MIB);
@@ -34,11 +41,9 @@ test("writes that wait for a slow disk are bounded by their bytes: the rest is 5
       (error: ConcordError) => error.code,
     ),
   );
-  const post = async (triesMax = 5): Promise<Answer> => {
-    const answer = await send(node.url, "POST", "/store", { body: '{"key":"late","value":1}' });
-    // On a busy machine a request may be too slow, which says nothing of the disk.
-    return answer.status === 408 && triesMax > 1 ? post(triesMax - 1) : answer;
-  };
+  // Accepting the large writes blocks the event loop. The request is sent afterwards, so that this time does not count against its deadline.
+  await Promise.all([blocked, ...writes.slice(16)]);
+  const post = () => send(node.url, "POST", "/store", { body: '{"key":"late","value":1}' });
   const late = await post();
   t.deepEqual([late.status, late.headers["retry-after"]], [503, "1"]);
   t.regex(late.json.error, /wait for the disk/);
@@ -51,18 +56,31 @@ test("writes that wait for a slow disk are bounded by their bytes: the rest is 5
   t.is((await send(node.url, "GET", "/status")).json.refused.requests.overloaded, 1);
 });
 
-/** Asks and never reads. */
-function ignore(t: ExecutionContext, port: number, path: string): Socket {
-  const socket = connect(port, "127.0.0.1", () => void socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`));
-  socket.on("error", () => undefined).pause();
+/** Resolves when the response begins to arrive, and leaves it unread. */
+async function requestWithoutReading(t: ExecutionContext, port: number, path: string): Promise<Socket> {
+  const socket = connect(port, "127.0.0.1").on("error", () => undefined);
   t.teardown(() => socket.destroy());
+  socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`);
+  await once(socket, "readable");
   return socket;
 }
 
 const READS = ["/store/key?key=large", "/key/large", "/v1/kv/large", "/v1/kv?prefix=large&values=true", "/v1/kv/two?siblings=true"];
 
 test("large answers that nobody reads are bounded, whatever the route; the rest is 503 with Retry-After", async (t) => {
-  const { kv, port, url } = await startTestNode(t, { valueBytesMax: 8 * MIB, timeoutMs: 60_000 });
+  // A plain Node server, because the node's own listener disconnects stalled readers and would free the budget during the test.
+  const { kv, listener, stop } = await createNode({ valueBytesMax: 8 * MIB });
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  t.teardown(() => server.close().closeAllConnections());
+  t.teardown(() => stop());
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  const url = `http://127.0.0.1:${port}`;
+  let open = 0;
+  server.on("request", (_request, response) => {
+    open++;
+    response.once("close", () => open--);
+  });
   const half = (filler: string): Buffer => Buffer.from(JSON.stringify(filler.repeat(4 * MIB - 100)));
   await kv.write([{ key: "large", value: Buffer.from(JSON.stringify("x".repeat(8 * MIB - 2))) }]);
   await kv.write([
@@ -70,32 +88,17 @@ test("large answers that nobody reads are bounded, whatever the route; the rest 
     { key: "two", value: half("y"), beside: true },
   ]);
   for (const path of READS) {
-    const { status, headers, text } = await askWhenFull(t, { port, url }, path);
+    // Sixteen responses of 8 MiB use up the budget. Each has been counted once its first bytes arrive.
+    const stalled = await Promise.all(Array.from({ length: 16 }, () => requestWithoutReading(t, port, path)));
+    const { status, headers, text } = await send(url, "GET", path);
     t.deepEqual([status, headers["retry-after"]], [503, "1"], path);
     t.regex(text, /too many large answers/);
-    await until(t, `there is room again: ${path}`, async () => (await send(url, "HEAD", path)).status < 400);
+    t.is((await send(url, "GET", "/ping")).status, 200);
+    for (const socket of stalled) socket.destroy();
+    await until(t, `all responses have ended: ${path}`, () => open === 0);
+    t.true((await send(url, "HEAD", path)).status < 400, path);
   }
 });
-
-/** Who does not read is parted with after eight seconds: on a busy machine there may be room again before the question comes. */
-const FULL_TRIES_MAX = 5;
-
-async function askWhenFull(
-  t: ExecutionContext,
-  { port, url }: { readonly port: number; readonly url: string },
-  path: string,
-): Promise<Answer> {
-  for (let tries = 1; ; tries++) {
-    // Of eight megabytes each: all that there is room for.
-    const deaf = Array.from({ length: 16 }, () => ignore(t, port, path));
-    for (const endMs = performance.now() + 5_000; performance.now() < endMs && (await send(url, "HEAD", path)).status !== 503;)
-      await pause(20);
-    const answer = await send(url, "GET", path);
-    t.is((await send(url, "GET", "/ping")).status, 200);
-    for (const socket of deaf) socket.destroy();
-    if (answer.status === 503 || tries === FULL_TRIES_MAX) return answer;
-  }
-}
 
 interface Crowded {
   readonly server: HttpServer;
@@ -162,8 +165,7 @@ test("connections beyond those that are taken are closed and counted", async (t)
     await once(socket, "connect");
   };
   for (let i = 0; i < 9; i++) await open();
-  // Who asks nothing makes room after five seconds: on a busy machine nine may come one after the other.
-  await until(t, "three are closed", async () => server.meter.droppedConnections >= 3 || void (await open()));
+  await until(t, "three are closed", () => server.meter.droppedConnections >= 3);
   t.true(server.connections <= 6);
 });
 

@@ -66,19 +66,25 @@ const ATTACKS: readonly Attack[] = [
 function attack(port: number, isTls: boolean, { head, drip, deaf = false }: Attack): Promise<string | undefined> {
   return new Promise((resolve) => {
     let received = "";
-    const begin = (): void => void socket.write(head);
+    let timer: NodeJS.Timeout | undefined;
+    // Nothing may be written before the head, however long the TLS handshake takes.
+    const begin = (): void => {
+      socket.write(head);
+      // A paused socket only notices that it was closed when it writes.
+      if (deaf) timer = setInterval(() => socket.write("\r\n"), 250);
+      else if (drip !== undefined) timer = setInterval(() => setImmediate(sendDrip, drip), 1_000);
+    };
     const place = { port, host: "127.0.0.1", rejectUnauthorized: false };
     const socket = isTls ? connectTls(place, begin) : connect(place, begin);
     if (deaf) socket.pause();
     else socket.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
-    const timer = drip === undefined ? undefined : setInterval(() => socket.write(drip), 1_000);
-    // A paused socket does not hear that it was closed; whoever writes to it does.
-    const probe = deaf ? setInterval(() => socket.write("\r\n"), 250) : undefined;
+    // A write to a closed connection fails, and Node then drops unread data. setImmediate runs after the poll phase, so a response that has
+    // arrived is read first. No more is sent after an error response.
+    const sendDrip = (text: string): void => void (/^HTTP\/1\.1 4/.test(received) || socket.write(text));
     let turns = 0;
     const deadline = setInterval(() => ++turns * TURN_MS > GONE_WITHIN_MS && end(undefined), TURN_MS);
     const end = (outcome: string | undefined): void => {
       clearInterval(timer);
-      clearInterval(probe);
       clearInterval(deadline);
       socket.destroy();
       resolve(outcome);
@@ -93,26 +99,14 @@ const OPEN = "still open";
 /** A connection that has said nothing may be closed without a word. */
 const NOTHING = /^(HTTP\/1\.1 408 .*)?$/s;
 
-/** A byte that comes while the node closes takes the answer with it. That is chance: what the node does wrong it does each time. */
-const ROUNDS_MAX = 3;
-
 /** All attacks at once; afterwards the node holds what it held. */
 async function withstand(t: ExecutionContext, { port, kv }: TestNode, isTls: boolean): Promise<void> {
   const value = Buffer.from(JSON.stringify("x".repeat(1024 * 1024)));
   for (let i = 0; i < 30; i++) await kv.write([{ key: `k${i}`, value }]);
   await kv.write([{ key: "large", value: Buffer.from(JSON.stringify("x".repeat(8 * 1024 * 1024 - 2))) }]);
   const hash = kv.hash();
-  let wrong: readonly Attack[] = ATTACKS;
-  let seen: readonly string[] = [];
-  for (let round = 0; round < ROUNDS_MAX && wrong.length > 0; round++) {
-    const outcomes = await Promise.all(wrong.map((each) => attack(port, isTls, each)));
-    const failed = wrong
-      .map((each, i) => [each, outcomes[i]] as const)
-      .filter(([{ answer = NOTHING }, outcome = OPEN]) => !answer.test(outcome));
-    wrong = failed.map(([each]) => each);
-    seen = failed.map(([{ what }, outcome = OPEN]) => `${what}: ${outcome}`);
-  }
-  t.deepEqual(seen, []);
+  const outcomes = await Promise.all(ATTACKS.map((each) => attack(port, isTls, each)));
+  for (const [i, { what, answer = NOTHING }] of ATTACKS.entries()) t.regex(outcomes[i] ?? OPEN, answer, what);
   t.is(kv.hash(), hash);
 }
 
