@@ -53,7 +53,8 @@ for (const release of releases) {
     test.serial(`${release}: a rolling upgrade keeps the cluster together (${name})`, async (t) => {
       const { nodes, upgrade } = await formCluster(t, release, layout);
       let keys = 1;
-      for (const i of [1, 0, 2]) {
+      // Nodes that know only a 0.1.0 seed cannot meet before the seed is upgraded, so it comes last.
+      for (const i of layout === SEEDED ? [1, 2, 0] : [1, 0, 2]) {
         await upgrade(i);
         for (const node of nodes) await putAll(node, [{ key: `key${keys++}`, value: node.name }]);
         await sameData(nodes, keys);

@@ -59,11 +59,6 @@ export class ClusterIdentity {
     this.#ids = [id];
   }
 
-  /** A 0.1.0 node has no cluster identity, and counts as a member. */
-  metFirstRelease(): void {
-    this.#isAlone = false;
-  }
-
   /** Takes over the ids of a node that was judged to be of the same cluster. Merged clusters keep the ids of both, so the other members follow. */
   adopt(theirs: Pick<Claim, "ids" | "isAlone">): void {
     // A node without an id may still adopt a different one, so meeting it changes nothing.

@@ -366,7 +366,6 @@ export class MemberExchange implements Outlook {
     const { id = "", cluster, members } = extras ?? {};
     const refusal = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (refusal !== undefined) return refusal;
-    if (ping.kind === "pong" && cluster === undefined) this.#identity.metFirstRelease();
     if (ping.kind === "pong" && members === undefined && id !== "") this.#roll.enter({ id, name, instance, address }, now.wallMs);
     const list = members?.list ?? [];
     const { version } = this.#roll;
@@ -460,6 +459,8 @@ export class MemberExchange implements Outlook {
   #formCluster(): void {
     if (this.#identity.hasId || this.#isWaiting) return;
     const { membership, self, random } = this.#deps;
+    // A 0.1.0 peer passes no id on, so the nodes behind it would draw different ones.
+    if (membership.members().some(({ id, instance }) => id === "" && instance !== "")) return;
     // Its peers have gone before there was an id. They may draw one with others, and would not know this node by an id that it draws alone.
     if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;
     const { hash } = this.#roll;
