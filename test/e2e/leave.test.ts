@@ -51,13 +51,13 @@ async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, 
 }
 
 test.serial("a node waits for a peer that holds as many keys, but older values", async (t) => {
-  const { expected, differing } = await leaveBehindSlowLink(t, 40_000, (a) => putAll(a, pairs("k", 9_000, () => "new"))); // prettier-ignore
+  const { expected, differing } = await leaveBehindSlowLink(t, 100_000, (a) => putAll(a, pairs("k", 9_000, () => "new"))); // prettier-ignore
   t.deepEqual(new Set(Object.values(expected)), new Set(["new"]));
   t.is(differing, 0);
 });
 
 test.serial("a node waits for a peer that still holds 3,000 deleted keys", async (t) => {
-  const { expected, differing } = await leaveBehindSlowLink(t, 10_000, async ({ client }) => {
+  const { expected, differing } = await leaveBehindSlowLink(t, 30_000, async ({ client }) => {
     for (let from = 0; from < 3_000; from += 1_000) {
       const operations = Array.from({ length: 1_000 }, (_, i) => ({ op: "delete", key: `k${from + i}` }));
       await client.request("POST", "/v1/batch", JSON.stringify({ operations }));

@@ -31,6 +31,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a repair that began before the freeze yields a receipt",
+    from: 423,
     file: HANDOFF,
     find: "if (request.mark === atStart && request.mark === onLastPage) request",
     replace: "request",
@@ -38,6 +39,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a repair that did not join yields a receipt",
+    from: 179,
     file: "lib/cluster/repair/puller.ts",
     find: 'if (result === "joined") this.receipts.onJoined(',
     replace: "this.receipts.onJoined(",
@@ -69,6 +71,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: the receipt is sent before the repair is durable",
+    from: 41,
     file: "lib/cluster/node/node.ts",
     find: "if (changes.length === 0) return onDurable(batch);",
     replace: `if (changes.length === 0) return onDurable(batch);
