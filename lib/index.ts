@@ -1,4 +1,4 @@
-/** The public names: a node to embed, a client to talk to one, and the errors of both. What is not here may change at any time. */
+/** The package's public API: the embeddable node, the client and their errors. Anything not exported here may change at any time. */
 export { createClient } from "./client/sdk/client.ts";
 export type { Client, ClientEntry, ClientOptions, JsonValue, WatchEvent } from "./client/sdk/client.ts";
 export type { Condition } from "./core/data/condition.ts";

@@ -1,12 +1,12 @@
-/** What components remember and wait for: the address of the view, the node's status, the time that passes. */
+/** Shared hooks: the current route, polling, element width and the clock. */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { jsonOf, type Asker, type Refused } from "./request.ts";
+import { jsonOf, type ApiClient, type ApiFailure } from "./request.ts";
 import type { NodeReport } from "./status.ts";
 
-/** How often the node is asked how it is. */
-const LOOK_MS = 2_000;
+/** Default polling interval. */
+const POLL_MS = 2_000;
 
-/** Of the address behind `#`: the view, and what is open in it. So the browser's buttons for back and forward work, and a view can be sent to somebody. */
+/** The route in the URL fragment: the view and the item open in it. This makes the back button and shared links work. */
 export interface Place {
   readonly view: string;
   readonly item: string | undefined;
@@ -16,17 +16,17 @@ export function hrefOf({ view, item }: Place): string {
   return item === undefined ? `#${view}` : `#${view}/${encodeURIComponent(item)}`;
 }
 
-export function usePlace(): Place {
-  const [place, setPlace] = useState(readPlace);
+export function useRoute(): Place {
+  const [place, setPlace] = useState(readRoute);
   useEffect(() => {
-    const look = (): void => setPlace(readPlace());
-    addEventListener("hashchange", look);
-    return () => removeEventListener("hashchange", look);
+    const update = (): void => setPlace(readRoute());
+    addEventListener("hashchange", update);
+    return () => removeEventListener("hashchange", update);
   }, []);
   return place;
 }
 
-function readPlace(): Place {
+function readRoute(): Place {
   const [, view = "", item] = /^#([^/]*)(?:\/([^]*))?$/.exec(location.hash) ?? [];
   try {
     return { view, item: item === undefined ? undefined : decodeURIComponent(item) };
@@ -35,53 +35,53 @@ function readPlace(): Place {
   }
 }
 
-export interface Watched<T> {
-  /** As last heard, also when the node does not answer any more. */
+export interface Polled<T> {
+  /** The last successful result. It is kept when the node stops responding. */
   readonly value: T | undefined;
-  readonly heardMs: number;
-  /** Why the last question was not answered. */
-  readonly problem: Refused | undefined;
-  readonly again: () => void;
+  readonly updatedMs: number;
+  /** The error of the last poll, if it failed. */
+  readonly error: ApiFailure | undefined;
+  readonly reload: () => void;
 }
 
-/** Asks again and again, while the page is seen. */
-export function useWatched<T>(asker: Asker, path: string, everyMs = LOOK_MS): Watched<T> {
-  const [state, setState] = useState<Omit<Watched<T>, "again">>({ value: undefined, heardMs: 0, problem: undefined });
-  const again = useRef<() => void>(() => undefined);
+/** Polls a path while the tab is visible. */
+export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS): Polled<T> {
+  const [state, setState] = useState<Omit<Polled<T>, "again">>({ value: undefined, updatedMs: 0, error: undefined });
+  const reload = useRef<() => void>(() => undefined);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let isOver = false;
-    const look = async (): Promise<void> => {
+    let isStopped = false;
+    const poll = async (): Promise<void> => {
       clearTimeout(timer);
-      const reply = await asker.ask({ method: "GET", path });
-      if (isOver) return;
+      const reply = await client.send({ method: "GET", path });
+      if (isStopped) return;
       setState((before) =>
-        reply.ok ? { value: jsonOf(reply) as T, heardMs: Date.now(), problem: undefined } : { ...before, problem: reply },
+        reply.ok ? { value: jsonOf(reply) as T, updatedMs: Date.now(), error: undefined } : { ...before, error: reply },
       );
       clearTimeout(timer);
-      timer = setTimeout(() => (document.hidden ? undefined : void look()), everyMs);
+      timer = setTimeout(() => (document.hidden ? undefined : void poll()), everyMs);
     };
-    const wake = (): void => (document.hidden ? undefined : void look());
-    again.current = () => void look();
+    const wake = (): void => (document.hidden ? undefined : void poll());
+    reload.current = () => void poll();
     document.addEventListener("visibilitychange", wake);
-    void look();
+    void poll();
     return () => {
-      isOver = true;
+      isStopped = true;
       clearTimeout(timer);
       document.removeEventListener("visibilitychange", wake);
     };
-  }, [asker, path]);
-  return { ...state, again: () => again.current() };
+  }, [client, path]);
+  return { ...state, reload: () => reload.current() };
 }
 
-export const useStatus = (asker: Asker): Watched<NodeReport> => useWatched(asker, "status");
+export const useStatus = (client: ApiClient): Polled<NodeReport> => usePolled(client, "status");
 
-/** The unit in which style.css measures. */
+/** The size of 1 rem, the unit of style.css. */
 export function remPx(): number {
   return parseFloat(getComputedStyle(document.documentElement).fontSize);
 }
 
-/** How much room an element has, in rem; 0 before it is drawn. */
+/** An element's width in rem, or 0 before it is rendered. */
 export function useWidth(element: { readonly current: Element | null }): number {
   const [width, setWidth] = useState(0);
   useLayoutEffect(() => {
@@ -96,7 +96,7 @@ export function useWidth(element: { readonly current: Element | null }): number 
   return width;
 }
 
-/** The time, so often. */
+/** The current time, updated at this interval. */
 export function useNow(everyMs = 1_000): number {
   const [nowMs, setNow] = useState(Date.now);
   useEffect(() => {

@@ -1,7 +1,7 @@
-/** Where the page begins: the node is whoever served it, at whatever path that was. */
+/** The page's entry point. It talks to the node that served it, at whatever path that node is mounted. */
 import { render } from "preact";
-import { createAsker } from "./request.ts";
+import { createApiClient } from "./request.ts";
 import { Page } from "./page.tsx";
 
 const base = `${location.origin}${location.pathname.replace(/\/*$/, "/")}`;
-render(<Page asker={createAsker(base)} />, document.body);
+render(<Page client={createApiClient(base)} />, document.body);

@@ -1,14 +1,14 @@
-/** The frame: who this is, the views, what one may set, and whether the node answers at all. */
+/** The page layout: header, navigation, display settings, login and the offline banner. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { createAsker, jsonOf, type Asker } from "./request.ts";
-import { hrefOf, useNow, usePlace, useStatus, type Watched } from "./hooks.tsx";
+import { createApiClient, jsonOf, type ApiClient } from "./request.ts";
+import { hrefOf, useNow, useRoute, useStatus, type Polled } from "./hooks.tsx";
 import { KeysView } from "./keys/keys-view.tsx";
-import { HashSign } from "./parts.tsx";
-import { printsOf } from "./print.ts";
+import { HashBadge } from "./parts.tsx";
+import { fingerprintsOf } from "./print.ts";
 import { RunView } from "./run/run-view.tsx";
 import { SeeView } from "./see/see-view.tsx";
-import type { SeenCluster } from "./see/story.ts";
+import type { ClusterSnapshot } from "./see/story.ts";
 import { duration } from "./words.ts";
 
 const VIEWS = [
@@ -17,19 +17,19 @@ const VIEWS = [
   ["keys", "Keys"],
 ] as const;
 
-/** A node serves the page for itself. `concord up` serves it for all nodes of a cluster, and has the view "See". */
-export function Page({ asker }: { readonly asker: Asker }) {
-  const [cluster, setCluster] = useState<SeenCluster | "none">();
+/** A node serves the page for itself. `concord up` serves it for a whole cluster, and adds the "See" view. */
+export function Page({ client }: { readonly client: ApiClient }) {
+  const [cluster, setCluster] = useState<ClusterSnapshot | "none">();
   useEffect(() => {
-    void asker.ask({ method: "GET", path: "up" }).then((reply) => setCluster(reply.ok ? (jsonOf(reply) as SeenCluster) : "none"));
-  }, [asker]);
+    void client.send({ method: "GET", path: "up" }).then((reply) => setCluster(reply.ok ? (jsonOf(reply) as ClusterSnapshot) : "none"));
+  }, [client]);
   if (cluster === undefined) return null;
-  return cluster === "none" ? <Frame asker={asker} /> : <ClusterPage asker={asker} cluster={cluster} />;
+  return cluster === "none" ? <Frame client={client} /> : <ClusterPage client={client} cluster={cluster} />;
 }
 
-function ClusterPage({ asker, cluster: { nodes } }: { readonly asker: Asker; readonly cluster: SeenCluster }) {
+function ClusterPage({ client, cluster: { nodes } }: { readonly client: ApiClient; readonly cluster: ClusterSnapshot }) {
   const [at, setAt] = useState(0);
-  const askers = useMemo(() => nodes.map(({ api, url }) => createAsker(`${asker.shownBase}/${api}`, url)), [asker]);
+  const clients = useMemo(() => nodes.map(({ api, url }) => createApiClient(`${client.shownBase}/${api}`, url)), [client]);
   const choice = (
     <select aria-label="Node" value={at} onChange={({ currentTarget }) => setAt(Number(currentTarget.value))}>
       {nodes.map(({ name }, i) => (
@@ -39,25 +39,25 @@ function ClusterPage({ asker, cluster: { nodes } }: { readonly asker: Asker; rea
       ))}
     </select>
   );
-  return <Frame key={at} asker={askers[at]!} choice={choice} see={<SeeView asker={asker} askers={askers} />} />;
+  return <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} />} />;
 }
 
 interface FrameProps {
-  readonly asker: Asker;
-  /** Of several nodes that one may ask. */
+  readonly client: ApiClient;
+  /** The node selector, if there are several nodes. */
   readonly choice?: ComponentChildren;
-  /** The view "See", where there is one. */
+  /** The "See" view, if available. */
   readonly see?: ComponentChildren;
 }
 
-function Frame({ asker, choice, see }: FrameProps) {
-  const place = usePlace();
-  const status = useStatus(asker);
-  const { value, problem } = status;
+function Frame({ client, choice, see }: FrameProps) {
+  const place = useRoute();
+  const status = useStatus(client);
+  const { value, error } = status;
   const views = VIEWS.filter(([name]) => name !== "see" || see !== undefined);
   const wanted = place.view === "new" || place.view === "several" ? "keys" : place.view;
   const view = views.find(([name]) => name === wanted)?.[0] ?? views[0]![0];
-  const isSeen = view === "see";
+  const isSeeView = view === "see";
   useEffect(() => {
     document.title = value === undefined ? "Concord" : `${value.name} · Concord`;
   }, [value?.name]);
@@ -65,10 +65,10 @@ function Frame({ asker, choice, see }: FrameProps) {
     <>
       <header>
         <h1>
-          Concord {!isSeen && (choice ?? <span>{value?.name}</span>)}
-          {isSeen && <span>as it happens</span>}
+          Concord {!isSeeView && (choice ?? <span>{value?.name}</span>)}
+          {isSeeView && <span>live</span>}
         </h1>
-        {value !== undefined && !isSeen && <HashSign print={printsOf([value.hash]).get(value.hash)} isOld={problem !== undefined} />}
+        {value !== undefined && !isSeeView && <HashBadge print={fingerprintsOf([value.hash]).get(value.hash)} isOld={error !== undefined} />}
         <nav aria-label="Views">
           {views.map(([name, title]) => (
             <a key={name} href={hrefOf({ view: name, item: undefined })} aria-current={name === view ? "page" : undefined}>
@@ -78,15 +78,15 @@ function Frame({ asker, choice, see }: FrameProps) {
         </nav>
         <Settings />
       </header>
-      {problem?.code === "no-token" ? (
-        <LogIn asker={asker} message={asker.hasToken ? problem.message : undefined} onToken={status.again} />
+      {error?.code === "no-token" ? (
+        <LogIn client={client} message={client.hasToken ? error.message : undefined} onToken={status.reload} />
       ) : (
         <>
-          {!isSeen && <Away status={status} />}
+          {!isSeeView && <OfflineBanner status={status} />}
           <main>
-            {isSeen && see}
-            {view === "run" && <RunView asker={asker} />}
-            {view === "keys" && value !== undefined && <KeysView asker={asker} hash={value.hash} keys={value.keys} place={place} />}
+            {isSeeView && see}
+            {view === "run" && <RunView client={client} />}
+            {view === "keys" && value !== undefined && <KeysView client={client} hash={value.hash} keys={value.keys} place={place} />}
           </main>
         </>
       )}
@@ -94,7 +94,7 @@ function Frame({ asker, choice, see }: FrameProps) {
   );
 }
 
-/** Light or dark is as the system has it until somebody says otherwise. */
+/** The theme follows the system setting until the user toggles it. */
 function Settings() {
   const [isDark, setDark] = useState(() => matchMedia("(prefers-color-scheme: dark)").matches);
   const [isLarge, setLarge] = useState(false);
@@ -126,37 +126,37 @@ function Settings() {
   );
 }
 
-/** What is shown stays, and says that it is old. */
-function Away({ status: { problem, heardMs } }: { readonly status: Watched<unknown> }) {
+/** A banner that marks the displayed data as stale. */
+function OfflineBanner({ status: { error, updatedMs } }: { readonly status: Polled<unknown> }) {
   const nowMs = useNow();
   return (
-    <div class={problem === undefined ? "" : "away"}>
-      <strong role="status">{problem !== undefined && "The node does not answer."}</strong>
-      {problem !== undefined &&
-        (heardMs === 0 ? ` ${problem.message}` : ` What you see is from ${duration(nowMs - heardMs)} ago. The page goes on asking.`)}
+    <div class={error === undefined ? "" : "away"}>
+      <strong role="status">{error !== undefined && "The node is not responding."}</strong>
+      {error !== undefined &&
+        (updatedMs === 0 ? ` ${error.message}` : ` Last updated ${duration(nowMs - updatedMs)} ago. Retrying.`)}
     </div>
   );
 }
 
 interface LogInProps {
-  readonly asker: Asker;
-  /** What the node says of the token before. */
+  readonly client: ApiClient;
+  /** Why the node rejected the previous token. */
   readonly message: string | undefined;
   readonly onToken: () => void;
 }
 
-function LogIn({ asker, message, onToken }: LogInProps) {
+function LogIn({ client, message, onToken }: LogInProps) {
   const field = useRef<HTMLInputElement>(null);
   const send = (event: Event): void => {
     event.preventDefault();
-    asker.logIn(field.current!.value.trim());
+    client.logIn(field.current!.value.trim());
     onToken();
   };
   return (
     <main>
       <form class="card log-in" onSubmit={send}>
-        <h2>This node answers who has a token</h2>
-        <p class="soft">It is in the node's token file. The page keeps it until you close or reload it, and writes it down nowhere.</p>
+        <h2>This node requires a token</h2>
+        <p class="soft">Use one from the node's token file. It is kept in memory until you close or reload the page.</p>
         <label>
           Token <input ref={field} type="password" autocomplete="off" spellcheck={false} required autofocus />
         </label>

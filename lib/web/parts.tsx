@@ -1,12 +1,12 @@
-/** Small parts that several views have: the sign of a hash, a command, a message, and a button that asks once more. */
+/** Components shared by several views: hash fingerprint, curl command, error message and confirm button. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Ask, Asker, Refused } from "./request.ts";
+import type { ApiRequest, ApiClient, ApiFailure } from "./request.ts";
 import { curlOf } from "./curl.ts";
-import type { Print } from "./print.ts";
+import type { Fingerprint } from "./print.ts";
 
-/** Pattern and word, to be seen and to be said. */
-export function HashSign({ print, isOld = false }: { readonly print: Print | undefined; readonly isOld?: boolean }) {
+/** Shows a hash's fingerprint: its pattern and its word. */
+export function HashBadge({ print, isOld = false }: { readonly print: Fingerprint | undefined; readonly isOld?: boolean }) {
   if (print === undefined) return <span class="hash soft">not known yet</span>;
   const { cells, colour, word } = print;
   return (
@@ -20,10 +20,10 @@ export function HashSign({ print, isOld = false }: { readonly print: Print | und
   );
 }
 
-/** The line that does the same as the button beside it. */
-export function Curl({ asker, ask }: { readonly asker: Asker; readonly ask: Ask }) {
+/** Shows the curl command for a request. */
+export function Curl({ client, request }: { readonly client: ApiClient; readonly request: ApiRequest }) {
   const [isCopied, setCopied] = useState(false);
-  const line = curlOf(ask, { base: asker.shownBase, hasToken: asker.hasToken });
+  const line = curlOf(request, { base: client.shownBase, hasToken: client.hasToken });
   useEffect(() => setCopied(false), [line]);
   const copy = (): void =>
     void navigator.clipboard.writeText(line).then(
@@ -33,7 +33,7 @@ export function Curl({ asker, ask }: { readonly asker: Asker; readonly ask: Ask 
   return (
     <div class="curl">
       <code>{line}</code>
-      {/* Browsers have a clipboard where the connection is safe. */}
+      {/* The clipboard API requires a secure context. */}
       {window.isSecureContext && (
         <button type="button" onClick={copy} aria-label={isCopied ? "Copied" : `Copy the command: ${line}`}>
           {isCopied ? "Copied" : "Copy"}
@@ -43,31 +43,31 @@ export function Curl({ asker, ask }: { readonly asker: Asker; readonly ask: Ask 
   );
 }
 
-export function Problem({ of }: { readonly of: Refused | undefined }) {
+export function ErrorMessage({ of }: { readonly of: ApiFailure | undefined }) {
   return of === undefined ? null : (
     <p class="problem" role="alert">
-      <strong>Not done:</strong> {of.message}
+      <strong>Error:</strong> {of.message}
     </p>
   );
 }
 
-interface CarefulProps {
+interface ConfirmButtonProps {
   readonly children: ComponentChildren;
-  /** What is asked before it is done. */
+  /** The label that asks for confirmation. */
   readonly question: string;
   readonly onClick: () => void;
 }
 
-/** For what cannot be taken back. It forgets that it was pressed when one goes elsewhere. */
-export function CarefulButton({ children, question, onClick }: CarefulProps) {
-  const [isAsked, setAsked] = useState(false);
+/** A button for irreversible actions. It needs a second click, and resets when it loses focus. */
+export function ConfirmButton({ children, question, onClick }: ConfirmButtonProps) {
+  const [isConfirming, setConfirming] = useState(false);
   const press = (): void => {
-    setAsked(!isAsked);
-    if (isAsked) onClick();
+    setConfirming(!isConfirming);
+    if (isConfirming) onClick();
   };
   return (
-    <button type="button" class={isAsked ? "danger" : ""} onClick={press} onBlur={() => setAsked(false)} aria-live="polite">
-      {isAsked ? question : children}
+    <button type="button" class={isConfirming ? "danger" : ""} onClick={press} onBlur={() => setConfirming(false)} aria-live="polite">
+      {isConfirming ? question : children}
     </button>
   );
 }

@@ -1,13 +1,13 @@
 /**
- * A store's hash, to be seen and to be said: a pattern, a colour and a word.
+ * Turns a store's hash into a fingerprint that people can compare at a glance: a pattern, a colour and a pronounceable word.
  *
- * Nobody compares forty digits. Equal hashes give the same three, and different ones differ in at least two of them where they are shown together: whoever sees no
- * colours has the pattern and the word, and whoever sees nothing has the word.
+ * Equal hashes give equal fingerprints. Different hashes that are shown together differ in at least two of the three parts. The pattern
+ * serves colour-blind users, and the word serves screen readers.
  */
-export interface Print {
-  /** Five rows of five, the right half as the left one in a mirror. */
+export interface Fingerprint {
+  /** A 5×5 grid, mirrored left to right. */
   readonly cells: readonly boolean[];
-  /** One of COLOURS. */
+  /** An index below COLOURS. */
   readonly colour: number;
   readonly word: string;
 }
@@ -17,13 +17,13 @@ export const COLOURS = 8;
 const CONSONANTS = "bdfgklmnprst";
 const VOWELS = "aeiou";
 
-/** By hash. Give all that are seen at once: one that would look like another gets the next colour, and a longer word. */
-export function printsOf(hashes: readonly (string | undefined)[]): ReadonlyMap<string, Print> {
-  const prints = new Map<string, Print>();
+/** Maps hashes to fingerprints. Pass all visible hashes at once, so that a collision gets another colour or a longer word. */
+export function fingerprintsOf(hashes: readonly (string | undefined)[]): ReadonlyMap<string, Fingerprint> {
+  const prints = new Map<string, Fingerprint>();
   for (const hash of hashes) {
     if (hash === undefined || prints.has(hash)) continue;
     const others = [...prints.values()];
-    const [shape, sound] = [mixed(hash, 1), mixed(hash, 2)];
+    const [shape, sound] = [hash32(hash, 1), hash32(hash, 2)];
     let colour = shape % COLOURS;
     if (others.length < COLOURS) while (others.some((other) => other.colour === colour)) colour = (colour + 3) % COLOURS;
     let syllables = 2;
@@ -33,7 +33,7 @@ export function printsOf(hashes: readonly (string | undefined)[]): ReadonlyMap<s
   return prints;
 }
 
-/** Fifteen bits, of which each row takes three. None is empty or full: they would look like no pattern. */
+/** Uses three bits per row. Avoids an empty or full grid, which would not look like a pattern. */
 function cellsOf(bits: number): boolean[] {
   const fifteen = bits & 0x7fff;
   const drawn = fifteen === 0 || fifteen === 0x7fff ? 0x2a95 : fifteen;
@@ -54,8 +54,8 @@ function wordOf(bits: number, syllables: number): string {
   return word;
 }
 
-/** 32 bits that depend on every character (FNV-1a, and the last steps of MurmurHash3). */
-function mixed(text: string, seed: number): number {
+/** A 32-bit hash: FNV-1a followed by the MurmurHash3 finalizer. */
+function hash32(text: string, seed: number): number {
   let hash = 0x811c9dc5 ^ seed;
   for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

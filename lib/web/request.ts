@@ -1,12 +1,12 @@
 /**
- * Requests to a node, as plain values: what is sent, and what came of it.
+ * The page's HTTP client. Requests and results are plain objects.
  *
- * The same value is sent by `createAsker` and written down as a command by curl.ts, so that the command beside a button does what the button does. What fails
- * is no exception: the page shows it where it was asked for. A token is kept here, in the memory of this page, and is gone with it.
+ * The same request object is sent here and formatted by curl.ts, so the command next to a button always matches the button. Errors are
+ * returned instead of thrown, so that each component can show its own. The access token is kept only in memory.
  */
-export interface Ask {
+export interface ApiRequest {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** From the base of the node on, without a slash at the beginning: `v1/kv/hello?ttl=60`. */
+  /** Relative to the node's base URL, without a leading slash: `v1/kv/hello?ttl=60`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Blob;
@@ -19,37 +19,37 @@ export interface Reply {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-export interface Refused {
+export interface ApiFailure {
   readonly ok: false;
-  /** `away`: nobody answers. `no-token`: the node wants to know who asks. `missing`: there is no such thing. `refused`: all else. */
+  /** `away`: the node is unreachable. `no-token`: 401. `missing`: 404. `refused`: any other error. */
   readonly code: "away" | "no-token" | "missing" | "refused";
   readonly status: number;
-  /** A sentence for a person, mostly the node's own. */
+  /** A message for the user, usually the node's own. */
   readonly message: string;
 }
 
-export interface Asker {
-  /** As a person types it, without a slash at the end: http://localhost:8001. */
+export interface ApiClient {
+  /** The base URL for display, without a trailing slash: http://localhost:8001. */
   readonly shownBase: string;
   readonly hasToken: boolean;
   logIn(token: string): void;
-  ask(ask: Ask): Promise<Reply | Refused>;
-  /** Events without an end, from the one after `lastId` on; their bytes as they come. */
-  stream(path: string, signal: AbortSignal, lastId?: string): Promise<AsyncIterable<Uint8Array> | Refused>;
+  send(request: ApiRequest): Promise<Reply | ApiFailure>;
+  /** Opens an event stream that resumes after `lastId`, and returns its raw chunks. */
+  stream(path: string, signal: AbortSignal, lastId?: string): Promise<AsyncIterable<Uint8Array> | ApiFailure>;
 }
 
-/** What a person waits for. A repair that takes longer is answered after 5 s. */
-const ANSWER_MS_MAX = 12_000;
+/** Longer than the 5 s after which a node responds to a repair that is still running. */
+const TIMEOUT_MS = 12_000;
 
 const SUCCESSES = [200, 201, 202, 204, 300];
 
-/** `base`: the URL before all paths, with a slash at its end. */
-export function createAsker(base: string, shownBase = base.replace(/\/$/, "")): Asker {
+/** `base` must end with a slash. */
+export function createApiClient(base: string, shownBase = base.replace(/\/$/, "")): ApiClient {
   let token: string | undefined;
-  const send = async (ask: Ask, signal: AbortSignal): Promise<Response> => {
-    const shown = token === undefined ? {} : { authorization: `Bearer ${token}` };
-    const { method, path, headers, body = null } = ask;
-    return fetch(base + path, { method, headers: { ...headers, ...shown }, body, signal, credentials: "same-origin" });
+  const fetchWithToken = async (request: ApiRequest, signal: AbortSignal): Promise<Response> => {
+    const auth = token === undefined ? {} : { authorization: `Bearer ${token}` };
+    const { method, path, headers, body = null } = request;
+    return fetch(base + path, { method, headers: { ...headers, ...auth }, body, signal, credentials: "same-origin" });
   };
   return {
     shownBase,
@@ -57,26 +57,26 @@ export function createAsker(base: string, shownBase = base.replace(/\/$/, "")): 
       return token !== undefined;
     },
     logIn: (given) => void (token = given),
-    async ask(ask) {
+    async send(request) {
       try {
-        const response = await send(ask, AbortSignal.timeout(ANSWER_MS_MAX));
+        const response = await fetchWithToken(request, AbortSignal.timeout(TIMEOUT_MS));
         const bytes = new Uint8Array(await response.arrayBuffer());
         const { status, headers } = response;
-        return SUCCESSES.includes(status) ? { ok: true, status, headers, bytes } : refusedBy(status, bytes);
+        return SUCCESSES.includes(status) ? { ok: true, status, headers, bytes } : parseError(status, bytes);
       } catch (error) {
-        return unanswered(error);
+        return networkError(error);
       }
     },
     async stream(path, signal, lastId = "") {
       try {
         const headers = lastId === "" ? {} : { "last-event-id": lastId };
-        const response = await send({ method: "GET", path, headers }, signal);
+        const response = await fetchWithToken({ method: "GET", path, headers }, signal);
         if (response.status !== 200 || response.body === null) {
-          return refusedBy(response.status, new Uint8Array(await response.arrayBuffer()));
+          return parseError(response.status, new Uint8Array(await response.arrayBuffer()));
         }
         return chunksOf(response.body);
       } catch (error) {
-        return unanswered(error);
+        return networkError(error);
       }
     },
   };
@@ -90,28 +90,28 @@ export function jsonOf(reply: Pick<Reply, "bytes">): unknown {
   return JSON.parse(textOf(reply));
 }
 
-/** Nodes say why in one of three forms. */
-function refusedBy(status: number, bytes: Uint8Array): Refused {
+/** Nodes put the error message in one of three fields. */
+function parseError(status: number, bytes: Uint8Array): ApiFailure {
   const code = status === 401 ? "no-token" : status === 404 ? "missing" : status === 502 ? "away" : "refused";
-  let message = `the node answered with status ${status}`;
+  let message = `the node responded with status ${status}`;
   try {
-    const said = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
-    const sentence = said["detail"] ?? said["error"] ?? said["message"];
-    const hint = said["hint"];
-    if (typeof sentence === "string") message = typeof hint === "string" ? `${sentence}. ${hint}` : sentence;
+    const body = JSON.parse(new TextDecoder().decode(bytes)) as Record<string, unknown>;
+    const detail = body["detail"] ?? body["error"] ?? body["message"];
+    const hint = body["hint"];
+    if (typeof detail === "string") message = typeof hint === "string" ? `${detail}. ${hint}` : detail;
   } catch {
-    // Somebody on the way, who speaks HTML: the status says enough.
+    // Probably a proxy's HTML error page. The status is enough.
   }
   return { ok: false, code, status, message };
 }
 
-function unanswered(error: unknown): Refused {
-  const isLate = error instanceof DOMException && error.name === "TimeoutError";
-  const message = isLate ? `no answer within ${ANSWER_MS_MAX / 1_000} s` : "the node does not answer";
+function networkError(error: unknown): ApiFailure {
+  const timedOut = error instanceof DOMException && error.name === "TimeoutError";
+  const message = timedOut ? `no response within ${TIMEOUT_MS / 1_000} s` : "the node is not responding";
   return { ok: false, code: "away", status: 0, message };
 }
 
-/** Not every browser can go through a stream with `for await`. */
+/** Not every browser supports `for await` on a stream. */
 async function* chunksOf(body: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   const reader = body.getReader();
   try {

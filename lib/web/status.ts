@@ -1,10 +1,10 @@
-/** What nodes answer to those who ask how they are (lib/api/http/README.md, "Status"), as far as the page shows it. */
+/** The parts of a node's status response that the page uses. See "Status" in lib/api/http/README.md. */
 export interface NodeReport {
   readonly name: string;
   readonly address: string;
   readonly hash: string;
   readonly keys: number;
-  /** Values: more than keys means that some hold several. */
+  /** The number of values. It exceeds `keys` if some keys have siblings. */
   readonly count: number;
   readonly uptimeMs: number;
   readonly stopped?: string;
@@ -19,7 +19,7 @@ export interface NodeReport {
 }
 
 export interface Repairing {
-  /** The address of the node that it is repaired from. */
+  /** The address of the peer that the node repairs from. */
   readonly peer: string;
   readonly sinceMs: number;
   readonly entriesIn: number;
@@ -27,16 +27,16 @@ export interface Repairing {
   readonly entriesExpected?: number;
 }
 
-/** Of the last hour. */
+/** Covers the last hour. */
 export interface History {
   readonly fromMs: number;
   readonly peers: readonly { readonly peer: string; readonly name: string; readonly spans: readonly Span[] }[];
   readonly repairs: readonly Repair[];
   readonly minutes: readonly Minute[];
-  readonly refusals: readonly Refusal[];
+  readonly refusals: readonly RejectedRequest[];
 }
 
-/** Goes on until the next one. */
+/** A span lasts until the next one starts. */
 export interface Span {
   readonly fromMs: number;
   readonly is: "same" | "other" | "away" | "unknown";
@@ -63,7 +63,7 @@ export interface Minute {
   readonly slowMs?: number;
 }
 
-export interface Refusal {
+export interface RejectedRequest {
   readonly atMs: number;
   readonly route: string;
   readonly key?: string;
@@ -78,7 +78,7 @@ export interface ClusterNode {
   readonly asked?: true;
   readonly sinceMs?: number;
   readonly roundTripMs?: number;
-  /** For how long it has held other data than the node that was asked. */
+  /** How long its data has differed from that of the queried node. */
   readonly lagMs?: number;
   readonly status?: NodeReport;
   readonly why?: string;
@@ -86,11 +86,11 @@ export interface ClusterNode {
 
 export interface Cluster {
   readonly nowMs: number;
-  /** The one first that was asked. */
+  /** The queried node comes first. */
   readonly nodes: readonly ClusterNode[];
 }
 
-/** A node that was never heard has told no name. */
+/** Falls back to the address, because a node that has never responded has no known name. */
 export function nameOf({ name, address }: Pick<ClusterNode, "name" | "address">): string {
   return name === "" ? address : name;
 }

@@ -1,4 +1,4 @@
-/** Times, sizes and texts as people read them. */
+/** Formats durations, sizes and text for display. */
 const UNITS = [
   ["s", 1_000],
   ["min", 60_000],
@@ -6,7 +6,7 @@ const UNITS = [
   ["d", 86_400_000],
 ] as const;
 
-/** "41 ms", "14 s", "9 min", "3 h", "12 d": the larger unit as soon as there are two of it. */
+/** "41 ms", "14 s", "9 min", "3 h", "12 d". Uses the largest unit that gives at least 2. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.max(0, Math.round(ms))} ms`;
   const fitting = UNITS.filter(([, length]) => ms >= 2 * length);
@@ -30,7 +30,7 @@ export function size(bytes: number): string {
   return `${units < 10 ? units.toFixed(1) : Math.round(units)} ${unit}`;
 }
 
-/** Of the day, and with the date when it was another day. */
+/** The time of day, with the date if it is not today. */
 export function clockTime(ms: number, nowMs = Date.now()): string {
   const [time, now] = [new Date(ms), new Date(nowMs)];
   const ofDay = time.toLocaleTimeString("en-GB");
@@ -42,7 +42,7 @@ export function listed(names: readonly string[]): string {
   return names.length < 2 ? (names[0] ?? "") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
-/** A key may hold what has no sign of its own, or turns the direction of what follows: that is shown by a sign that stands for it. */
+/** Replaces control, invisible and bidirectional characters with visible placeholders. */
 export function visible(text: string): string {
   return text.replace(/[\u0000-\u001f\u007f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (character) => {
     const code = character.charCodeAt(0);
@@ -50,17 +50,17 @@ export function visible(text: string): string {
   });
 }
 
-/** In a sentence there is room for the beginning. */
+/** Truncates text for use inside a sentence. */
 export function brief(text: string, charsMax = 28): string {
   const shown = visible(text);
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}…`;
 }
 
-/** In the order in which a node lists keys: that of their bytes, which is that of their code points. */
+/** Compares keys in a node's order: by UTF-8 bytes, which is the same as by code points. */
 export function compareKeys(a: string, b: string): number {
   let at = 0;
   while (at < a.length && a[at] === b[at]) at++;
-  // In the middle of a pair of units the pair decides.
+  // Inside a surrogate pair, compare the whole pair.
   if (at > 0 && /[\ud800-\udbff]/.test(a[at - 1]!)) at--;
   return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
 }

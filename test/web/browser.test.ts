@@ -1,4 +1,4 @@
-/** The page in a real browser: its frame, and the views of keys and of the cluster, over nodes in this process. */
+/** Tests the page in a real browser, mostly against nodes in this process. */
 import { execFile, spawn } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
@@ -26,8 +26,8 @@ async function write(node: TestNode, entries: Readonly<Record<string, unknown>>)
   await node.kv.write(Object.entries(entries).map(([key, value]) => ({ key, value: Buffer.from(JSON.stringify(value)) })));
 }
 
-/** By writers who have seen what is there, and nothing of each other. */
-async function writeApart(node: TestNode, key: string, values: readonly unknown[]): Promise<void> {
+/** Writes the values concurrently: each write has seen the current value, but not the other writes. */
+async function writeConcurrently(node: TestNode, key: string, values: readonly unknown[]): Promise<void> {
   const { token } = node.kv.get(key)!;
   for (const value of values) await node.kv.write([{ key, value: Buffer.from(JSON.stringify(value)), token }]);
 }
@@ -36,11 +36,11 @@ async function startFilled(t: ExecutionContext): Promise<TestNode> {
   const node = await startTestNode(t);
   await write(node, { "config:db": { pool: 10 }, "config:web": true, html: HTML, visits: 41, [BOLD]: 1 });
   await write(node, { meeting: { at: "nine", room: "A2" }, menu: "rice" });
-  await writeApart(node, "meeting", [
+  await writeConcurrently(node, "meeting", [
     { at: "ten", room: "A2" },
     { at: "noon", room: "A2" },
   ]);
-  await writeApart(node, "menu", ["beans", "peas"]);
+  await writeConcurrently(node, "menu", ["beans", "peas"]);
   return node;
 }
 
@@ -52,15 +52,15 @@ const valueOf = (node: TestNode, key: string): unknown => {
 const item = (page: Page, name: string) => page.getByRole("treeitem", { name, exact: true });
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 
-// First and alone: on a busy machine a node refuses the requests that come while the page is made, and would tell of that in the tests below.
-test.serial("the page is made when it is first asked for", async (t) => {
+// Runs first and alone. On a busy machine a node rejects requests while it builds the page, which would show up in later tests.
+test.serial("the page is built on the first request", async (t) => {
   const { url } = await startTestNode(t);
   const load = async (): Promise<string> => (await fetch(url, { headers: { accept: "text/html" } })).text();
   await until(t, "the page is made", async () => (await load()).includes('<script type="module">'));
   t.regex(await load(), /^<!doctype html>/i);
 });
 
-test("a key is found, changed, counted, made to expire and deleted, and the commands do the same", async (t) => {
+test("a key can be edited, incremented, expired and deleted, by buttons and by the curl commands", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   await page.getByRole("treeitem", { name: /^config:…\s*2$/ }).click();
@@ -68,19 +68,19 @@ test("a key is found, changed, counted, made to expire and deleted, and the comm
   await button(page, "Edit").click();
   await page.getByRole("textbox", { name: "Value" }).fill('{"pool":1.0');
   t.true(await button(page, "Save").isDisabled());
-  await page.getByText(/^This is no JSON/).waitFor();
+  await page.getByText(/^Invalid JSON/).waitFor();
   await page.getByRole("textbox", { name: "Value" }).fill('{"pool":1.0}');
   await page.getByLabel("Expires after").fill("5000");
   await button(page, "Save").click();
   await page.getByText('{ "pool": 1.0 }', { exact: true }).waitFor();
   await page.locator(".head").getByText("83 min left").waitFor();
   await button(page, "Edit").click();
-  t.regex(await page.getByLabel("Expires after").inputValue(), /^(?:5000|49\d\d)$/, "a change keeps the time that is left");
+  t.regex(await page.getByLabel("Expires after").inputValue(), /^(?:5000|49\d\d)$/, "editing keeps the remaining time to live");
 
   await page.getByRole("treeitem", { name: "visits" }).click();
   await button(page, "Add one").click();
   await page.locator("pre", { hasText: /^42$/ }).waitFor();
-  await button(page, "Take one away").click();
+  await button(page, "Subtract one").click();
   await page.locator("pre", { hasText: /^41$/ }).waitFor();
   await button(page, "Add one").click();
   await page.locator("pre", { hasText: /^42$/ }).waitFor();
@@ -92,7 +92,7 @@ test("a key is found, changed, counted, made to expire and deleted, and the comm
   await button(page, "Never").click();
   await left.waitFor({ state: "detached" });
 
-  await page.getByText("The same in a terminal").click();
+  await page.getByText("Equivalent curl commands").click();
   const [read, addOne, expire] = (await page.locator(".commands code").allTextContents()) as [string, string, string];
   t.is(await run(read), "42");
   await run(addOne);
@@ -100,16 +100,16 @@ test("a key is found, changed, counted, made to expire and deleted, and the comm
   await run(expire);
   await left.waitFor();
   await button(page, "Delete").click();
-  t.is(valueOf(node, "visits"), 43, "it asks first");
+  t.is(valueOf(node, "visits"), 43, "the first click only asks for confirmation");
   await button(page, "Really delete it?").click();
-  await page.getByText("The key is not there").waitFor();
+  await page.getByText("This key does not exist").waitFor();
   await page.getByRole("treeitem", { name: "visits" }).waitFor({ state: "detached" });
   t.is(valueOf(node, "visits"), undefined);
 
   await item(page, "web").click();
-  await page.getByText("The same in a terminal").click();
+  await page.getByText("Equivalent curl commands").click();
   await run((await page.locator(".commands code").last().textContent())!);
-  await page.getByText("The key is not there").waitFor();
+  await page.getByText("This key does not exist").waitFor();
   t.is(valueOf(node, "config:web"), undefined);
   t.deepEqual(faults, []);
 });
@@ -118,16 +118,16 @@ async function run(command: string): Promise<string> {
   return (await promisify(execFile)("sh", ["-c", command])).stdout;
 }
 
-test("of several values one is kept, and what came meanwhile is not replaced unseen", async (t) => {
+test("conflicts can be resolved, and saving does not overwrite an unseen write", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   await page.getByLabel("only keys with several values").check();
   await page.getByRole("treeitem", { name: /^meeting/ }).click();
   await page.locator("mark").first().waitFor();
   t.deepEqual((await page.locator("mark").allTextContents()).sort(), ['"noon"', '"ten"']);
-  // The history: the first write, the one that replaced it, and one that did not know of that.
+  // The history has the first write, its replacement, and a write concurrent with the replacement.
   const drawing = page.getByRole("region", { name: "History" }).getByRole("img");
-  const [replaced, held, shown] = ["was replaced", "is held beside it", "is shown"].map((is) => `a write on ${node.name} ${is}`);
+  const [replaced, held, shown] = ["was replaced", "is kept as a sibling", "is shown"].map((is) => `a write on ${node.name} ${is}`);
   t.is(await drawing.getAttribute("aria-label"), `${replaced}; ${held}; ${shown}`);
   t.is(await drawing.locator(".line").count(), 1);
   t.regex((await drawing.locator(".shown text").first().textContent())!, /^{"at":"noon"/);
@@ -143,13 +143,13 @@ test("of several values one is kept, and what came meanwhile is not replaced uns
   await page.getByRole("listitem").filter({ hasText: "beans" }).getByRole("button", { name: "Keep this one" }).click();
   await page.locator(".siblings").waitFor({ state: "detached" });
   t.is(valueOf(node, "menu"), "beans");
-  await writeApart(node, "menu", ["rice", "peas"]);
-  await button(page, "Write another value in place of all").click();
+  await writeConcurrently(node, "menu", ["rice", "peas"]);
+  await button(page, "Replace all with a new value").click();
   await page.getByRole("textbox", { name: "Value" }).fill('"soup"');
-  await button(page, "Write in place of all").click();
+  await button(page, "Replace all").click();
   await page.locator(".siblings").waitFor({ state: "detached" });
   t.is(valueOf(node, "menu"), "soup");
-  await page.getByText("No key begins like this.").waitFor();
+  await page.getByText("No matching keys.").waitFor();
   await page.getByLabel("only keys with several values").uncheck();
   await item(page, "meeting").click();
 
@@ -158,7 +158,7 @@ test("of several values one is kept, and what came meanwhile is not replaced uns
   await write(node, { meeting: "theirs" });
   await page.getByText('"theirs"', { exact: true }).first().waitFor({ state: "attached" });
   await button(page, "Save").click();
-  await page.getByText(/somebody has written the key meanwhile/).waitFor();
+  await page.getByText(/another client changed this key/).waitFor();
   await page.locator("pre", { hasText: "theirs" }).waitFor();
   t.is(valueOf(node, "meeting"), "theirs");
   await button(page, "Save").click();
@@ -167,7 +167,7 @@ test("of several values one is kept, and what came meanwhile is not replaced uns
   t.deepEqual(faults, []);
 });
 
-test("whatever keys and values say, it is text", async (t) => {
+test("keys and values are never interpreted as HTML", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/html`);
   await page.locator("pre", { hasText: JSON.stringify(HTML) }).waitFor();
@@ -185,7 +185,7 @@ test("whatever keys and values say, it is text", async (t) => {
   t.is(written, `'${HTML}'\n`);
   t.regex(await run(command!), /condition-failed/, "the command is the same request: the key must be new");
 
-  // A file keeps its bytes and its type, and comes back as a file. On a phone the key stands alone, with a way back to the list.
+  // An uploaded file keeps its bytes and type, and can be downloaded. On a phone the key fills the screen, with a link back.
   await page.setViewportSize({ width: 390, height: 844 });
   await page.getByRole("link", { name: "‹ All keys" }).click();
   await page.getByRole("heading", { name: "notes/1" }).waitFor({ state: "hidden" });
@@ -194,20 +194,20 @@ test("whatever keys and values say, it is text", async (t) => {
   await page.getByLabel("Type").selectOption("File");
   await page.getByLabel("File", { exact: true }).setInputFiles({ name: "dot.gif", mimeType: "image/gif", buffer: PICTURE });
   await button(page, "Write").click();
-  await page.getByRole("img", { name: `The value, a picture of ${PICTURE.length} B` }).waitFor();
+  await page.getByRole("img", { name: `Image, ${PICTURE.length} B` }).waitFor();
   const saving = page.waitForEvent("download");
   await page.getByRole("link", { name: "Save as a file" }).click();
   t.deepEqual(await readFile(await (await saving).path()), PICTURE);
   t.deepEqual(faults, []);
 });
 
-test("by keyboard alone: everything can be reached, is seen when it has the focus, and says what it is", async (t) => {
+test("every control is reachable by keyboard, has a name and shows its focus", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/meeting`);
   await page.getByText("loose ends").waitFor();
   await reachByKeyboard(t, page, [
     ...["Run", "Keys", "Larger, for a projector", "Dark", "Key begins with", "New", "Keys"],
-    ...["Keep this one", "Write another value in place of all", "Delete"],
+    ...["Keep this one", "Replace all with a new value", "Delete"],
   ]);
   await button(page, "Dark").focus();
   await page.keyboard.press("Enter");
@@ -217,7 +217,7 @@ test("by keyboard alone: everything can be reached, is seen when it has the focu
   t.deepEqual(faults, []);
 });
 
-/** From the beginning of the page to its end, a press of Tab for each. */
+/** Tabs through the whole page. */
 async function reachByKeyboard(t: ExecutionContext, page: Page, names: readonly string[]): Promise<void> {
   const walked: string[] = [];
   for (let steps = 0; steps < 40; steps++) {
@@ -230,14 +230,14 @@ async function reachByKeyboard(t: ExecutionContext, page: Page, names: readonly 
   for (const name of names) t.true(walked.includes(name), `${name} is among ${walked.join(", ")}`);
 }
 
-/** What a screen reader says first, and how the focus is drawn. */
+/** Returns the focused element's accessible name and outline style. */
 const FOCUSED = `(() => {
   const { activeElement: element } = document;
   const name = element === document.body ? "BODY" : element.getAttribute("aria-label") ?? element.labels?.[0]?.textContent ?? element.textContent;
   return [name.trim(), getComputedStyle(element).outlineStyle];
 })()`;
 
-test("a hundred thousand keys: by keyboard to the last one, with only what is seen in the document", async (t) => {
+test("with 100,000 keys, the keyboard reaches the last one and only visible rows are in the DOM", async (t) => {
   const node = await startTestNode(t);
   const value = Buffer.from("1");
   for (let from = 0; from < 100_000; from += 10_000) {
@@ -262,20 +262,20 @@ test("a hundred thousand keys: by keyboard to the last one, with only what is se
   t.deepEqual(faults, []);
 });
 
-test("the node stops under the page, and comes back", async (t) => {
+test("the page keeps its data while the node is down, and recovers", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/html`);
   await page.locator("pre", { hasText: "onerror" }).waitFor();
   await node.stop();
-  await page.getByText("The node does not answer.").waitFor();
-  t.true(await page.locator("pre", { hasText: "onerror" }).isVisible(), "what was seen stays");
+  await page.getByText("The node is not responding.").waitFor();
+  t.true(await page.locator("pre", { hasText: "onerror" }).isVisible(), "the last value stays visible");
   await startTestNode(t, { port: Number(new URL(node.url).port) });
-  await page.getByText("The node does not answer.").waitFor({ state: "detached" });
-  await page.getByText("The key is not there").waitFor();
+  await page.getByText("The node is not responding.").waitFor({ state: "detached" });
+  await page.getByText("This key does not exist").waitFor();
   t.deepEqual(faults, []);
 });
 
-test("an operator reads how the cluster is, what is worth a look, and what repairs have moved", async (t) => {
+test("the Run view shows cluster health, findings and repairs", async (t) => {
   const nodes = (await startCluster(t, 3)) as [TestNode, TestNode, TestNode];
   const [node1, , node3] = nodes;
   const { page, faults } = await openPage(t, node1.url);
@@ -288,34 +288,34 @@ test("an operator reads how the cluster is, what is worth a look, and what repai
 
   await node3.stop();
   await write(node1, { a: 1 });
-  await writeApart(node1, "a", [2, 3]);
+  await writeConcurrently(node1, "a", [2, 3]);
   await peersAre("dead");
   await verdict.getByText(/has been down/).waitFor();
-  await page.getByText("Connection refused. Start it again. What it has missed comes by itself.").waitFor();
+  await page.getByText("Connection refused. Start it again. It will catch up automatically.").waitFor();
   const port = Number(new URL(node3.url).port);
   const again = await startTestNode(t, { port, peers: [node1.url], address: node3.address });
   await until(t, "it has what it missed", () => again.kv.get("a") !== undefined, [again]);
   const repair = page.getByRole("region", { name: "Repairs" }).getByRole("row").filter({ hasText: "the node had just started" });
   await repair.first().waitFor();
-  t.is(await repair.first().locator('[data-name="came"]').textContent(), "1");
-  const lanes = page.getByRole("region", { name: "Who agreed with whom" }).getByRole("img");
-  t.regex((await lanes.last().getAttribute("aria-label"))!, /away from [\d:]+/);
+  t.is(await repair.first().locator('[data-name="received"]').textContent(), "1");
+  const lanes = page.getByRole("region", { name: "Sync history" }).getByRole("img");
+  t.regex((await lanes.last().getAttribute("aria-label"))!, /unreachable from [\d:]+/);
   await page.getByRole("img", { name: /^Writes: / }).hover();
   await page.locator(".curve", { hasText: /^Writes at [\d:]+/ }).waitFor();
 
-  await page.getByRole("link", { name: "Decide" }).click();
+  await page.getByRole("link", { name: "Resolve" }).click();
   await page.getByRole("treeitem", { name: /^a\s*2 values/ }).waitFor();
   t.deepEqual(faults, []);
 });
 
-/** How a node finds each of the others. */
+/** The state of each peer, as this node sees it. */
 async function peersOf({ url }: TestNode): Promise<string[]> {
   const { peers } = (await (await fetch(`${url}/status`)).json()) as NodeStatus;
   return peers.map(({ status, inSync }) => (inSync === true && status === "alive" ? "alive, same" : status));
 }
 
-test("two nodes differ, and the page names the keys", async (t) => {
-  // Of several keys they push the last one. Only a repair would bring the rest, and that waits for the second ping.
+test("the page lists the keys on which two nodes differ", async (t) => {
+  // Only the last key of a batch is pushed. The others need a repair, which waits for the second ping.
   const tuning = { pingEveryMs: 1, jitterMs: 0, pushKeysMax: 1 };
   const [one, other] = (await startCluster(t, 2, { tuning })) as [TestNode, TestNode];
   const { page, faults } = await openPage(t, one.url);
@@ -324,19 +324,19 @@ test("two nodes differ, and the page names the keys", async (t) => {
   await write(one, { "only/here": 1, pushed: 2 });
   await until(t, "the push has come", () => other.kv.get("pushed") !== undefined);
   one.tick();
-  await verdict.getByText(/has held other data than/).waitFor();
-  await button(page, "What differs").click();
+  await verdict.getByText(/has been out of sync with/).waitFor();
+  await button(page, "Show differences").click();
   const compared = page.locator(".compared");
-  await compared.getByText("comes to the other").waitFor();
+  await compared.getByText("the peer would receive").waitFor();
   t.is(await compared.locator("dd").textContent(), "only/here");
   await compared.getByRole("button", { name: /^Copy the command/ }).click();
   await button(page, "Copied").waitFor();
   t.is(await page.evaluate<string>("navigator.clipboard.readText()"), (await compared.locator("code").textContent())!);
-  t.is(other.kv.get("only/here"), undefined, "it was only looked at");
+  t.is(other.kv.get("only/here"), undefined, "the comparison changed nothing");
   t.deepEqual(faults, []);
 });
 
-test("with tokens the page asks for one, and forgets it with the page", async (t) => {
+test("the page asks for a token when required, and never stores it", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const { page, faults } = await openPage(t, `${node.url}/#keys/a`);
   await page.getByLabel("Token").fill("wrong");
@@ -344,22 +344,22 @@ test("with tokens the page asks for one, and forgets it with the page", async (t
   await page.getByText("the token is not one of this node's").waitFor();
   await page.getByLabel("Token").fill(READ_TOKEN);
   await page.keyboard.press("Enter");
-  await page.getByText("The key is not there").waitFor();
+  await page.getByText("This key does not exist").waitFor();
   t.is(await page.evaluate<number>("localStorage.length + sessionStorage.length + document.cookie.length"), 0);
   await page.reload();
   await page.getByLabel("Token").waitFor();
   t.deepEqual(faults, []);
 });
 
-/** Those that the view for a class says from now on. */
-const NOTE_SENTENCES = `(() => {
+/** Records each sentence that the See view shows from now on. */
+const RECORD_SENTENCES = `(() => {
   const say = document.querySelector(".say p");
   window.sentences = [say.textContent];
   const note = () => say.textContent !== window.sentences.at(-1) && window.sentences.push(say.textContent);
   new MutationObserver(note).observe(say, { subtree: true, childList: true, characterData: true });
 })()`;
 
-test("a class sees two nodes cut apart, both written to, and joined again", async (t) => {
+test("the See view shows a partition, concurrent writes and the repair", async (t) => {
   const port = await freeRange(2);
   const argv = ["up", "--nodes=2", "--memory", "--pingfreq=1", "--timeout=3", `--port=${port}`, "--page-port=0"];
   const up = spawn(process.execPath, [...MAIN, ...argv], { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "inherit"] });
@@ -375,8 +375,8 @@ test("a class sees two nodes cut apart, both written to, and joined again", asyn
   const { page, faults } = await openPage(t, url);
   const [say, slider] = [page.locator(".say"), page.getByRole("slider", { name: "Step" })];
   const shows = (text: string): Promise<void> => say.filter({ hasText: text }).waitFor();
-  /** The page takes its time for each step. Who is in a hurry draws the slider on. */
-  const comesTo = (text: string): Promise<true> =>
+  /** Playback is slow, so advance the slider until the text appears. */
+  const advanceTo = (text: string): Promise<true> =>
     waitFor(text, async () => {
       if ((await say.textContent())!.includes(text)) return true;
       await slider.press("ArrowRight");
@@ -389,101 +389,101 @@ test("a class sees two nodes cut apart, both written to, and joined again", asyn
     await page.getByLabel("At", { exact: true }).selectOption(`at ${at}`);
     await button(page, "Write").click();
   };
-  await shows("Equal signs: the nodes hold the same data.");
+  await shows("Equal hashes: the nodes hold the same data.");
   await reachByKeyboard(t, page, [
-    ...["Stop node1", "Pause node2", "Wipe disk", "Cut the wire between node1 and node2", "Key", "Value", "At", "Write", "Delete"],
+    ...["Stop node1", "Pause node2", "Wipe disk", "Cut the link between node1 and node2", "Key", "Value", "At", "Write", "Delete"],
   ]);
-  // Two writes within a moment are told one after the other.
-  await page.evaluate(NOTE_SENTENCES);
+  // Two writes in quick succession are shown as separate steps.
+  await page.evaluate(RECORD_SENTENCES);
   for (const key of ["pear", "plum"])
     await fetch(`http://localhost:${port}/store`, { method: "POST", body: JSON.stringify({ key, value: 1 }) });
-  await shows("node1 takes plum = 1.");
-  const sentences = ["Equal signs: the nodes hold the same data.", "node1 takes pear = 1.", "node1 takes plum = 1."];
+  await shows("node1 writes plum = 1.");
+  const sentences = ["Equal hashes: the nodes hold the same data.", "node1 writes pear = 1.", "node1 writes plum = 1."];
   t.deepEqual(await page.evaluate<string[]>("window.sentences"), sentences);
   await put("<b>1</b>", "node1");
-  await comesTo('node1 takes apple = "<b>1</b>".');
-  await shows("goes to node2 in the same moment");
+  await advanceTo('node1 writes apple = "<b>1</b>".');
+  await shows("sent to node2 at once");
   await card("node2").getByText("<b>1</b>").waitFor();
   t.deepEqual(await faultsOfLook(page), []);
 
-  await button(page, "Cut the wire between node1 and node2").click();
-  await comesTo("is cut");
+  await button(page, "Cut the link between node1 and node2").click();
+  await advanceTo("is cut");
   await put("7", "node1");
-  await comesTo("node1 takes apple = 7.");
-  // By the line for a terminal, which is the same write.
+  await advanceTo("node1 writes apple = 7.");
+  // Write with the displayed curl command instead of the button.
   await page.getByRole("textbox", { name: "Value" }).fill("8");
   await page.getByLabel("At", { exact: true }).selectOption("at node2");
   await run((await page.locator(".curl code").textContent())!);
-  await comesTo("node2 takes apple = 8.");
+  await advanceTo("node2 writes apple = 8.");
   const apart = await words();
   t.not(apart[0], apart[1]);
-  await button(page, "Join the wire between node1 and node2").click();
-  await page.getByText("apple is 7 at node1 and 8 at node2. What is it when they meet?").waitFor();
-  await button(page, "One of the two, and the other is lost").click();
-  await button(page, "✕ One of the two, and the other is lost").waitFor();
+  await button(page, "Join the link between node1 and node2").click();
+  await page.getByText("apple is 7 at node1 and 8 at node2. What happens when they reconnect?").waitFor();
+  await button(page, "One value wins, and the other is lost").click();
+  await button(page, "✕ One value wins, and the other is lost").waitFor();
   await button(page, "✓ Both are kept, and all nodes show the same one").waitFor();
   await button(page, "Now see it happen").click();
-  await comesTo("apple has 2 values");
+  await advanceTo("apple has 2 values");
   const [one, other] = await words();
   t.is(one, other);
 
-  // Back to when they differed, and to now again.
+  // Step back to when the nodes differed, then return to the present.
   for (let steps = 0; steps < 20 && !(await say.textContent())!.includes("apple = 8"); steps++) await button(page, "One step back").click();
   t.deepEqual(await words(), apart);
   await slider.press("Home");
-  await shows("Equal signs: the nodes hold the same data.");
+  await shows("Equal hashes: the nodes hold the same data.");
   t.true(await button(page, "One step back").isDisabled());
   await button(page, "Play").click();
-  await shows("node1 takes pear");
+  await shows("node1 writes pear");
   await button(page, "Pause").click();
-  // On a busy machine it has played on meanwhile.
+  // On a busy machine, playback may have advanced meanwhile.
   await slider.press("Home");
-  await button(page, "One step on").click();
-  await shows("node1 takes pear");
-  await button(page, "One step on").click();
-  await shows("node1 takes plum");
+  await button(page, "One step forward").click();
+  await shows("node1 writes pear");
+  await button(page, "One step forward").click();
+  await shows("node1 writes plum");
   await button(page, "Now").click();
   await shows("apple has 2 values");
   await button(page, "Replay").click();
-  await shows("are joined again");
+  await shows("are connected again");
 
   await button(page, "Stop node2").click();
   await button(page, "Just do it").click();
-  await comesTo("node2 is stopped.");
+  await advanceTo("node2 is stopped.");
   await button(page, "Delete").click();
   await page.getByText("node2 does not answer").waitFor();
   await page.getByLabel("At", { exact: true }).selectOption("at node1");
   await button(page, "Delete").click();
-  await comesTo("node1 deletes apple.");
+  await advanceTo("node1 deletes apple.");
   await button(page, "Start node2").click();
-  await button(page, "apple goes from node2 too").click();
+  await button(page, "apple is deleted on node2 too").click();
   await button(page, "Now see it happen").click();
-  await comesTo("Equal signs again");
+  await advanceTo("Equal hashes again");
 
   await button(page, "Pause node2").click();
-  await comesTo("node2 is halted");
+  await advanceTo("node2 is paused");
   await button(page, "Start node2").click();
-  await comesTo("node2 is up.");
+  await advanceTo("node2 is up.");
   await card("node2").getByRole("button", { name: "Wipe disk" }).click();
   await card("node2").getByRole("button", { name: "Really?" }).click();
   await button(page, "It stays, and fills the empty node").click();
   await button(page, "Now see it happen").click();
-  // That it is up is also the sentence from before.
-  await comesTo("node2 has lost its disk.");
-  await comesTo("node2 is up.");
+  // Wait for this step first, because the previous sentence was also "node2 is up."
+  await advanceTo("node2 has lost its disk.");
+  await advanceTo("node2 is up.");
   await page.getByRole("link", { name: "Keys" }).click();
   await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
   await page.getByText("2 keys on this node").waitFor();
   t.deepEqual(faults, []);
 });
 
-test("of more nodes than can be drawn with their wires, the wires of one are a list", async (t) => {
+test("with too many nodes to draw the links, one node's links are shown as a list", async (t) => {
   const nodes = (await startCluster(t, 7)).toSorted((a, b) => a.port - b.port);
   const plans = nodes.map(({ port, address }, at) => {
     return { name: `node${at + 1}`, port, url: address, folder: undefined, argv: [], commandLine: "" };
   });
   const cuts = new Map<string, readonly number[]>();
-  // They run in this process, and stay.
+  // The nodes run in this process and never exit.
   const stays = { pid: process.pid, listening: Promise.resolve(), ended: new Promise<never>(() => undefined), hasEnded: false };
   const crew = createCrew({
     plans,
@@ -494,7 +494,7 @@ test("of more nodes than can be drawn with their wires, the wires of one are a l
   const server = await startPageServer(crew, 0, t.log);
   t.teardown(() => server.close());
   const { page, faults } = await openPage(t, server.url);
-  await page.getByLabel("The wires of").selectOption("node7");
+  await page.getByLabel("Links of").selectOption("node7");
   await button(page, "Cut node2").click();
   await button(page, "Join node2").waitFor();
   t.deepEqual([cuts.get("node7"), cuts.get("node2")], [[plans[1]!.port], [plans[6]!.port]]);
@@ -502,24 +502,24 @@ test("of more nodes than can be drawn with their wires, the wires of one are a l
   await button(page, "Cut node2").waitFor();
   t.deepEqual([cuts.get("node7"), cuts.get("node2")], [[], []]);
 
-  // More happens at once than is remembered. The view is at the end then, and goes on from there step by step.
-  const turn = (times: number): void => {
+  // Overflow the step history. The view jumps to the end and continues step by step from there.
+  const toggleLink = (times: number): void => {
     for (let i = 0; i < times; i++) crew.turnWire("node1-node2", i % 2 === 0 ? "cut" : "join");
   };
-  turn(600);
+  toggleLink(600);
   await page.locator('input[max="499"]').waitFor();
   await button(page, "Replay").waitFor();
-  turn(4);
+  toggleLink(4);
   await button(page, "Pause").waitFor();
   t.deepEqual(faults, []);
 });
 
-test("below the path of a program's server, and at every width, light and dark", async (t) => {
+test("the page works under a mount path, at every width, in light and dark mode", async (t) => {
   const node = await createNode({ log: { silent: true } });
   t.teardown(() => node.stop());
   await node.kv.write([{ key: "meeting", value: Buffer.from('{"at":"nine"}') }]);
   const server = createServer((incoming, outgoing) => {
-    // As Express does it.
+    // Rewrite the URL as Express does for a mounted handler.
     const { url = "/" } = incoming;
     Object.assign(incoming, { originalUrl: url, url: url.slice("/kv".length) || "/" });
     node.listener(incoming, outgoing);

@@ -1,4 +1,4 @@
-/** What a look at a page finds wrong that can be measured: what sticks out, texts that are hard to read, and controls without a name. At three widths, light and dark. */
+/** Finds measurable visual faults in a page: overflow, low contrast and unnamed controls. Checks three widths, in light and dark mode. */
 import type { Page } from "playwright-core";
 
 const WIDTHS = [390, 1280, 1920];
@@ -9,24 +9,24 @@ export async function faultsOfLook(page: Page): Promise<string[]> {
     await page.emulateMedia({ colorScheme });
     for (const width of WIDTHS) {
       await page.setViewportSize({ width, height: 900 });
-      const found = await page.evaluate<string[]>(LOOK);
+      const found = await page.evaluate<string[]>(FIND_FAULTS);
       faults.push(...found.map((fault) => `${colorScheme}, ${width} wide: ${fault}`));
     }
   }
   return faults;
 }
 
-/** Runs in the page. The contrast is that of WCAG 2: 4.5 for text, 3 where it is large. */
-const LOOK = `(() => {
+/** Runs in the page. Contrast limits follow WCAG 2: 4.5 for normal text, 3 for large text. */
+const FIND_FAULTS = `(() => {
   const faults = [];
   const { scrollWidth, clientWidth } = document.documentElement;
   if (scrollWidth > clientWidth) faults.push("the page is " + (scrollWidth - clientWidth) + " px too wide");
   const partsOf = (colour) => (colour.match(/[\\d.]+/g) ?? []).map(Number);
-  const lightOf = (colour) => {
+  const luminanceOf = (colour) => {
     const [r, g, b] = partsOf(colour).map((part) => (part / 255 <= 0.03928 ? part / 255 / 12.92 : ((part / 255 + 0.055) / 1.055) ** 2.4));
     return 0.2126 * r + 0.7152 * g + 0.0722 * b;
   };
-  const groundOf = (element) => {
+  const backgroundOf = (element) => {
     for (let at = element; at !== null; at = at.parentElement) {
       const colour = getComputedStyle(at).backgroundColor;
       if (partsOf(colour)[3] !== 0) return colour;
@@ -38,7 +38,7 @@ const LOOK = `(() => {
     const hasText = [...element.childNodes].some((node) => node.nodeType === 3 && node.data.trim() !== "");
     const style = getComputedStyle(element);
     if (hasText && !element.matches("svg *, :disabled, noscript, script, style")) {
-      const [a, b] = [lightOf(style.color), lightOf(groundOf(element))].sort((x, y) => y - x);
+      const [a, b] = [luminanceOf(style.color), luminanceOf(backgroundOf(element))].sort((x, y) => y - x);
       const contrast = (a + 0.05) / (b + 0.05);
       if (contrast < (parseFloat(style.fontSize) >= 24 ? 3 : 4.5)) faults.push("contrast " + contrast.toFixed(1) + ": " + element.textContent.slice(0, 40));
     }

@@ -1,4 +1,4 @@
-/** What the page makes of data before any of it is drawn: rows, marks, sentences, signs and commands. */
+/** The page's pure logic: rows, diffs, sentences, fingerprints and curl commands. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "ava";
@@ -6,20 +6,20 @@ import fc from "fast-check";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
 import { drawingOf } from "../../lib/web/keys/history.ts";
-import { problemIn, setOut } from "../../lib/web/keys/json-form.ts";
+import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-form.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/web/keys/rows.ts";
-import { printsOf } from "../../lib/web/print.ts";
+import { fingerprintsOf } from "../../lib/web/print.ts";
 import { findingsIn } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { guessFor } from "../../lib/web/see/guesses.ts";
 import { edgeTowards, overlap, placeButtons, ringOf, type Place } from "../../lib/web/see/layout.ts";
-import { said } from "../../lib/web/see/describe.ts";
-import { beginStory, oddKeys, told, type Happening, type SeenCluster, type SeenNode, type Story } from "../../lib/web/see/story.ts";
+import { describeStep } from "../../lib/web/see/describe.ts";
+import { beginStory, differingKeys, addEvent, type ClusterEvent, type ClusterSnapshot, type NodeSnapshot, type Story } from "../../lib/web/see/story.ts";
 import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/words.ts";
 import { holds } from "../support/property.ts";
 
-test("a list is read page by page, folder by folder, and names everything once", (t) => {
+test("paging through the key tree lists every key exactly once", (t) => {
   const key = fc
     .array(fc.constantFrom("a", "b", ":", "\u{1f642}", "\uffee"), { minLength: 1, maxLength: 4 })
     .map((parts) => parts.join(""));
@@ -46,7 +46,7 @@ test("a list is read page by page, folder by folder, and names everything once",
           before.toSorted(compareKeys),
         );
 
-        // Everything is seen, and is another now. Folders that are new are closed.
+        // Refresh all rows with different data. New folders start closed.
         for (const span of spansIn(rows, 0, rows.length)) {
           rows = refreshed(rows, span, pageOf(after, span.parent, { limit: 1_000, start: span.first }), 0);
         }
@@ -68,7 +68,7 @@ test("a list is read page by page, folder by folder, and names everything once",
 
 const isMore = (row: Row): row is MoreRow => row.kind === "more";
 
-/** As GET /v1/kv?separators=: answers. */
+/** Imitates GET /v1/kv?separators=: */
 function pageOf(
   keys: readonly string[],
   prefix: string,
@@ -89,7 +89,7 @@ function pageOf(
   return { entries: page.filter((one) => !("isFolder" in one)), folders, ...next };
 }
 
-test("texts are marked where they differ, and lose nothing", (t) => {
+test("a diff marks the differing words and preserves the text", (t) => {
   const marked = (...texts: string[]): string[] =>
     differencesIn(texts).map((pieces) => pieces.map(({ text, differs }) => (differs ? `<${text}>` : text)).join(""));
   t.deepEqual(marked('{"at":"ten","room":1}', '{"at":"noon","room":1}'), ['{"at":<"ten">,"room":1}', '{"at":<"noon">,"room":1}']);
@@ -105,18 +105,18 @@ test("texts are marked where they differ, and lose nothing", (t) => {
   );
 });
 
-test("JSON that is set out is the same JSON, its numbers to the letter", (t) => {
+test("pretty-printing preserves JSON, including the spelling of numbers", (t) => {
   holds(
     t,
-    fc.property(fc.json(), (json) => assert.deepEqual(JSON.parse(setOut(json)), JSON.parse(json))),
+    fc.property(fc.json(), (json) => assert.deepEqual(JSON.parse(prettyPrint(json)), JSON.parse(json))),
   );
-  t.is(setOut('{"a":1.0,"b":[12345678901234567890,"x, {y}"],"c":{}}'), '{ "a": 1.0, "b": [12345678901234567890, "x, {y}"], "c": {} }');
-  t.regex(setOut(JSON.stringify({ a: "x".repeat(60), b: ["y".repeat(20)] })), /^\{\n {2}"a": "x+",\n {2}"b": \["y+"\]\n\}$/);
-  t.is(problemIn("1.0"), undefined);
-  t.is(problemIn("hello"), 'This is no JSON. A text stands in quotes: "hello"');
+  t.is(prettyPrint('{"a":1.0,"b":[12345678901234567890,"x, {y}"],"c":{}}'), '{ "a": 1.0, "b": [12345678901234567890, "x, {y}"], "c": {} }');
+  t.regex(prettyPrint(JSON.stringify({ a: "x".repeat(60), b: ["y".repeat(20)] })), /^\{\n {2}"a": "x+",\n {2}"b": \["y+"\]\n\}$/);
+  t.is(jsonErrorIn("1.0"), undefined);
+  t.is(jsonErrorIn("hello"), 'Invalid JSON. Put strings in quotes: "hello"');
 });
 
-test("a history is drawn from what is known: what is neither held nor replaced was a deletion", (t) => {
+test("the history graph infers a delete from a write that is neither current nor replaced", (t) => {
   const time = (second: number): string => `2026-12-01T12:00:0${second}.000Z`;
   const { columns, writes, lines } = drawingOf({
     because: "",
@@ -141,33 +141,33 @@ test("a history is drawn from what is known: what is neither held nor replaced w
   );
 });
 
-test("hashes that are seen together differ in colour and word, and one looks the same each time", (t) => {
+test("fingerprints are deterministic, and differ in colour and word when shown together", (t) => {
   holds(
     t,
     fc.property(
       fc.uniqueArray(fc.string({ minLength: 1, unit: fc.constantFrom(..."0123456789abcdef") }), { minLength: 2, maxLength: 8 }),
       (hashes) => {
-        const prints = [...printsOf(hashes).values()];
+        const prints = [...fingerprintsOf(hashes).values()];
         assert.equal(new Set(prints.map(({ colour }) => colour)).size, hashes.length);
         assert.equal(new Set(prints.map(({ word }) => word)).size, hashes.length);
-        assert.deepEqual(printsOf([hashes[0]]).get(hashes[0]!), prints[0]);
+        assert.deepEqual(fingerprintsOf([hashes[0]]).get(hashes[0]!), prints[0]);
       },
     ),
   );
 });
 
-test("a shell gives curl what the page sends, whatever it is", (t) => {
+test("curl commands survive shell quoting for any input", (t) => {
   const word = fc.string({ unit: "grapheme", maxLength: 20 }).filter((text) => !text.includes("\0"));
-  const asks = fc.sample(fc.tuple(word, word), 200).map(([value, path]) => {
+  const requests = fc.sample(fc.tuple(word, word), 200).map(([value, path]) => {
     return { method: "PUT", path: `v1/kv/${encodeURIComponent(path)}`, headers: { "X-A": `"${value}"` }, body: `@${value}` } as const;
   });
-  // One shell for all: it tells the words of each call, and an empty one at its end.
-  const lines = asks.map((ask) => curlOf(ask, { base: "http://localhost:8001", hasToken: false }));
+  // Use one shell for all commands. The fake curl prints its arguments, then an empty one as a separator.
+  const lines = requests.map((request) => curlOf(request, { base: "http://localhost:8001", hasToken: false }));
   const script = [`curl() { printf '%s\\0' "$@" ''; }`, ...lines].join("\n");
-  const heard = execFileSync("sh", { input: script, encoding: "utf8" }).split("\0\0");
+  const output = execFileSync("sh", { input: script, encoding: "utf8" }).split("\0\0");
   t.deepEqual(
-    heard.slice(0, -1).map((words) => words.split("\0")),
-    asks.map(({ path, headers, body }) => ["-X", "PUT", `localhost:8001/${path}`, "-H", `X-A: ${headers["X-A"]}`, "--data-raw", body]),
+    output.slice(0, -1).map((words) => words.split("\0")),
+    requests.map(({ path, headers, body }) => ["-X", "PUT", `localhost:8001/${path}`, "-H", `X-A: ${headers["X-A"]}`, "--data-raw", body]),
   );
   t.is(
     curlOf({ method: "GET", path: "status" }, { base: "https://n1", hasToken: true }),
@@ -183,27 +183,27 @@ function node(name: string, about: Partial<ClusterNode> = {}, status: Partial<No
   return { name, address: `http://${name}`, state: "up", lagMs: 0, status: report, ...about };
 }
 
-test("how the cluster is, in a sentence that is true", (t) => {
-  const says = (...nodes: ClusterNode[]): string => verdictOf({ nowMs: NOW_MS, nodes });
+test("the health summary describes availability and sync state", (t) => {
+  const summaryOf = (...nodes: ClusterNode[]): string => verdictOf({ nowMs: NOW_MS, nodes });
   const down = { state: "down", sinceMs: NOW_MS - 420_000 } as const;
   const [a, b, c] = [node("a", { asked: true }), node("b"), node("c")];
-  t.is(says(a), "a is up, and knows no other node.");
-  t.is(says(a, b), "Both nodes are up. Both hold the same data.");
-  t.is(says(a, b, c), "All three nodes are up. They hold the same data.");
-  t.is(says(a, b, node("c", { lagMs: 400 })), "All three nodes are up. They hold the same data.", "a write on its way");
-  t.is(says(a, b, node("c", { lagMs: 14_000 })), "All three nodes are up. c has held other data than the others for 14 s.");
+  t.is(summaryOf(a), "a is up, and knows no other node.");
+  t.is(summaryOf(a, b), "Both nodes are up. Both hold the same data.");
+  t.is(summaryOf(a, b, c), "All three nodes are up. They hold the same data.");
+  t.is(summaryOf(a, b, node("c", { lagMs: 400 })), "All three nodes are up. They hold the same data.", "a write in flight");
+  t.is(summaryOf(a, b, node("c", { lagMs: 14_000 })), "All three nodes are up. c has been out of sync with the others for 14 s.");
   const repairing = { peer: "http://b", sinceMs: 0, entriesIn: 1, bytesIn: 1 };
   const others = [node("b", { lagMs: 9_000 }), node("c", { lagMs: 14_000 })];
   t.is(
-    says(node("a", { asked: true }, { repairing }), ...others),
-    "All three nodes are up. a has held other data than the others for 14 s, and is being repaired.",
+    summaryOf(node("a", { asked: true }, { repairing }), ...others),
+    "All three nodes are up. a has been out of sync with the others for 14 s, and is being repaired.",
   );
-  t.is(says(a, b, node("c", down)), "c has been down for 7 min. The other two are up. Both hold the same data.");
-  t.is(says(a, node("b", down), node("c", down)), "b and c have been down. Only a is up.");
-  t.is(says(a, node("", { state: "unknown", address: "http://d" })), "http://d has not been heard yet. Only a is up.");
+  t.is(summaryOf(a, b, node("c", down)), "c has been down for 7 min. The other two are up. Both hold the same data.");
+  t.is(summaryOf(a, node("b", down), node("c", down)), "b and c have been down. Only a is up.");
+  t.is(summaryOf(a, node("", { state: "unknown", address: "http://d" })), "http://d has not responded yet. Only a is up.");
 });
 
-test("what is worth a look comes with its reason, the worst first", (t) => {
+test("findings include their cause, and serious ones come first", (t) => {
   const disk = { usedBytes: 1e9, freeBytes: 1e9, sizeBytes: 1e11, grownBytes: 1e9 };
   const nodes = [
     node("a", { asked: true }, { count: 3, uptimeMs: 86_400_000 * 3, disk }),
@@ -217,16 +217,16 @@ test("what is worth a look comes with its reason, the worst first", (t) => {
   const findings = findingsIn({ nowMs: NOW_MS, nodes });
   t.deepEqual(
     findings.map(({ what, isBad }) => `${isBad ? "bad: " : ""}${what}`),
-    ["bad: The disk of a is nearly full", "bad: c is down since 11:59:59", "b holds other data since 5 s", "Some keys hold several values"],
+    ["bad: The disk of a is nearly full", "bad: c has been down since 11:59:59", "b has been out of sync for 5 s", "Some keys hold several values"],
   );
-  t.regex(findings[0]!.text, /^1\.0 GB are free\. At the pace of the last 3 d it is full in 3 d\./);
-  t.regex(findings[1]!.text, /^Connection refused\. Start it again/);
-  t.is(findings[2]!.text, "A repair runs: 41,200 of about 68,000 entries have come, 6.6 MB.");
+  t.regex(findings[0]!.text, /^1\.0 GB are free\. At the rate of the last 3 d, it will be full in 3 d\./);
+  t.regex(findings[1]!.text, /^Connection refused\. Start it reload/);
+  t.is(findings[2]!.text, "A repair is running: 41,200 of about 68,000 entries received, 6.6 MB.");
   t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
 });
 
-/** A node that holds these, as `concord up` tells of it. */
-function holding(name: string, keys: Readonly<Record<string, string>>, seen: string): Partial<SeenNode> {
+/** The state that `concord up` reports for a node with these keys. */
+function holding(name: string, keys: Readonly<Record<string, string>>, seen: string): Partial<NodeSnapshot> {
   const shown = Object.entries(keys).map(([key, value]) => {
     const values = value.split("|").map((one) => {
       const [text = "", dot = ""] = one.split("/");
@@ -237,19 +237,19 @@ function holding(name: string, keys: Readonly<Record<string, string>>, seen: str
   return { hash: JSON.stringify(keys), keys: shown.length, seen, shown, letter: name.slice(-1) };
 }
 
-function tell(story: Story, ...happenings: readonly (readonly [event: string, data: Happening["data"]])[]): Story {
-  return happenings.reduce((before, [event, data], at) => told(before, { id: `${before.steps.length}-${at}`, event, data }), story);
+function addEvents(story: Story, ...events: readonly (readonly [event: string, data: ClusterEvent["data"]])[]): Story {
+  return events.reduce((before, [event, data], at) => addEvent(before, { id: `${before.steps.length}-${at}`, event, data }), story);
 }
 
 const store = (name: string, keys: Readonly<Record<string, string>>, seen: string) =>
   ["store", { node: name, changed: ["k"], change: { nodes: { [name]: holding(name, keys, seen) } } }] as const;
 
-test("what happens is told in steps: a write with its pushes, a cut, a repair with what it brings", (t) => {
-  const nodes = ["na", "nb"].map((name) => ({ name, api: "", url: "", state: "up", ours: true, ...holding(name, {}, "") }) as SeenNode);
+test("events are grouped into steps: a write, a partition and a repair", (t) => {
+  const nodes = ["na", "nb"].map((name) => ({ name, api: "", url: "", state: "up", ours: true, ...holding(name, {}, "") }) as NodeSnapshot);
   const between = ["na", "nb"] as const;
   let story = beginStory({ nodes, wires: { "na-nb": { cut: false } } });
   const push = { from: "na", to: "nb", arrives: true, puts: ["k"], deletes: [] };
-  story = tell(
+  story = addEvents(
     story,
     ["ping", { from: "na", to: "nb", quiet: true }],
     ["push", push],
@@ -257,40 +257,40 @@ test("what happens is told in steps: a write with its pushes, a cut, a repair wi
     store("nb", { k: "1/a1" }, "a1"),
     ["push-ack", { from: "nb", to: "na" }],
   );
-  story = tell(story, ["wire", { between, cut: true, change: { wires: { "na-nb": { cut: true } } } }]);
-  story = tell(story, store("na", { k: "2/a2" }, "a1–2"), ["push", { ...push, arrives: false }], store("nb", { k: "3/b1" }, "a1 b1"));
+  story = addEvents(story, ["wire", { between, cut: true, change: { wires: { "na-nb": { cut: true } } } }]);
+  story = addEvents(story, store("na", { k: "2/a2" }, "a1–2"), ["push", { ...push, arrives: false }], store("nb", { k: "3/b1" }, "a1 b1"));
   t.is(
     guessFor({ wire: "na-nb", does: "join" }, story.steps.at(-1)!.after)!.question,
-    "k is 2 at na and 3 at nb. What is it when they meet?",
+    "k is 2 at na and 3 at nb. What happens when they reconnect?",
   );
-  story = tell(
+  story = addEvents(
     story,
     ["wire", { between, cut: false }],
     ["pong", { from: "nb", to: "na", same: false }],
     ["repair-request", { from: "na", to: "nb", seen: "a1–2" }],
   );
-  story = tell(
+  story = addEvents(
     story,
     ["repair-answer", { from: "nb", to: "na", entries: 1, puts: ["k"], deletes: [] }],
     store("na", { k: "3/b1|2/a2" }, "a1–2 b1"),
     store("nb", { k: "3/b1|2/a2" }, "a1–2 b1"),
   );
   t.deepEqual(
-    story.steps.map((step) => said(step).what),
+    story.steps.map((step) => describeStep(step).what),
     [
-      "Equal signs: the nodes hold the same data.",
-      "na takes k = 1.",
-      "The wire between na and nb is cut.",
-      "na takes k = 2.",
-      "nb takes k = 3.",
-      "na and nb are joined again.",
-      "nb and na ping each other: their signs differ.",
+      "Equal hashes: the nodes hold the same data.",
+      "na writes k = 1.",
+      "The link between na and nb is cut.",
+      "na writes k = 2.",
+      "nb writes k = 3.",
+      "na and nb are connected again.",
+      "nb and na ping each other: their hashes differ.",
       "na asks nb: I have seen a1–2. What is new?",
       "nb sends what na has not seen: k.",
-      "Equal signs again: all that are up hold the same.",
+      "Equal hashes again: all running nodes hold the same data.",
     ],
   );
-  t.regex(said(story.steps.at(-1)!).why, /^k has 2 values/);
+  t.regex(describeStep(story.steps.at(-1)!).why, /^k has 2 values/);
   t.deepEqual(
     story.steps[1]!.messages.map(({ label }) => label),
     ["+k", "✓"],
@@ -306,31 +306,31 @@ test("what happens is told in steps: a write with its pushes, a cut, a repair wi
   );
 });
 
-test("whom a write reaches is said as it is: a wire may be cut, and a node away", (t) => {
-  const whyOf = (names: readonly string[], cut: boolean, state: SeenNode["state"] = "up"): string => {
-    const nodes = names.map((name): SeenNode => {
+test("a write's description accounts for cut links and stopped nodes", (t) => {
+  const whyOf = (names: readonly string[], cut: boolean, state: NodeSnapshot["state"] = "up"): string => {
+    const nodes = names.map((name): NodeSnapshot => {
       return { name, api: "", url: "", state: name === "nc" ? state : "up", ours: true, letter: name };
     });
     const after = { nodes, wires: { "na-nb": { cut: false }, "na-nc": { cut }, "nb-nc": { cut: true } } };
     const message = { id: "1", from: "na", to: "nb", label: "+k", kind: "data", arrives: true, isAnswer: false } as const;
-    return said({ id: "1", kind: "write", data: { from: "na", puts: ["k"] }, messages: [message], before: after, after }).why;
+    return describeStep({ id: "1", kind: "write", data: { from: "na", puts: ["k"] }, messages: [message], before: after, after }).why;
   };
-  t.regex(whyOf(["na", "nb", "nc"], false), /goes to the others in the same moment/);
-  t.regex(whyOf(["na", "nb", "nc"], true), /goes to those that can be reached/);
-  t.regex(whyOf(["na", "nb", "nc"], false, "stopped"), /goes to those that can be reached/);
-  t.regex(whyOf(["na", "nb"], false), /goes to nb in the same moment/);
-  t.notRegex(whyOf(["na"], false), /Nobody can be reached/, "there is nobody else");
+  t.regex(whyOf(["na", "nb", "nc"], false), /sent to the others at once/);
+  t.regex(whyOf(["na", "nb", "nc"], true), /sent to the reachable nodes/);
+  t.regex(whyOf(["na", "nb", "nc"], false, "stopped"), /sent to the reachable nodes/);
+  t.regex(whyOf(["na", "nb"], false), /sent to nb at once/);
+  t.notRegex(whyOf(["na"], false), /No peer is reachable/, "there are no peers");
 });
 
-test("what the nodes do not hold alike is known by key, so that it is shown where there is no room for all", (t) => {
+test("keys that differ between nodes are identified", (t) => {
   const nodes = [
     holding("na", { a: "1/a1", b: "2/a2", c: "3/a3" }, ""),
     holding("nb", { a: "1/a1", b: "9/b1", d: "4/b2" }, ""),
-  ] as SeenNode[];
-  t.deepEqual([...oddKeys({ nodes, wires: {} })].sort(), ["b", "c", "d"]);
+  ] as NodeSnapshot[];
+  t.deepEqual([...differingKeys({ nodes, wires: {} })].sort(), ["b", "c", "d"]);
 });
 
-test("the wires between up to six nodes have buttons apart from each other, and on a ring no wire passes behind a node", (t) => {
+test("with up to six nodes, link buttons do not overlap, and no link on a ring passes behind a node", (t) => {
   const half = { w: 27, h: 17 };
   const rows = [0, 1, 2, 3].map((i): Place => ({ x: 205 + 486 * (i % 2), y: 120 + 316 * Math.floor(i / 2), w: 183, h: 120 }));
   const ring = (count: number): Place[] => ringOf(count).map(({ x, y }) => ({ x: 121 + 608 * x, y: 92 + 420 * y, w: 121, h: 92 }));
@@ -357,31 +357,31 @@ test("the wires between up to six nodes have buttons apart from each other, and 
   }
 });
 
-test("of a store that shows a part of its keys, nothing is said to be deleted that may be there", (t) => {
-  const saysOf = (keys: number, changed: readonly string[]): string => {
-    const writer = { ...holding("n", { a: "1/a1", b: "2/a2" }, "a1–9"), name: "n", state: "up", keys } as SeenNode;
+test("a key missing from a truncated listing is not described as deleted", (t) => {
+  const descriptionOf = (keys: number, changed: readonly string[]): string => {
+    const writer = { ...holding("n", { a: "1/a1", b: "2/a2" }, "a1–9"), name: "n", state: "up", keys } as NodeSnapshot;
     const after = { nodes: [writer], wires: {} };
-    return said({ id: "1", kind: "write", data: { node: "n", changed }, messages: [], before: after, after }).what;
+    return describeStep({ id: "1", kind: "write", data: { node: "n", changed }, messages: [], before: after, after }).what;
   };
-  t.is(saysOf(2, ["b", "x"]), "n takes b = 2 and deletes x.");
-  t.is(saysOf(300, ["b", "x", "y"]), "n takes b = 2 and changes x and y.");
+  t.is(descriptionOf(2, ["b", "x"]), "n writes b = 2 and deletes x.");
+  t.is(descriptionOf(300, ["b", "x", "y"]), "n writes b = 2 and changes x and y.");
 });
 
-test("a guess is asked where the outcome surprises, and has the nodes' own keys in it", (t) => {
+test("quiz questions appear for surprising outcomes and use the nodes' own keys", (t) => {
   const nodes = [holding("na", { a: "1/a1" }, "a1"), holding("nb", { a: "1/a1", b: "2/b1" }, "")].map((held, at) => {
-    return { ...held, name: at === 0 ? "na" : "nb", state: at === 0 ? "stopped" : "up" } as SeenNode;
+    return { ...held, name: at === 0 ? "na" : "nb", state: at === 0 ? "stopped" : "up" } as NodeSnapshot;
   });
   const cluster = { nodes, wires: { "na-nb": { cut: false } } };
-  const asked = (does: "start" | "wipe" | "stop", its = "na", of: SeenCluster = cluster) => guessFor({ node: its, does }, of)?.question;
-  t.is(asked("start"), "na has missed something. What has to travel when it is back?");
+  const questionFor = (does: "start" | "wipe" | "stop", its = "na", of: ClusterSnapshot = cluster) => guessFor({ node: its, does }, of)?.question;
+  t.is(questionFor("start"), "na has missed some writes. What must be sent when it is back?");
   const without = { ...cluster, nodes: [nodes[0]!, { ...nodes[1]!, ...holding("nb", {}, "") }] };
-  t.is(asked("start", "na", without), "na still has a. The others have deleted it. What happens when na is back?");
-  t.is(asked("wipe"), "na will come back empty. What happens to the data of the others?");
-  t.is(asked("stop", "nb"), undefined, "nobody is left who could take a write");
+  t.is(questionFor("start", "na", without), "na still has a. The others have deleted it. What happens when na is back?");
+  t.is(questionFor("wipe"), "na will come back empty. What happens to the data of the others?");
+  t.is(questionFor("stop", "nb"), undefined, "no node would be left to accept a write");
   t.is(guessFor({ wire: "na-nb", does: "cut" }, cluster), undefined);
 });
 
-test("a long key or value leaves room for the rest of the sentence", (t) => {
+test("long keys and values are truncated in descriptions", (t) => {
   const [key, text] = ["k".repeat(500), `"${"v".repeat(5_000)}"`];
   const writer = {
     name: "n",
@@ -394,10 +394,10 @@ test("a long key or value leaves room for the rest of the sentence", (t) => {
   } as const;
   const state = { nodes: [writer], wires: {} };
   const step = { id: "1", kind: "write", data: { from: "n", puts: [key] }, messages: [], before: state, after: state } as const;
-  t.is(said(step).what, `n takes ${"k".repeat(28)}… = "${"v".repeat(27)}….`);
+  t.is(describeStep(step).what, `n writes ${"k".repeat(28)}… = "${"v".repeat(27)}….`);
 });
 
-test("times, sizes and names as people read them", (t) => {
+test("durations, sizes and names are formatted for display", (t) => {
   t.deepEqual([41, 1_999, 119_000, 120_000, 7_200_000, 172_800_000].map(duration), ["41 ms", "1 s", "119 s", "2 min", "2 h", "2 d"]);
   t.deepEqual([999, 1_000, 45_600, 6.6e6].map(size), ["999 B", "1.0 kB", "46 kB", "6.6 MB"]);
   t.deepEqual([[], ["a"], ["a", "b"], ["a", "b", "c"]].map(listed), ["", "a", "a and b", "a, b and c"]);

@@ -1,18 +1,18 @@
 /**
- * Concord as a store of Keyv: `new Keyv({ store: new KeyvConcord("http://localhost:8001") })`.
+ * A Keyv storage adapter: `new Keyv({ store: new KeyvConcord("http://localhost:8001") })`. It does not import Keyv.
  *
- * Keys of Keyv stand under a prefix, so that its `clear` empties nothing but what came by it. Its expiry is the node's: a value that has
- * expired is gone for everybody. It is no import of Keyv: the shape of a store is all that the two share.
+ * All keys are stored under a prefix, so `clear` only removes keys written through Keyv. Expiry uses the node's time to live, so it applies
+ * to every client.
  *
- * Keyv 5 puts the namespace before the keys itself, and leaves it to the store to clear one. Keyv 6 does both, for a store without `hasMany`: with
- * that it would take the store for one that knows namespaces, and write all of them side by side.
+ * Keyv 5 prefixes keys with the namespace, but leaves clearing a namespace to the store. Keyv 6 does both, unless the store has `hasMany`.
+ * Do not add that method: Keyv 6 would then assume that the store handles namespaces, and would mix their keys.
  */
 import { connect } from "../sdk/connect.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
 import { nameOf, readValues, removeAll, removeKeys, writeValues, type Store } from "./shared.ts";
 
 export interface KeyvConcordOptions {
-  /** Stands before every key; "keyv/" by default. */
+  /** Prepended to every key. Default: `"keyv/"`. */
   readonly prefix?: string;
 }
 
@@ -22,28 +22,28 @@ interface KeyvEntry {
   readonly ttl?: number;
 }
 
-const WHICH_ONE =
-  "several namespaces share this store, and Keyv does not say which is to be cleared: call store.clear(namespace), or give each Keyv a KeyvConcord of its own";
+const AMBIGUOUS_NAMESPACE =
+  "several namespaces share this store, and Keyv does not say which one to clear: call store.clear(namespace), or give each Keyv its own KeyvConcord";
 
 export class KeyvConcord {
-  /** Keyv looks here for what it wants to know of a store. */
+  /** Keyv reads the store's settings from here. */
   readonly opts: Record<string, unknown>;
-  /** Of each Keyv that uses this store there is one `on("error")`. */
+  /** The number of Keyv instances that use this store. Each one calls `on("error")` once. */
   #keyvs = 0;
   readonly #namespaces = new Set<string | undefined>();
   #namespace: string | undefined;
   readonly #store: Store;
   readonly #prefix: string;
 
-  /** Takes a base URL, the options of `connect`, or what `connect` has returned. */
+  /** Accepts a base URL, the options for `connect`, or an existing connection. */
   constructor(store: string | ConnectOptions | Store, { prefix = "keyv/" }: KeyvConcordOptions = {}) {
     this.#store = typeof store === "string" || "nodes" in store ? connect(store) : store;
     this.#prefix = prefix;
-    // Keyv 5 iterates only over stores whose dialect or URL it knows by name; what it needs of them is `iterator`, which is the same here.
+    // Keyv 5 enables iteration only for dialects and URLs that it knows. Naming Redis is safe, because Keyv only calls `iterator`.
     this.opts = { prefix, url: "concord", dialect: "redis" };
   }
 
-  /** Set by Keyv, which also puts it before the keys. */
+  /** Set by Keyv, which also prefixes the keys with it. */
   get namespace(): string | undefined {
     return this.#namespace;
   }
@@ -53,7 +53,7 @@ export class KeyvConcord {
     this.#namespaces.add(namespace);
   }
 
-  /** A call that fails rejects; nothing fails between calls, so there is nothing to tell. */
+  /** Never emits events. Errors occur only during calls, which reject. */
   on(event: string, _listener: (...values: never[]) => void): this {
     if (event === "error") this.#keyvs++;
     return this;
@@ -84,7 +84,7 @@ export class KeyvConcord {
     return this.#store.delete(await this.#nameOf(key));
   }
 
-  /** False when none of them was there. */
+  /** Returns false if none of the keys existed. */
   async deleteMany(keys: string[]): Promise<boolean> {
     return (await removeKeys(this.#store, await this.#namesOf(keys))) > 0;
   }
@@ -94,16 +94,16 @@ export class KeyvConcord {
   }
 
   /**
-   * Empties a namespace: the one that is given, or that of the Keyv that uses this store.
+   * Deletes all keys in the given namespace. Default: the namespace of the Keyv that uses this store.
    *
-   * When several Keyvs do, Keyv 5 calls this without saying for which of them, and `namespace` is that of the one made last. Rather than to empty
-   * another one this refuses; and says so on the console too, because Keyv hands the refusal to its listeners of "error" alone, and most programs have none.
+   * Throws if several Keyv 5 instances with different namespaces share the store, because Keyv does not say which one is calling. The error
+   * is also logged to the console, since Keyv passes it only to "error" listeners and most applications have none.
    */
   async clear(namespace?: string): Promise<void> {
     if (namespace === undefined && this.#keyvs > 1 && this.#namespaces.size > 1) {
-      // eslint-disable-next-line no-console -- there is nobody else to tell
-      console.error(`KeyvConcord: nothing was cleared: ${WHICH_ONE}`);
-      throw new Error(WHICH_ONE);
+      // eslint-disable-next-line no-console -- Keyv would swallow the error
+      console.error(`KeyvConcord: nothing was cleared: ${AMBIGUOUS_NAMESPACE}`);
+      throw new Error(AMBIGUOUS_NAMESPACE);
     }
     await removeAll(this.#store, this.#prefix + this.#inNamespace(namespace ?? this.namespace));
   }
@@ -115,7 +115,7 @@ export class KeyvConcord {
   }
 
   async disconnect(): Promise<void> {
-    // Connections belong to the platform's fetch, which lets go of them by itself.
+    // Nothing to do: the global fetch manages its own connections.
   }
 
   #nameOf(key: string): Promise<string> {

@@ -1,10 +1,10 @@
-/** What both adapters need: many keys at once, and names that a node takes. */
+/** Helpers for both adapters: multi-key operations, and shortening of keys that exceed a node's limit. */
 import type { Calls, ManyCalls, PutEntry } from "../sdk/types.ts";
 
-/** What `connect` returns has the calls for many keys; a program's own store may lack them. */
+/** The multi-key methods are optional, because an application may pass its own implementation. */
 export type Store = Calls<Record<string, unknown>> & Partial<ManyCalls>;
 
-/** In the order of the keys. */
+/** Returns the values in the order of the keys. */
 export async function readValues(store: Store, keys: readonly string[]): Promise<unknown[]> {
   return store.getMany === undefined ? Promise.all(keys.map((key) => store.get(key))) : store.getMany(keys);
 }
@@ -18,10 +18,10 @@ export async function writeValues(store: Store, entries: readonly PutEntry[]): P
   );
 }
 
-/** As many as one batch takes. */
+/** A node's limit per batch. */
 const KEYS_MAX = 1_000;
 
-/** Returns how many of the keys were there. */
+/** Returns how many of the keys existed. */
 export async function removeKeys(store: Store, keys: readonly string[]): Promise<number> {
   let removed = 0;
   for (let from = 0; from < keys.length; from += KEYS_MAX) {
@@ -31,7 +31,7 @@ export async function removeKeys(store: Store, keys: readonly string[]): Promise
   return removed;
 }
 
-/** Page by page, in batches: what is written meanwhile may stay. */
+/** Not atomic: keys written during the call may survive. */
 export async function removeAll(store: Store, prefix: string): Promise<void> {
   let keys: string[] = [];
   for await (const { key } of store.list({ prefix, values: false })) {
@@ -43,18 +43,18 @@ export async function removeAll(store: Store, prefix: string): Promise<void> {
   await removeKeys(store, keys);
 }
 
-/** Of a name in bytes. */
+/** A node's limit for the length of a key. */
 const BYTES_MAX = 1_024;
 
-/** Characters of four bytes at most. */
+/** At up to four bytes per character, this leaves space for the hash. */
 const HEAD_CHARS = 200;
 
 /**
- * The name under which a key is stored. The adapters' libraries know no limit for keys. Of one that is longer than a node takes the beginning stays, so that prefixes
- * and namespaces are found, and a hash stands for the whole. Listed, it is that name, which leads to the same value.
+ * Returns the stored name for a key. Keyv and unstorage allow keys of any length, so a long key is shortened to its beginning plus a hash.
+ * Keeping the beginning preserves prefixes and namespaces. Listings return the shortened name, which maps to the same value.
  */
 export async function nameOf(key: string): Promise<string> {
-  // No character takes more than three bytes for each of its code units.
+  // One UTF-16 code unit takes at most three bytes in UTF-8.
   if (key.length * 3 <= BYTES_MAX) return key;
   const bytes = new TextEncoder().encode(key);
   if (bytes.length <= BYTES_MAX) return key;

@@ -1,19 +1,19 @@
 /**
- * Concord as a driver of unstorage: `createStorage({ driver: concordDriver({ nodes: ["http://localhost:8001"] }) })`.
+ * An unstorage driver: `createStorage({ driver: concordDriver({ nodes: ["http://localhost:8001"] }) })`. It does not import unstorage.
  *
- * Items stand under a prefix, so that `clear` empties nothing but what came by it. unstorage writes every value as a text; it is stored as
- * one, and what another client has written as JSON is read as what it is. It is no import of unstorage: the shape of a driver is all that the two share.
+ * All items are stored under a prefix, so `clear` only removes items written through unstorage. unstorage serializes every value to a
+ * string, which is stored as text. JSON written by other clients is returned parsed.
  */
 import { connect } from "../sdk/connect.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
 import { nameOf, readValues, removeAll, type Store } from "./shared.ts";
 
 export type ConcordDriverOptions = (ConnectOptions | { readonly store: Store }) & {
-  /** Stands before every key; "unstorage/" by default. */
+  /** Prepended to every key. Default: `"unstorage/"`. */
   readonly prefix?: string;
 };
 
-/** Seconds, as unstorage has it. */
+/** unstorage gives `ttl` in seconds. */
 interface ItemOptions {
   readonly ttl?: number;
 }
@@ -26,6 +26,7 @@ function itemOf(value: unknown): Value {
   return value instanceof Uint8Array ? new TextDecoder().decode(value) : (value ?? null);
 }
 
+/** Creates an unstorage driver from the options for `connect`, or from an existing connection passed as `store`. */
 export function concordDriver(options: ConcordDriverOptions) {
   const { prefix = "unstorage/" } = options;
   const store: Store = "store" in options ? options.store : connect(options);
@@ -66,17 +67,17 @@ export function concordDriver(options: ConcordDriverOptions) {
     },
     clear: (base = ""): Promise<void> => removeAll(store, prefix + base),
     dispose: (): void => undefined,
-    /** A reset, after which something may have been missed, is not one of unstorage's events. */
+    /** unstorage has no equivalent of `reset`, so missed changes are not reported. */
     async watch(callback: (event: "update" | "remove", key: string) => unknown): Promise<() => void> {
       const watch = store.watch({ prefix });
       await watch.opened;
-      const tell = async (): Promise<void> => {
+      const forwardChanges = async (): Promise<void> => {
         for await (const change of watch) {
           if (change.kind !== "reset") callback(change.kind === "put" ? "update" : "remove", change.key.slice(prefix.length));
         }
       };
-      // What ends it for good, such as a token that was taken back, leaves nobody to tell.
-      tell().catch(() => undefined);
+      // unstorage offers no way to report a permanent failure, such as a revoked token.
+      forwardChanges().catch(() => undefined);
       return () => watch.close();
     },
   };

@@ -1,15 +1,16 @@
 /**
- * The calls for one key as requests, together with those for many (many.ts); with a memory they are those of a session (session.ts).
+ * Implements the single-key methods as HTTP requests and adds the multi-key methods (many.ts). With a session memory (session.ts), the
+ * methods give session guarantees.
  *
- * In a session a write without conditions carries the token, and so replaces exactly what the session has seen. What cannot carry one (a
- * condition, a touch, an increment) is preceded by a look at the same node with the token: it then has seen what the session has.
+ * In a session, an unconditional write carries the token, so it replaces exactly what the session has seen. Conditional writes, touches and
+ * increments cannot carry one. They are preceded by a read with the token on the same node, which makes that node catch up.
  */
 import { ClientError } from "./error.ts";
-import { jsonIn, type Ask, type Reply } from "./exchange.ts";
+import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { listKeys } from "./list.ts";
-import { createBatch, gatherReads, createMany, createReadMany, staleError, readInSession } from "./many.ts";
+import { createBatch, coalesceReads, createMany, createReadMany, staleError, readInSession } from "./many.ts";
 import type { Attempt, Nodes } from "./nodes.ts";
-import type { Memory } from "./session.ts";
+import type { SessionMemory } from "./session.ts";
 import type {
   Calls,
   ConditionOptions,
@@ -22,12 +23,12 @@ import type {
   Receipt,
   WriteOptions,
 } from "./types.ts";
-import { encodeKey, isForBody, jsonOf } from "./value.ts";
+import { encodeKey, needsKeyInBody, jsonOf } from "./value.ts";
 import { createWatch } from "./watch.ts";
 
 type Headers = Record<string, string>;
 
-export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Record<string, unknown>> & ManyCalls {
+export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Calls<Record<string, unknown>> & ManyCalls {
   const unconfirmed = createUnconfirmed();
   const inOrder = <T>(key: string, work: () => Promise<T>): Promise<T> => (memory === undefined ? work() : memory.inOrder([key], work));
 
@@ -38,9 +39,9 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
       const headers = tokenHeader(options.token ?? seen?.token);
       const path = pathOf(key, "", { r: copies });
       const check = (reply: Reply): ClientError | undefined => (seen?.gone === true ? checkStale(reply, seen.token) : undefined);
-      const reply = await nodes.ask({ kind: "read", ask: { method: "GET", path, headers, signal, accepted: [200, 404] }, check });
+      const reply = await nodes.request({ kind: "read", request: { method: "GET", path, headers, signal, accepted: [200, 404] }, check });
       if (isMissing(reply)) {
-        memory?.sawNothing(key);
+        memory?.sawMissing(key);
         return undefined;
       }
       const found = foundIn(nodes, reply);
@@ -50,14 +51,14 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
 
   const batch = createBatch(nodes, memory);
   const readMany = createReadMany(nodes);
-  const readGathered = gatherReads((key, signal) => readOne(key, { signal }), readMany);
+  const readCoalesced = coalesceReads((key, signal) => readOne(key, { signal }), readMany);
   const read = async (key: string, options: ReadOptions = {}): Promise<Found<unknown> | undefined> => {
     const { copies = 1, token, signal } = options;
-    if (isForBody(key)) return (await readInSession(readMany, memory, [key], options)).get(key);
-    return memory === undefined && copies === 1 && token === undefined ? readGathered(key, signal) : readOne(key, options);
+    if (needsKeyInBody(key)) return (await readInSession(readMany, memory, [key], options)).get(key);
+    return memory === undefined && copies === 1 && token === undefined ? readCoalesced(key, signal) : readOne(key, options);
   };
 
-  /** Sends a write of one key, and remembers what it wrote; undefined when the key is not there. */
+  /** Sends a single-key write and records its token in the session. Returns undefined if the key does not exist. */
   const write = (
     key: string,
     options: WriteOptions,
@@ -68,21 +69,21 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
       const carriesToken = options.token !== undefined || !isConditional(options);
       const headers = { ...conditionHeaders(options), ...(carriesToken ? tokenHeader(token) : {}) };
       const attempt = make(headers);
-      const repeatable = attempt.ask.method === "DELETE" && "concord-token" in headers && !isConditional(options);
+      const repeatable = attempt.request.method === "DELETE" && "concord-token" in headers && !isConditional(options);
       const before =
-        "concord-token" in (attempt.ask.headers ?? {}) || token === undefined ? undefined : catchUpWithOne(key, token, options.signal);
-      const send = (ask: Ask): Promise<Reply> => nodes.ask({ ...attempt, ask, kind: repeatable ? "repeatable write" : "write", before });
-      const isOwnCall = isConditional(options) && options.token === undefined;
-      const reply = await (isOwnCall ? unconfirmed.confirm(key, attempt.ask, send) : send(attempt.ask)).catch((error: unknown) => {
+        "concord-token" in (attempt.request.headers ?? {}) || token === undefined ? undefined : catchUpRequest(key, token, options.signal);
+      const send = (request: NodeRequest): Promise<Reply> => nodes.request({ ...attempt, request, kind: repeatable ? "repeatable write" : "write", before });
+      const tracksRetries = isConditional(options) && options.token === undefined;
+      const reply = await (tracksRetries ? unconfirmed.confirm(key, attempt.request, send) : send(attempt.request)).catch((error: unknown) => {
         if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);
         throw error;
       });
       if (isMissing(reply)) {
-        memory?.sawNothing(key);
+        memory?.sawMissing(key);
         return undefined;
       }
-      const left = reply.headers.get("concord-token");
-      if (left !== null) memory?.saw(key, left);
+      const newToken = reply.headers.get("concord-token");
+      if (newToken !== null) memory?.saw(key, newToken);
       return reply;
     });
 
@@ -90,13 +91,13 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
     get: async (key: string, options?: ReadOptions) => (await read(key, options))?.value as never,
     read: read as never,
     async put(key, value, options = {}) {
-      if (isForBody(key)) {
+      if (needsKeyInBody(key)) {
         const [written] = await batch([{ ...options, op: "put", key, value }], options);
         return { copies: options.copies ?? 1, etag: undefined, ...written! };
       }
-      const { contentType, body } = nodes.form.encode(value, options.contentType);
+      const { contentType, body } = nodes.codec.encode(value, options.contentType);
       const path = pathOf(key, "", { w: options.copies, ttl: secondsOf(options.ttlMs) });
-      const ask = (headers: Headers): Ask => ({
+      const request = (headers: Headers): NodeRequest => ({
         method: "PUT",
         path,
         headers: { ...headers, "content-type": contentType },
@@ -104,25 +105,25 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
         signal: options.signal,
         accepted: [200],
       });
-      const reply = await write(key, options, (headers) => ({ ask: ask(headers), waitsForCopies: waits(options) }));
-      return jsonIn(reply!) as Receipt;
+      const reply = await write(key, options, (headers) => ({ request: request(headers), waitsForCopies: needsCopies(options) }));
+      return parseJsonReply(reply!) as Receipt;
     },
     async delete(key, options = {}) {
-      if (isForBody(key)) return (await batch([{ ...options, op: "delete", key }], options))[0]!.changed;
+      if (needsKeyInBody(key)) return (await batch([{ ...options, op: "delete", key }], options))[0]!.changed;
       const path = pathOf(key, "", { w: options.copies });
-      const ask = (headers: Headers): Ask => ({ method: "DELETE", path, headers, signal: options.signal, accepted: [200, 404] });
-      return (await write(key, options, (headers) => ({ ask: ask(headers), waitsForCopies: waits(options) }))) !== undefined;
+      const request = (headers: Headers): NodeRequest => ({ method: "DELETE", path, headers, signal: options.signal, accepted: [200, 404] });
+      return (await write(key, options, (headers) => ({ request: request(headers), waitsForCopies: needsCopies(options) }))) !== undefined;
     },
     async touch(key, ttlMs, options: ConditionOptions = {}) {
-      if (isForBody(key)) return (await batch([{ ...options, op: "touch", key, ttlMs }], options))[0]!.changed;
+      if (needsKeyInBody(key)) return (await batch([{ ...options, op: "touch", key, ttlMs }], options))[0]!.changed;
       const path = pathOf(key, "/touch", { ttl: secondsOf(ttlMs) ?? "none", w: options.copies });
       const headers = conditionHeaders(options);
-      const ask = { method: "POST", path, headers, signal: options.signal, accepted: [200, 404] } as const;
-      return (await write(key, options, () => ({ ask, waitsForCopies: waits(options) }))) !== undefined;
+      const request = { method: "POST", path, headers, signal: options.signal, accepted: [200, 404] } as const;
+      return (await write(key, options, () => ({ request, waitsForCopies: needsCopies(options) }))) !== undefined;
     },
     async increment(key, by = 1, options: IncrementOptions = {}): Promise<Incremented> {
       if (!Number.isFinite(by)) throw new ClientError("invalid", `cannot increment by ${by}; give a finite number`);
-      if (isForBody(key)) {
+      if (needsKeyInBody(key)) {
         const [added] = await batch([{ ...options, op: "increment", key, by }], options);
         const value = (await read(key, options))?.value;
         return {
@@ -135,10 +136,10 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
       }
       const path = pathOf(key, "/increment", { ttl: secondsOf(options.ttlMs), w: options.copies });
       const headers = { ...conditionHeaders(options), "content-type": "application/json" };
-      const ask = { method: "POST", path, headers, body: jsonOf({ by }), signal: options.signal, accepted: [200] } as const;
-      const reply = await write(key, options, () => ({ ask, waitsForCopies: waits(options) }));
-      const told = jsonIn(reply!) as Omit<Incremented, "value" | "etag" | "token">;
-      return { value: undefined, etag: undefined, ...told, token: reply!.headers.get("concord-token") ?? undefined };
+      const request = { method: "POST", path, headers, body: jsonOf({ by }), signal: options.signal, accepted: [200] } as const;
+      const reply = await write(key, options, () => ({ request, waitsForCopies: needsCopies(options) }));
+      const result = parseJsonReply(reply!) as Omit<Incremented, "value" | "etag" | "token">;
+      return { value: undefined, etag: undefined, ...result, token: reply!.headers.get("concord-token") ?? undefined };
     },
     batch,
     ...createMany({ nodes, memory, readMany, batch }),
@@ -147,8 +148,8 @@ export function createCalls(nodes: Nodes, memory: Memory | undefined): Calls<Rec
   };
 }
 
-/** Without the value; not with HEAD, whose refusals say nothing. */
-function catchUpWithOne(key: string, token: string, signal: AbortSignal | undefined): Ask {
+/** `If-None-Match: *` suppresses the value. HEAD would too, but its error responses have no body. */
+function catchUpRequest(key: string, token: string, signal: AbortSignal | undefined): NodeRequest {
   return {
     method: "GET",
     path: pathOf(key, "", {}),
@@ -159,15 +160,15 @@ function catchUpWithOne(key: string, token: string, signal: AbortSignal | undefi
 }
 
 /** Throws `invalid`. */
-function pathOf(key: string, behind: string, query: Readonly<Record<string, string | number | undefined>>): string {
-  const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
-  return `/v1/kv/${encodeKey(key)}${behind}${given.length === 0 ? "" : `?${given.join("&")}`}`;
+function pathOf(key: string, suffix: string, query: Readonly<Record<string, string | number | undefined>>): string {
+  const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
+  return `/v1/kv/${encodeKey(key)}${suffix}${params.length === 0 ? "" : `?${params.join("&")}`}`;
 }
 
 function secondsOf(ttlMs: number | undefined): string | undefined {
   if (ttlMs === undefined) return undefined;
   if (!(ttlMs > 0 && ttlMs < 1e13))
-    throw new ClientError("invalid", `a time to live of ${ttlMs} ms; it is over 0 and below 10,000,000,000 s`);
+    throw new ClientError("invalid", `the time to live must be above 0 and below 10,000,000,000 s, got ${ttlMs} ms`);
   return (ttlMs / 1000).toFixed(6);
 }
 
@@ -177,7 +178,7 @@ function tokenHeader(token: string | undefined): Headers {
 
 function conditionHeaders({ ifMatch, ifAbsent }: WriteOptions): Headers {
   if (ifMatch !== undefined && ifAbsent === true)
-    throw new ClientError("invalid", "ifMatch and ifAbsent together: a key holds something or nothing");
+    throw new ClientError("invalid", "ifMatch and ifAbsent cannot be used together");
   return ifMatch !== undefined ? { "if-match": ifMatch } : ifAbsent === true ? { "if-none-match": "*" } : {};
 }
 
@@ -185,29 +186,29 @@ function isConditional({ ifMatch, ifAbsent }: WriteOptions): boolean {
   return ifMatch !== undefined || ifAbsent === true;
 }
 
-function waits({ copies = 1 }: WriteOptions): boolean {
+function needsCopies({ copies = 1 }: WriteOptions): boolean {
   return copies > 1;
 }
 
-/** Not any 404: a server that is no node has never heard of the path. Throws `not-a-node`. */
+/** True for a node's "key not found". Any other 404 means that the server does not know the route, and throws `not-a-node`. */
 function isMissing({ status, node, bytes }: Reply): boolean {
   if (status !== 404) return false;
   const text = new TextDecoder().decode(bytes);
   if (text.includes('"/docs#key-not-found"')) return true;
-  throw new ClientError("not-a-node", `what answers at ${node} is not a Concord node, or an older one`, { status, node });
+  throw new ClientError("not-a-node", `the server at ${node} is not a Concord node, or runs an older version`, { status, node });
 }
 
 function checkStale(reply: Reply, goneToken: string): ClientError | undefined {
   return reply.status === 200 && reply.headers.get("concord-token") === goneToken ? staleError(reply) : undefined;
 }
 
-function foundIn({ form }: Nodes, { node, headers, bytes }: Reply): Found<unknown> {
+function foundIn({ codec }: Nodes, { node, headers, bytes }: Reply): Found<unknown> {
   const contentType = headers.get("content-type") ?? "application/octet-stream";
   const seconds = headers.get("concord-expires-in");
   return {
-    value: form.decode(bytes, contentType),
+    value: codec.decode(bytes, contentType),
     contentType,
-    etag: asGiven(headers.get("etag") ?? ""),
+    etag: originalEtag(headers.get("etag") ?? ""),
     token: headers.get("concord-token") ?? "",
     siblings: Number(headers.get("concord-siblings") ?? 1),
     expiresInMs: seconds === null ? undefined : Number(seconds) * 1000,
@@ -216,43 +217,43 @@ function foundIn({ form }: Nodes, { node, headers, bytes }: Reply): Found<unknow
 }
 
 /**
- * As the node gave it. A proxy that compresses an answer changes its tag, since the bytes on the wire are others: it makes it weak (W/"…") or adds
- * the name of the encoding. The first nodes that were released let no such tag match in a condition, so nothing could be written with it.
+ * Restores the ETag that the node sent. A compressing proxy makes it weak (W/"…") or appends the encoding's name, and nodes of 0.1.0 never
+ * match such an ETag in a condition.
  */
-function asGiven(etag: string): string {
+function originalEtag(etag: string): string {
   const strong = etag.replace(/^W\//, "");
   return strong.replace(/^"([\w-]{11})[-;:]+(?:gzip|br|zstd|deflate)"$/, '"$1"');
 }
 
 /**
- * Conditional writes that too few nodes have confirmed. They are stored all the same, so that the same call made once more would be refused by its
- * own write. The node has given a token by which it recognises that write; here it is kept until the call comes again.
+ * Tracks conditional writes that too few nodes confirmed. Such a write is stored anyway, so a retry would fail its condition against its
+ * own first attempt. The node returns a token that identifies the write, and the retry sends that token.
  */
 interface Unconfirmed {
-  /** Makes the request, and once more what was left unconfirmed as what it is. */
-  confirm<T>(key: string, ask: Ask, send: (ask: Ask) => Promise<T>): Promise<T>;
+  /** Sends the request, adding the saved token if it repeats an unconfirmed write. */
+  confirm<T>(key: string, request: NodeRequest, send: (request: NodeRequest) => Promise<T>): Promise<T>;
 }
 
 const UNCONFIRMED_MAX = 100;
 
-/** What is larger is not compared: its caller gives the token of the error. */
+/** Larger bodies are not kept for comparison. The caller must pass the error's token when retrying. */
 const BODY_MAX = 65_536;
 
 function createUnconfirmed(): Unconfirmed {
-  const left = new Map<string, { readonly ask: Ask; readonly token: string }>();
+  const pending = new Map<string, { readonly request: NodeRequest; readonly token: string }>();
   return {
-    async confirm(key, ask, send) {
-      const earlier = left.get(key);
-      const again = earlier !== undefined && isSame(earlier.ask, ask);
+    async confirm(key, request, send) {
+      const earlier = pending.get(key);
+      const isRetry = earlier !== undefined && isSameRequest(earlier.request, request);
       try {
-        const result = await send(again ? { ...ask, headers: { ...ask.headers, "concord-token": earlier.token } } : ask);
-        left.delete(key);
+        const result = await send(isRetry ? { ...request, headers: { ...request.headers, "concord-token": earlier.token } } : request);
+        pending.delete(key);
         return result;
       } catch (error) {
-        if (error instanceof ClientError && error.token !== undefined && (ask.body?.length ?? 0) <= BODY_MAX) {
-          left.delete(key);
-          left.set(key, { ask, token: error.token });
-          if (left.size > UNCONFIRMED_MAX) left.delete([...left.keys()][0]!);
+        if (error instanceof ClientError && error.token !== undefined && (request.body?.length ?? 0) <= BODY_MAX) {
+          pending.delete(key);
+          pending.set(key, { request, token: error.token });
+          if (pending.size > UNCONFIRMED_MAX) pending.delete([...pending.keys()][0]!);
         }
         throw error;
       }
@@ -260,11 +261,11 @@ function createUnconfirmed(): Unconfirmed {
   };
 }
 
-function isSame(a: Ask, b: Ask): boolean {
+function isSameRequest(a: NodeRequest, b: NodeRequest): boolean {
   const [one, other] = [a, b].map(({ method, path, headers }) => JSON.stringify([method, path, headers]));
-  return one === other && a.body?.length === b.body?.length && (a.body === b.body || areSame(a.body, b.body));
+  return one === other && a.body?.length === b.body?.length && (a.body === b.body || areSameBytes(a.body, b.body));
 }
 
-function areSame(a: Ask["body"], b: Ask["body"]): boolean {
+function areSameBytes(a: NodeRequest["body"], b: NodeRequest["body"]): boolean {
   return a instanceof Uint8Array && b instanceof Uint8Array && a.every((byte, i) => byte === b[i]);
 }

@@ -1,7 +1,7 @@
 /**
- * A client of one node for programs of Node.js, and for the command line: `import { createClient } from "concord"`.
+ * The Node.js client that the command line also uses: `import { createClient } from "concord"`.
  *
- * `store` is the client of connect.ts, with JSON as its text. The other calls are those that the first release had, and what an operator asks of a node.
+ * Its `store` is the client from connect.ts with `json: "text"`. The other methods are the API of 0.1.0 and the operator commands.
  */
 import type { BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
 import type { NodeStatus, RepairOptions, RepairUnderWay } from "../../core/interface/kv.ts";
@@ -11,7 +11,7 @@ import { validateJson } from "../../core/json/json.ts";
 import { textOfType } from "../../core/json/text.ts";
 import { createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
-import { jsonIn, type Ask, type Reply } from "./exchange.ts";
+import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { createHttp } from "./http.ts";
 import { elementsIn } from "./json-text.ts";
 import { createNodes, type Nodes } from "./nodes.ts";
@@ -25,40 +25,40 @@ export type { RepairReceipt } from "../../core/interface/output.ts";
 export type { NodeStatus, RepairUnderWay } from "../../core/interface/kv.ts";
 export type JsonValue = string | number | boolean | null | readonly JsonValue[] | { readonly [name: string]: JsonValue };
 
-/** What GET /status answers. */
+/** The response to GET /status. */
 export interface NodeReport extends NodeStatus {
-  /** What a person has to decide or to mend, a sentence each. Missing in the answer of an older version. */
+  /** Problems that need an operator's decision or action, one sentence each. Older nodes omit it. */
   readonly attention?: readonly string[];
   readonly version: string;
-  /** Since this process began to serve. */
+  /** Time since this process started serving. */
   readonly uptimeMs: number;
-  /** Clients may be sent there. */
+  /** Whether the node is ready for client traffic. */
   readonly ready: boolean;
   readonly refused: {
-    /** By reason. */
+    /** Rejected client requests, counted by reason. */
     readonly requests: Readonly<Record<string, number>>;
-    /** What peers sent, by reason. */
+    /** Rejected peer messages, counted by reason. */
     readonly peers: Readonly<Record<string, number>>;
-    /** Values that a peer would have removed without an explanation, and that stayed. */
+    /** Values that were kept because a peer could not account for their removal. */
     readonly valuesKept: number;
-    /** Values whose time was too far ahead to be followed. */
+    /** Values whose timestamp was too far in the future to advance this node's clock. */
     readonly valuesFarAhead: number;
   };
-  /** The first nodes that were released tell nothing of what follows. */
+  /** This field and the following ones are missing on nodes of 0.1.0. */
   readonly clock?: ClockView;
-  /** Of a node that is at an MQTT broker. */
+  /** Present if the node uses an MQTT broker. */
   readonly mqtt?: BrokerView;
-  /** What clients have asked for since the process began, over HTTP and the Redis protocol. */
+  /** Client requests over HTTP and the Redis protocol since the process started. */
   readonly requests?: { readonly reads: number; readonly writes: number; readonly refused: number; readonly slowMs?: number };
-  /** Of a node that makes them by itself. */
+  /** Present if scheduled backups are enabled. */
   readonly backups?: BackupsView;
-  /** Missing in memory. */
+  /** Missing on an in-memory node. */
   readonly compaction?: CompactionView;
-  /** Missing in memory. */
+  /** Missing on an in-memory node. */
   readonly disk?: {
-    /** By this node's data. */
+    /** Size of this node's data. */
     readonly usedBytes: number;
-    /** By how much that has grown since the process began. */
+    /** Growth of `usedBytes` since the process started. */
     readonly grownBytes: number;
     readonly freeBytes: number;
     readonly sizeBytes: number;
@@ -68,34 +68,34 @@ export interface NodeReport extends NodeStatus {
 /** One entry of a listing. */
 export interface ClientEntry {
   readonly key: string;
-  /** JSON text; a text of a media type as a string, and what is no text as base64 in quotes. */
+  /** The value as JSON text. A non-JSON value becomes a JSON string, base64-encoded if it is binary. */
   readonly text: string;
   /** Absent for JSON. */
   readonly contentType?: string;
-  /** `base64`, or absent. */
+  /** `base64` for a binary value, otherwise absent. */
   readonly encoding?: string;
-  /** Seconds until the value is gone; absent when it stays. */
+  /** Remaining time to live in seconds. Absent if the value does not expire. */
   readonly ttl?: number;
 }
 
 export interface WatchEvent {
-  /** `reset`: what was missed is not known; whoever keeps a copy reads it anew. */
+  /** `reset` means that events may have been missed. If you keep a copy of the keys, read them again. */
   readonly kind: "put" | "delete" | "expire" | "reset";
   readonly id: string;
-  /** The event's data as the node sent it: JSON text. */
+  /** The event's data, as the JSON text that the node sent. */
   readonly text: string;
 }
 
 export interface ClientOptions {
   /** The base URL of a node, such as http://127.0.0.1:8001. */
   readonly node: string;
-  /** Others of the same cluster, which are asked when that one does not answer. */
+  /** Other nodes of the same cluster, tried if `node` does not respond. */
   readonly others?: readonly string[] | undefined;
-  /** Shown with each request. */
+  /** Access token, sent with each request. */
   readonly token?: string | undefined;
-  /** The certificates, in PEM, of the CA that is believed when the node is at https; those that Node.js knows by default. */
+  /** PEM certificates of the CA to trust for https. Default: the CAs that Node.js trusts. */
   readonly ca?: string | undefined;
-  /** Silence after which a request is given up: at the start, and between any two parts of an answer. */
+  /** Idle timeout: the longest wait for the start of a response, or for its next chunk. Default: 10,000. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -104,63 +104,69 @@ export interface Answer {
   readonly text: string;
 }
 
-/** Every method rejects with ConcordError: `peer-failed` when the node cannot be reached, else why it refused. */
+/**
+ * All methods reject with a `ConcordError`. Its code is `peer-failed` if the node is unreachable, otherwise the reason for the rejection.
+ */
 export interface Client {
   readonly node: string;
-  /** Everything that programs can do with keys. JSON is given and taken as its text; what fails is a ClientError. */
+  /** The full key-value API, with JSON values passed as text. Its methods reject with a `ClientError`. */
   readonly store: Connection<Record<string, TextOrBytes>>;
-  /** The value exactly as it was written, with its media type. Undefined when the key is not there. */
+  /** Returns the value exactly as it was written, with its media type, or undefined if the key does not exist. */
   read(key: string): Promise<ClientEntry | undefined>;
+  /** Returns the parsed value, or undefined if the key does not exist. */
   get(key: string): Promise<JsonValue | undefined>;
+  /** Like `get`, but returns the value as one line of JSON text. */
   getText(key: string): Promise<string | undefined>;
-  /** Resolves with the node's receipt when the value is stored. */
+  /** Stores a value and resolves with the node's receipt. */
   put(key: string, value: JsonValue): Promise<JsonValue>;
+  /** Like `put`, but takes the value as JSON text. */
   putText(key: string, text: string): Promise<JsonValue>;
-  /** False when the key was not there. */
+  /** Deletes a key. Returns false if it did not exist. */
   delete(key: string): Promise<boolean>;
-  /** All entries in the order of their keys, as they come, or a part of them. */
+  /** Streams all entries, or a range of them, in key order. */
   entries(range?: RangeOptions): AsyncIterable<ClientEntry>;
   /**
-   * What changes from now on. A connection that breaks is opened again, and goes on where it was; only what keeps the first one from
-   * being opened is thrown, and what the node refuses for good.
+   * Streams changes from now on. After a lost connection it calls `onBreak`, reconnects and resumes. Throws only if the first connection
+   * fails or the node rejects the watch permanently.
    */
   watch(options: { readonly prefix?: string; readonly onBreak?: (why: ConcordError) => void }): AsyncIterable<WatchEvent>;
-  /** A request of the API under /v1, and its answer's text, whatever its status is up to 399, or 404. */
+  /** Sends a raw HTTP request and returns the response. A success status, 300, 304 and 404 resolve; any other status rejects. */
   request(method: string, path: string, body?: string | Uint8Array, headers?: Record<string, string>): Promise<Answer>;
-  /** The answer to a GET of the API, of any size, as it comes. */
+  /** Sends a GET request and streams the response body, which may be of any size. */
   stream(path: string): AsyncIterable<Uint8Array>;
   status(): Promise<NodeReport>;
-  /** Repairs the node from this peer of its now. When it takes long, the status tells of its end. */
+  /** Makes the node repair from this peer now. A long repair continues in the background; poll `status()` for its result. */
   repair(peer: string, options?: RepairOptions): Promise<RepairReceipt | RepairUnderWay>;
-  /** What that would do on both sides. */
+  /** A dry run of `repair`: reports what each side would gain. */
   compare(peer: string): Promise<Comparison>;
-  /** The node begins to look over all that it has stored, or is at it. Resolves with the number by which its status speaks of that. */
+  /** Starts a scrub (a check of all stored data) unless one is running. Returns the number that identifies it in `status()`. */
   scrub(): Promise<number>;
-  /** The pieces of a backup, which is whole when the last of them says so (storage/backup-format.ts). */
+  /** Streams a backup. It is complete only if it ends with the backup format's end marker. */
   backup(options: { readonly signal: AbortSignal }): AsyncIterable<Uint8Array>;
-  /** The node begins to make its data file smaller, or is at it. Resolves with the number by which its status speaks of that. */
+  /** Starts compacting the data file unless a compaction is running. Returns the number that identifies it in `status()`. */
   compact(): Promise<number>;
-  /** Equal on all nodes that hold the same data. */
+  /** Returns a hash that is equal on all nodes that store the same data. */
   hash(): Promise<string>;
-  /** Lets go of kept connections. */
+  /** Closes the client's connections. */
   close(): void;
 }
 
-/** What a person waits for before they think that it hangs; a node answers in milliseconds or not at all. */
+/** A healthy node responds within milliseconds. After 10 s, a user assumes that the command hangs. */
 const TIMEOUT_MS = 10_000;
 
-/** Silence ends a request here (http.ts), and no deadline: the longest that a timer takes. */
+/** The longest possible timer. This client uses an idle timeout (http.ts) instead of a deadline. */
 const NO_DEADLINE_MS = 2 ** 31 - 1;
 
+/** Creates a Node.js client with operator commands. Applications that only read and write keys can use `connect` from "concord/client". */
 export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT_MS }: ClientOptions): Client {
-  const http = createHttp({ ca, silenceMsMax: timeoutMs });
-  const nodes = createNodes([node, ...others].map(baseOf), { fetch: http.fetch, token, timeoutMs: NO_DEADLINE_MS }, AS_TEXT);
+  const http = createHttp({ ca, idleTimeoutMs: timeoutMs });
+  const nodes = createNodes([node, ...others].map(parseBaseUrl), { fetch: http.fetch, token, timeoutMs: NO_DEADLINE_MS }, AS_TEXT);
   const store = createConnection(nodes) as unknown as Client["store"];
-  const ask = (method: string, path: string, more: Partial<Ask> = {}): Promise<Reply> => askNode(nodes, method, path, more);
-  const read = (key: string): Promise<ClientEntry | undefined> => toldAsConcordError(readEntry(nodes, store, key));
+  const send = (method: string, path: string, more: Partial<NodeRequest> = {}): Promise<Reply> => sendRequest(nodes, method, path, more);
+  const read = (key: string): Promise<ClientEntry | undefined> => withConcordErrors(readEntry(nodes, store, key));
   const putText = async (key: string, text: string): Promise<JsonValue> => {
     const body = `{"key":${JSON.stringify(key)},"value":${text}}`;
-    return jsonIn(await ask("POST", "/store", { body })) as JsonValue;
+    return parseJsonReply(await send("POST", "/store", { body })) as JsonValue;
   };
   return {
     node: nodes.addresses[0]!,
@@ -174,44 +180,44 @@ export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT
       const found = await read(key);
       return found === undefined ? undefined : (JSON.parse(found.text) as JsonValue);
     },
-    putText: (key, text) => toldAsConcordError(putText(key, text)),
-    put: (key, value) => toldAsConcordError(putText(key, JSON.stringify(value))),
-    delete: (key) => toldAsConcordError(deleteKey(nodes, store, key)),
+    putText: (key, text) => withConcordErrors(putText(key, text)),
+    put: (key, value) => withConcordErrors(putText(key, JSON.stringify(value))),
+    delete: (key) => withConcordErrors(deleteKey(nodes, store, key)),
     async *entries(range = {}) {
-      for await (const entry of eachToldAsConcordError(listEntries(nodes, store, range))) yield { ...entry, text: onOneLine(entry.text) };
+      for await (const entry of iterateWithConcordErrors(listEntries(nodes, store, range))) yield { ...entry, text: onOneLine(entry.text) };
     },
     watch({ prefix = "", onBreak }) {
-      const broke = (why: unknown): void => onBreak?.(asConcordError(why ?? new ClientError("unreachable", "the node ended the stream")));
-      return eachToldAsConcordError(followEvents(nodes, { prefix, onBreak: broke }, eventOf));
+      const reportBreak = (why: unknown): void => onBreak?.(asConcordError(why ?? new ClientError("unreachable", "the node ended the stream")));
+      return iterateWithConcordErrors(followEvents(nodes, { prefix, onBreak: reportBreak }, eventOf));
     },
     async request(method, path, body, headers = {}) {
-      const given = body === undefined ? {} : { body: body as string | Uint8Array<ArrayBuffer> };
-      const reply = await toldAsConcordError(ask(method, path, { ...given, headers, accepted: ANSWERS }));
+      const bodyOption = body === undefined ? {} : { body: body as string | Uint8Array<ArrayBuffer> };
+      const reply = await withConcordErrors(send(method, path, { ...bodyOption, headers, accepted: ACCEPTED_STATUSES }));
       return { status: reply.status, text: textIn(reply) };
     },
-    stream: (path) => eachToldAsConcordError(chunksOf(nodes, path)),
-    status: () => toldAsConcordError(ask("GET", "/status").then(jsonIn)) as Promise<NodeReport>,
+    stream: (path) => iterateWithConcordErrors(chunksOf(nodes, path)),
+    status: () => withConcordErrors(send("GET", "/status").then(parseJsonReply)) as Promise<NodeReport>,
     async repair(peer, { acceptRemovals = false } = {}) {
       const path = `/repair?peer=${encodeText(peer)}${acceptRemovals ? "&acceptRemovals=true" : ""}`;
-      const told = toldAsConcordError(
-        ask("POST", path, { accepted: [200, 202] }).then((reply) => partOf(reply, reply.status === 202 ? "after" : "peer")),
+      const result = withConcordErrors(
+        send("POST", path, { accepted: [200, 202] }).then((reply) => objectWith(reply, reply.status === 202 ? "after" : "peer")),
       );
-      return (await told) as unknown as RepairReceipt | RepairUnderWay;
+      return (await result) as unknown as RepairReceipt | RepairUnderWay;
     },
-    compare: (peer) => toldAsConcordError(ask("POST", `/repair?peer=${encodeText(peer)}&dryRun=true`).then(jsonIn)) as Promise<Comparison>,
+    compare: (peer) => withConcordErrors(send("POST", `/repair?peer=${encodeText(peer)}&dryRun=true`).then(parseJsonReply)) as Promise<Comparison>,
     async scrub() {
-      const { scrub } = await toldAsConcordError(ask("POST", "/scrub", { accepted: [202] }).then((reply) => partOf(reply, "scrub")));
+      const { scrub } = await withConcordErrors(send("POST", "/scrub", { accepted: [202] }).then((reply) => objectWith(reply, "scrub")));
       return scrub as number;
     },
-    backup: ({ signal }) => eachToldAsConcordError(readBackup(nodes, signal)),
+    backup: ({ signal }) => iterateWithConcordErrors(readBackup(nodes, signal)),
     async compact() {
-      const { compaction } = await toldAsConcordError(
-        ask("POST", "/compact", { accepted: [202] }).then((reply) => partOf(reply, "compaction")),
+      const { compaction } = await withConcordErrors(
+        send("POST", "/compact", { accepted: [202] }).then((reply) => objectWith(reply, "compaction")),
       );
       return compaction as number;
     },
     async hash() {
-      const { hash } = await toldAsConcordError(ask("GET", "/store/hash").then((reply) => partOf(reply, "hash")));
+      const { hash } = await withConcordErrors(send("GET", "/store/hash").then((reply) => objectWith(reply, "hash")));
       return hash as string;
     },
     close: () => http.close(),
@@ -227,11 +233,11 @@ async function* chunksOf(nodes: Nodes, path: string): AsyncGenerator<Uint8Array>
   }
 }
 
-/** A route of the node that was copied along with its URL; any other path is that of a mount. */
+/** Detects an API route that was pasted along with the node's URL. Any other path is taken as a mount path. */
 const ROUTE = /\/(?:store|ping|peer|replicate|status|v1|healthz|readyz|metrics)(?:\/|$)/;
 
 /** Throws `invalid`. */
-function baseOf(node: string): string {
+function parseBaseUrl(node: string): string {
   const url = URL.canParse(node) ? new URL(node) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || ROUTE.test(url.pathname) || url.search !== "" || url.username !== "") {
     const shown = JSON.stringify(node.replace(/\/\/.*@/s, "//…@"));
@@ -240,17 +246,17 @@ function baseOf(node: string): string {
   return url.origin + url.pathname.replace(/\/+$/, "");
 }
 
-/** Statuses that a request of one's own may end with. */
-const ANSWERS = [200, 201, 202, 204, 300, 304, 404];
+/** The statuses for which `request()` resolves. */
+const ACCEPTED_STATUSES = [200, 201, 202, 204, 300, 304, 404];
 
-function askNode(nodes: Nodes, method: string, path: string, { headers, body, accepted = [200] }: Partial<Ask>): Promise<Reply> {
-  const typed = { ...(body === undefined ? {} : { "content-type": "application/json" }), ...lowered(headers) };
-  const ask = { method: method as Ask["method"], path, headers: typed, ...(body === undefined ? {} : { body }), accepted };
-  return nodes.ask({ kind: method === "GET" || method === "HEAD" ? "read" : "write", ask });
+function sendRequest(nodes: Nodes, method: string, path: string, { headers, body, accepted = [200] }: Partial<NodeRequest>): Promise<Reply> {
+  const typed = { ...(body === undefined ? {} : { "content-type": "application/json" }), ...lowerCaseNames(headers) };
+  const request = { method: method as NodeRequest["method"], path, headers: typed, ...(body === undefined ? {} : { body }), accepted };
+  return nodes.request({ kind: method === "GET" || method === "HEAD" ? "read" : "write", request });
 }
 
-/** Two spellings of one name would be two headers. */
-function lowered(headers: Readonly<Record<string, string>> = {}): Record<string, string> {
+/** Lower-cases header names, so that two spellings do not become two headers. */
+function lowerCaseNames(headers: Readonly<Record<string, string>> = {}): Record<string, string> {
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
 }
 
@@ -258,18 +264,18 @@ function textIn({ bytes }: Reply): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** An answer that is an object with this member. Throws `not-a-node`. */
-function partOf(reply: Reply, name: string): Readonly<Record<string, unknown>> {
-  const told = jsonIn(reply);
-  if (typeof told === "object" && told !== null && name in told) return told as Record<string, unknown>;
-  throw strange(reply);
+/** Parses the response as an object that must have this property. Throws `not-a-node`. */
+function objectWith(reply: Reply, name: string): Readonly<Record<string, unknown>> {
+  const result = parseJsonReply(reply);
+  if (typeof result === "object" && result !== null && name in result) return result as Record<string, unknown>;
+  throw notANodeError(reply);
 }
 
-function strange({ node, status }: Pick<Reply, "node" | "status">): ClientError {
-  return new ClientError("not-a-node", `what answers at ${node} is not a Concord node`, { node, status });
+function notANodeError({ node, status }: Pick<Reply, "node" | "status">): ClientError {
+  return new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { node, status });
 }
 
-// Nodes that others have written know the routes of the base protocol alone, and nothing of /v1. What is no node at all knows neither.
+// Third-party nodes implement only the base protocol, so these functions fall back to it when /v1 returns 404.
 
 type Store = Client["store"];
 
@@ -280,11 +286,11 @@ function hasNoSuchRoute(error: unknown): boolean {
 async function readEntry(nodes: Nodes, store: Store, key: string): Promise<ClientEntry | undefined> {
   try {
     const found = await store.read(key);
-    if (found?.token === "") throw new ClientError("not-a-node", `what answers at ${found.node} is not a Concord node`);
+    if (found?.token === "") throw new ClientError("not-a-node", `the server at ${found.node} is not a Concord node`);
     return found === undefined ? undefined : entryOf({ key, ...found });
   } catch (error) {
     if (!hasNoSuchRoute(error)) throw error;
-    const reply = await askNode(nodes, "GET", `/store/key?key=${encodeText(key)}`, { accepted: [200, 404] });
+    const reply = await sendRequest(nodes, "GET", `/store/key?key=${encodeText(key)}`, { accepted: [200, 404] });
     return isMissing(reply) ? undefined : entryIn({ key, ...(AS_TEXT.parse(textIn(reply)) as Carried) });
   }
 }
@@ -294,11 +300,11 @@ async function deleteKey(nodes: Nodes, store: Store, key: string): Promise<boole
     return await store.delete(key);
   } catch (error) {
     if (!hasNoSuchRoute(error)) throw error;
-    return !isMissing(await askNode(nodes, "DELETE", `/store/key?key=${encodeText(key)}`, { accepted: [200, 404] }));
+    return !isMissing(await sendRequest(nodes, "DELETE", `/store/key?key=${encodeText(key)}`, { accepted: [200, 404] }));
   }
 }
 
-/** All of them come in one answer, which costs a node less than pages do; unless nobody wants the values. */
+/** A full listing with values is fetched in one response, which is cheaper for the node than pages. */
 async function* listEntries(nodes: Nodes, store: Store, range: RangeOptions): AsyncGenerator<ClientEntry> {
   const isAll = Object.keys(range).every((name) => name === "values");
   try {
@@ -310,7 +316,7 @@ async function* listEntries(nodes: Nodes, store: Store, range: RangeOptions): As
   }
 }
 
-/** A node closes a connection on which nobody reads for a while, as when a pager waits. Then the others come in pages, behind the last that was there. */
+/** A node closes a connection that is not read for a while, for example when a pager is waiting. The rest is then fetched in pages. */
 async function* allEntries(nodes: Nodes, store: Store): AsyncGenerator<ClientEntry> {
   let last: string | undefined;
   try {
@@ -330,7 +336,7 @@ async function* streamEntries(nodes: Nodes): AsyncGenerator<ClientEntry> {
   try {
     for await (const pair of elementsIn(stream.chunks)) yield entryIn(AS_TEXT.parse(pair) as Pair);
   } catch (error) {
-    throw error instanceof SyntaxError ? strange({ node: stream.node, status: 200 }) : error;
+    throw error instanceof SyntaxError ? notANodeError({ node: stream.node, status: 200 }) : error;
   } finally {
     stream.close();
   }
@@ -343,7 +349,7 @@ async function* readBackup(nodes: Nodes, signal: AbortSignal): AsyncGenerator<Ui
     yield* stream.chunks;
   } catch (cause) {
     signal.throwIfAborted();
-    throw new ClientError("unreachable", `the connection to ${stream.node} broke before all was there`, { node: stream.node, cause });
+    throw new ClientError("unreachable", `the connection to ${stream.node} was lost before the backup was complete`, { node: stream.node, cause });
   } finally {
     stop();
     stream.close();
@@ -354,13 +360,13 @@ async function* readBackup(nodes: Nodes, signal: AbortSignal): AsyncGenerator<Ui
 function isMissing(reply: Reply): boolean {
   if (reply.status !== 404) return false;
   if (/"error":\s*"Key not found"/.test(textIn(reply))) return true;
-  throw strange(reply);
+  throw notANodeError(reply);
 }
 
-/** As the base protocol has it. */
+/** An entry in the base protocol's format. */
 interface Pair extends Carried {
   readonly key: string;
-  /** Seconds until the value is gone. */
+  /** Remaining time to live in seconds. */
   readonly ttl?: number;
 }
 
@@ -369,25 +375,25 @@ function entryIn(pair: Pair): ClientEntry {
   return entryOf({ key: pair.key, value: AS_TEXT.valueOf(pair) as TextOrBytes, contentType: typeOf(pair), expiresInMs });
 }
 
-interface Held {
+interface DecodedEntry {
   readonly key: string;
   readonly value: TextOrBytes | undefined;
   readonly contentType: string;
   readonly expiresInMs: number | undefined;
 }
 
-/** JSON as it is, without the white space between its parts. */
+/** Removes insignificant whitespace from JSON. */
 function onOneLine(json: string): string {
   if (!/\s/.test(json)) return json;
   const checked = validateJson(json);
   return checked.ok ? checked.text : json;
 }
 
-function entryOf({ key, value = "null", contentType, expiresInMs }: Held): ClientEntry {
+function entryOf({ key, value = "null", contentType, expiresInMs }: DecodedEntry): ClientEntry {
   const ttl = expiresInMs === undefined ? {} : { ttl: expiresInMs / 1000 };
   if (typeof value === "string") return { key, text: value, ...ttl };
-  const words = textOfType(contentType, value);
-  if (words !== undefined) return { key, text: JSON.stringify(words), contentType, ...ttl };
+  const text = textOfType(contentType, value);
+  if (text !== undefined) return { key, text: JSON.stringify(text), contentType, ...ttl };
   return { key, text: JSON.stringify(Buffer.from(value).toString("base64")), contentType, encoding: "base64", ...ttl };
 }
 
@@ -397,7 +403,7 @@ function eventOf({ event, id, data }: StreamEvent): WatchEvent | undefined {
   return KINDS.has(event) ? { kind: event as WatchEvent["kind"], id, text: data } : undefined;
 }
 
-// The first release had one class of errors, for nodes and their clients.
+// In 0.1.0, nodes and clients shared one error class. This client still throws it.
 
 const CODES: Readonly<Record<number, ErrorCode>> = {
   400: "invalid",
@@ -418,7 +424,7 @@ function asConcordError(error: unknown): ConcordError {
   return new ConcordError(code ?? "peer-failed", error.message, { cause: error });
 }
 
-async function toldAsConcordError<T>(promise: Promise<T>): Promise<T> {
+async function withConcordErrors<T>(promise: Promise<T>): Promise<T> {
   try {
     return await promise;
   } catch (error) {
@@ -426,7 +432,7 @@ async function toldAsConcordError<T>(promise: Promise<T>): Promise<T> {
   }
 }
 
-async function* eachToldAsConcordError<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
+async function* iterateWithConcordErrors<T>(items: AsyncIterable<T>): AsyncGenerator<T> {
   try {
     yield* items;
   } catch (error) {

@@ -1,11 +1,11 @@
-/** Keys that hold several values, which were written without knowledge of each other: finding them, seeing them all, and making one of them. */
-import { jsonIn, type Reply } from "./exchange.ts";
+/** Lists, reads and resolves conflicts: keys that have several concurrent values (siblings). */
+import { parseJsonReply, type Reply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
 import { timeLeft } from "./parts.ts";
 import type { Calls, CallOptions, Conflict, ConflictCalls, Prefixed, Sibling } from "./types.ts";
-import { encodeKey, encodeText, isForBody, jsonOf, typeOf, type Carried, type ValueForm } from "./value.ts";
+import { encodeKey, encodeText, needsKeyInBody, jsonOf, typeOf, type Carried, type ValueCodec } from "./value.ts";
 
-interface Listed extends Carried {
+interface ListedSibling extends Carried {
   readonly dot: string;
   readonly node: string;
   readonly time: string;
@@ -14,11 +14,11 @@ interface Listed extends Carried {
 
 interface Entry {
   readonly token?: string;
-  /** Only of a key that holds several. */
-  readonly values?: readonly Listed[];
+  /** Present only if the key has several values. */
+  readonly values?: readonly ListedSibling[];
 }
 
-interface Several {
+interface SiblingSet {
   readonly token: string;
   readonly siblings: readonly Sibling<unknown>[];
 }
@@ -32,10 +32,10 @@ export function createConflictCalls(
   nodes: Nodes,
   store: Pick<Calls<Record<string, unknown>>, "put">,
 ): ConflictCalls<Record<string, unknown>> {
-  const readAll = async (key: string, signal: AbortSignal | undefined): Promise<Several | undefined> => {
-    if (isForBody(key)) {
+  const readAll = async (key: string, signal: AbortSignal | undefined): Promise<SiblingSet | undefined> => {
+    if (needsKeyInBody(key)) {
       const headers = { "content-type": "application/json" };
-      const ask = {
+      const request = {
         method: "POST",
         path: "/v1/read",
         headers,
@@ -43,13 +43,13 @@ export function createConflictCalls(
         signal,
         accepted: [200],
       } as const;
-      const { entries } = jsonIn(await nodes.ask({ kind: "read", ask }), nodes.form) as { readonly entries: readonly Entry[] };
+      const { entries } = parseJsonReply(await nodes.request({ kind: "read", request }), nodes.codec) as { readonly entries: readonly Entry[] };
       const { token = "", values } = entries[0] ?? {};
-      return values === undefined ? undefined : { token, siblings: values.map((listed) => siblingOf(listed, nodes.form)) };
+      return values === undefined ? undefined : { token, siblings: values.map((listed) => siblingOf(listed, nodes.codec)) };
     }
     const path = `/v1/kv/${encodeKey(key)}?siblings=true`;
-    const reply = await nodes.ask({ kind: "read", ask: { method: "GET", path, signal, accepted: [200, 300, 404] } });
-    return reply.status === 300 ? siblingsIn(reply, nodes.form) : undefined;
+    const reply = await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200, 300, 404] } });
+    return reply.status === 300 ? siblingsIn(reply, nodes.codec) : undefined;
   };
   return {
     siblings: async (key, { signal } = {}) => ((await readAll(key, signal))?.siblings ?? []) as never,
@@ -58,13 +58,13 @@ export function createConflictCalls(
       let cursor: string | undefined;
       do {
         const path = cursor === undefined ? base : `${base}&cursor=${encodeText(cursor)}`;
-        const page = jsonIn(await nodes.ask({ kind: "read", ask: { method: "GET", path, signal, accepted: [200] } })) as Page;
+        const page = parseJsonReply(await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200] } })) as Page;
         yield* page.conflicts as readonly Conflict<never>[];
         cursor = page.cursor;
       } while (cursor !== undefined);
     },
     async resolve(key, choose, options = {}) {
-      const askedMs = performance.now();
+      const requestedMs = performance.now();
       const found = await readAll(key, options.signal);
       if (found === undefined) return undefined;
       const { token, siblings } = found;
@@ -74,36 +74,39 @@ export function createConflictCalls(
       );
       const contentType = siblings.find(({ value }) => value === chosen)?.contentType;
       const longest = Math.max(...siblings.map(({ expiresInMs }) => expiresInMs ?? Infinity));
-      const ttlMs = options.ttlMs ?? timeLeft(longest === Infinity ? undefined : longest, askedMs);
+      const ttlMs = options.ttlMs ?? timeLeft(longest === Infinity ? undefined : longest, requestedMs);
       return store.put(key, chosen, { ...(contentType === undefined ? {} : { contentType }), ...options, token, ttlMs });
     },
   };
 }
 
-/** Under the policy `siblings` a node answers a read with all values of a key that has several: to single reads they show the first, as elsewhere. */
+/**
+ * Under the `siblings` merge policy, a node returns all concurrent values with status 300. This wrapper turns that response into a 200 with
+ * the first value, as under other policies.
+ */
 export function showingFirstValue(nodes: Nodes): Nodes {
   return {
     ...nodes,
-    async ask(attempt) {
-      const { ask } = attempt;
-      if (ask.method !== "GET" || !ask.path.startsWith("/v1/kv/")) return nodes.ask(attempt);
-      const reply = await nodes.ask({ ...attempt, ask: { ...ask, accepted: [...ask.accepted, 300] } });
-      const [first] = reply.status === 300 ? siblingsIn(reply, nodes.form).siblings : [];
+    async request(attempt) {
+      const { request } = attempt;
+      if (request.method !== "GET" || !request.path.startsWith("/v1/kv/")) return nodes.request(attempt);
+      const reply = await nodes.request({ ...attempt, request: { ...request, accepted: [...request.accepted, 300] } });
+      const [first] = reply.status === 300 ? siblingsIn(reply, nodes.codec).siblings : [];
       if (first === undefined) return reply;
-      const { contentType, body } = nodes.form.encode(first.value, first.contentType);
+      const { contentType, body } = nodes.codec.encode(first.value, first.contentType);
       const headers = { get: (name: string) => (name === "content-type" ? contentType : reply.headers.get(name)) };
       return { ...reply, status: 200, headers, bytes: typeof body === "string" ? new TextEncoder().encode(body) : body };
     },
   };
 }
 
-function siblingsIn(reply: Reply, form: ValueForm): Several {
-  const { token, siblings } = jsonIn(reply, form) as { readonly token: string; readonly siblings: readonly Listed[] };
-  return { token, siblings: siblings.map((listed) => siblingOf(listed, form)) };
+function siblingsIn(reply: Reply, codec: ValueCodec): SiblingSet {
+  const { token, siblings } = parseJsonReply(reply, codec) as { readonly token: string; readonly siblings: readonly ListedSibling[] };
+  return { token, siblings: siblings.map((listed) => siblingOf(listed, codec)) };
 }
 
-function siblingOf(listed: Listed, form: ValueForm): Sibling<unknown> {
+function siblingOf(listed: ListedSibling, codec: ValueCodec): Sibling<unknown> {
   const { dot, node, time, expiresIn } = listed;
   const expiresInMs = expiresIn === undefined ? undefined : expiresIn * 1000;
-  return { value: form.valueOf(listed), contentType: typeOf(listed), dot, writtenAt: node, time, expiresInMs };
+  return { value: codec.valueOf(listed), contentType: typeOf(listed), dot, writtenAt: node, time, expiresInMs };
 }

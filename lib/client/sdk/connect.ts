@@ -1,5 +1,5 @@
 /**
- * The client for programs: `import { connect } from "concord/client"`. Runs in Node and in browsers, on `fetch` alone, and depends on nothing.
+ * The client library: `import { connect } from "concord/client"`. It needs only `fetch`, so it runs in Node.js and in browsers.
  *
  *   const store = connect("http://localhost:8001");
  *   await store.put("hello", "world");
@@ -56,31 +56,39 @@ export type {
 } from "./types.ts";
 export type { TextOrBytes } from "./value.ts";
 
-/** What a person waits for before they think that it hangs, and longer than a node waits for others (5 s). */
+/** Longer than a node waits for its peers (5 s), but short enough that a call does not seem to hang. */
 const TIMEOUT_MS = 10_000;
 
-/** A cluster where every node holds everything has a handful. */
+/** A sanity limit. A fully replicated cluster has only a few nodes. */
 const NODES_MAX = 100;
 
-/** Throws ClientError `invalid`. Nothing is sent before the first call. */
-export function connect(given: ConnectOptions & { readonly json: "text" }): Connection<Record<string, TextOrBytes>>;
-export function connect<S = Record<string, unknown>>(given: string | ConnectOptions): Connection<S>;
-export function connect(given: string | ConnectOptions): unknown {
-  const options = typeof given === "string" ? { nodes: [given] } : given;
+/** Creates a client that passes JSON values as text. See {@link ConnectOptions.json}. */
+export function connect(target: ConnectOptions & { readonly json: "text" }): Connection<Record<string, TextOrBytes>>;
+/**
+ * Creates a client from the base URL of one node, or from options that list several nodes for failover. Nothing is sent until the first
+ * call. Throws a `ClientError` with the code `invalid` if an option is invalid.
+ *
+ * @example
+ * const store = connect({ nodes: ["http://localhost:8001", "http://localhost:8002"] });
+ * await store.put("hello", "world", { copies: 2 });
+ */
+export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
+export function connect(target: string | ConnectOptions): unknown {
+  const options = typeof target === "string" ? { nodes: [target] } : target;
   const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed" } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
-    throw new ClientError("invalid", `${addresses.length} nodes were given; 1 to ${NODES_MAX} are taken`);
+    throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
   }
-  if (!(timeoutMs > 0)) throw new ClientError("invalid", `the timeout is ${timeoutMs} ms; it is over 0`);
-  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new ClientError("invalid", "the token holds what no header may hold");
-  // Looked up at each call: a program may put another one in the place of the platform's.
+  if (!(timeoutMs > 0)) throw new ClientError("invalid", `timeoutMs must be greater than 0, got ${timeoutMs}`);
+  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new ClientError("invalid", "the token may only contain printable ASCII characters, without spaces");
+  // Look up the global on each call, because the application may replace it.
   const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, init));
-  const form = json === "text" ? AS_TEXT : AS_JAVASCRIPT;
-  return createConnection(createNodes(addresses.map(baseOf), { fetch, token, timeoutMs }, form));
+  const codec = json === "text" ? AS_TEXT : AS_JAVASCRIPT;
+  return createConnection(createNodes(addresses.map(parseBaseUrl), { fetch, token, timeoutMs }, codec));
 }
 
-/** Without its last slash. */
-function baseOf(address: string): string {
+/** Validates a base URL and strips its trailing slash. */
+function parseBaseUrl(address: string): string {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.search !== "" || url.hash !== "" || url.username !== "") {
     const shown = JSON.stringify(address.replace(/\/\/.*@/s, "//…@"));

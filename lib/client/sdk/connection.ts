@@ -1,10 +1,10 @@
-/** All calls together, as `connect` returns them, for the nodes that are to be asked. */
+/** Assembles all client methods into the object that `connect` returns. */
 import { createCalls } from "./calls.ts";
 import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
 import { createMirror } from "./mirror.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
 import { createPartCalls } from "./parts.ts";
-import { createMemory } from "./session.ts";
+import { createSessionMemory } from "./session.ts";
 import type { Connection } from "./types.ts";
 import { createWatch } from "./watch.ts";
 
@@ -19,7 +19,7 @@ export function createConnection(nodes: Nodes): Connection {
     mirror: createMirror(nodes, calls),
     status: ({ signal } = {}) => statusOf(nodes, signal),
     session(state) {
-      const memory = createMemory(state);
+      const memory = createSessionMemory(state);
       return { ...createCalls(single, memory), ...createPartCalls(single, memory), save: () => memory.save() };
     },
   };

@@ -1,18 +1,18 @@
 /**
- * What a client rejects with: one class, whose `code` says what kind of failure it is, whoever noticed it. A node's own refusals come as
- * problems of RFC 9457; their kind, detail, hint and field are taken over as they are.
+ * The client's single error class. `code` identifies the failure, whether the client or the node detected it. Nodes send errors as RFC 9457
+ * problem details, whose type, detail, hint and field are passed through.
  */
 
 export type ClientErrorCode =
   /** No node could be reached, or the connection broke. */
   | "unreachable"
-  /** No answer in time. */
+  /** The request timed out. */
   | "timeout"
-  /** Something answers that is no node. */
+  /** The server that responded is not a Concord node. */
   | "not-a-node"
-  /** Refused for a reason that this client has no name for; the message has the node's words. */
+  /** Rejected for a reason that this client has no code for. The message contains the node's explanation. */
   | "refused"
-  /** The kinds of problems that a node has. */
+  /** The remaining codes are the problem types of the HTTP API. */
   | "invalid"
   | "no-token"
   | "not-allowed"
@@ -34,28 +34,29 @@ export type ClientErrorCode =
   | "disk-full";
 
 export interface ClientErrorDetails {
-  /** Of HTTP; undefined when there was no answer. */
   readonly status?: number | undefined;
-  /** What to do about it. */
   readonly hint?: string | undefined;
-  /** The parameter, header, or place in the body that is at fault. */
   readonly field?: string | undefined;
-  /** The node that was asked last. */
   readonly node?: string | undefined;
-  /** Of a write: it may be stored all the same. */
   readonly mayBeStored?: boolean | undefined;
-  /** Of a write that is stored and that too few nodes have confirmed: given with the same write, it says that this is the same one. */
   readonly token?: string | undefined;
   readonly cause?: unknown;
 }
 
+/** The error that client methods reject with. Check `code` to handle a specific failure. */
 export class ClientError extends Error {
   readonly code: ClientErrorCode;
+  /** The HTTP status. Undefined if there was no response. */
   readonly status: number | undefined;
+  /** A suggestion for fixing the problem. */
   readonly hint: string | undefined;
+  /** The parameter, header or body field that caused the error. */
   readonly field: string | undefined;
+  /** Base URL of the last node that was tried. */
   readonly node: string | undefined;
+  /** True if a write may have been stored despite the error. */
   readonly mayBeStored: boolean;
+  /** Set if a write was stored but confirmed by too few nodes. Retry with this token so that the node recognises the same write. */
   readonly token: string | undefined;
 
   constructor(code: ClientErrorCode, message: string, details: ClientErrorDetails = {}) {
@@ -88,17 +89,17 @@ const PROBLEM_KINDS: ReadonlySet<string> = new Set<ClientErrorCode>([
   ...(["too-few-copies", "behind", "disk-full"] as const),
 ]);
 
-const OF_STATUS: Readonly<Record<number, ClientErrorCode>> = { 401: "no-token", 403: "not-allowed" };
+const CODE_BY_STATUS: Readonly<Record<number, ClientErrorCode>> = { 401: "no-token", 403: "not-allowed" };
 
-/** What a refusal says: a problem, or the `{"error":"…"}` of the doors that stand before the API. */
-export function refusalIn(node: string, status: number, text: string, token?: string): ClientError {
-  const said = parse(text);
-  const { type, detail, error, hint, field } = said;
+/** Parses an error response: problem details, or the `{"error":"…"}` that handlers in front of the API send. */
+export function parseErrorResponse(node: string, status: number, text: string, token?: string): ClientError {
+  const body = parse(text);
+  const { type, detail, error, hint, field } = body;
   const kind = typeof type === "string" ? type.replace(/^.*#/, "") : "";
-  const words = typeof detail === "string" ? detail : typeof error === "string" ? error : undefined;
-  if (words === undefined) return new ClientError("not-a-node", `what answers at ${node} is not a Concord node`, { status, node });
-  const code = PROBLEM_KINDS.has(kind) ? (kind as ClientErrorCode) : (OF_STATUS[status] ?? "refused");
-  return new ClientError(code, `${node} refused: ${words}`, { status, node, hint: textOr(hint), field: textOr(field), token });
+  const message = typeof detail === "string" ? detail : typeof error === "string" ? error : undefined;
+  if (message === undefined) return new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
+  const code = PROBLEM_KINDS.has(kind) ? (kind as ClientErrorCode) : (CODE_BY_STATUS[status] ?? "refused");
+  return new ClientError(code, `${node} refused: ${message}`, { status, node, hint: asString(hint), field: asString(field), token });
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> {
@@ -110,6 +111,6 @@ function parse(text: string): Readonly<Record<string, unknown>> {
   }
 }
 
-function textOr(value: unknown): string | undefined {
+function asString(value: unknown): string | undefined {
   return typeof value === "string" ? value : undefined;
 }

@@ -1,31 +1,31 @@
 /**
- * One request to one node, by `fetch`: sent, answered and read to its end within one deadline, or given up.
+ * Sends one request to one node with `fetch` and reads the whole response within one deadline.
  *
- * A failure says whether the node can have taken the request. It cannot when no connection came about; a connection that broke later,
- * and in browsers every failure, leaves that open.
+ * A failure reports whether the node may have received the request. That is ruled out only if no connection was established, which browsers
+ * never reveal.
  */
-import { ClientError, refusalIn } from "./error.ts";
+import { ClientError, parseErrorResponse } from "./error.ts";
 import { createGate, type Gate } from "./gate.ts";
 import { onAbort } from "./signals.ts";
-import type { ValueForm } from "./value.ts";
+import type { ValueCodec } from "./value.ts";
 
 export type Fetch = (input: string, init: RequestInit) => Promise<Response>;
 
-export interface Ask {
+export interface NodeRequest {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
-  /** With its query. */
+  /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal | undefined;
-  /** Statuses that are answers; the others are refusals. */
+  /** The expected statuses. Any other status is thrown as an error. */
   readonly accepted: readonly number[];
 }
 
 export interface Reply {
   readonly node: string;
   readonly status: number;
-  /** Asked for by names in lower case. */
+  /** Header names must be in lower case. */
   readonly headers: Pick<Headers, "get">;
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
@@ -36,39 +36,39 @@ export interface Transport {
   readonly timeoutMs: number;
 }
 
-/** A value of 8 MiB as base64 within a page, and room: what is larger comes from no node. */
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+/** Well above a page that contains an 8 MiB value in base64. No node sends more. */
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Rejects with ClientError, and with the signal's reason. */
-export async function exchange(transport: Transport, node: string, ask: Ask): Promise<Reply> {
-  const reply = await gateOf(transport, node).pass(ask.signal, () =>
-    within(ask.signal, transport.timeoutMs, node, async (signal) => {
-      const response = await send(transport, node, ask, signal);
+/** Rejects with a ClientError or with the signal's reason. */
+export async function exchange(transport: Transport, node: string, request: NodeRequest): Promise<Reply> {
+  const reply = await gateOf(transport, node).pass(request.signal, () =>
+    withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
+      const response = await send(transport, node, request, signal);
       return { node, status: response.status, headers: response.headers, bytes: await readAll(response, node) };
     }),
   );
-  if (ask.accepted.includes(reply.status)) return reply;
-  throw refusalIn(node, reply.status, new TextDecoder().decode(reply.bytes), reply.headers.get("concord-token") ?? undefined);
+  if (request.accepted.includes(reply.status)) return reply;
+  throw parseErrorResponse(node, reply.status, new TextDecoder().decode(reply.bytes), reply.headers.get("concord-token") ?? undefined);
 }
 
-/** An answer in JSON; with a form, one that has values in it. Throws `not-a-node` for what is none, such as the page of a proxy. */
-export function jsonIn({ node, status, bytes }: Reply, form?: ValueForm): unknown {
+/** Parses a JSON response. Pass the codec if it contains values. Throws `not-a-node` for anything else, such as a proxy's error page. */
+export function parseJsonReply({ node, status, bytes }: Reply, codec?: ValueCodec): unknown {
   const text = new TextDecoder().decode(bytes);
   try {
-    return form === undefined ? (JSON.parse(text) as unknown) : form.parse(text);
+    return codec === undefined ? (JSON.parse(text) as unknown) : codec.parse(text);
   } catch (cause) {
-    throw new ClientError("not-a-node", `what answers at ${node} is not a Concord node`, { status, node, cause });
+    throw new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node, cause });
   }
 }
 
-/** One for each node of a client. */
+/** One gate per client and node. */
 const gates = new WeakMap<Transport, Map<string, Gate>>();
 
 function gateOf(transport: Transport, node: string): Gate {
-  const own = gates.get(transport) ?? new Map<string, Gate>();
-  gates.set(transport, own);
-  const gate = own.get(node) ?? createGate(node);
-  own.set(node, gate);
+  const byNode = gates.get(transport) ?? new Map<string, Gate>();
+  gates.set(transport, byNode);
+  const gate = byNode.get(node) ?? createGate(node);
+  byNode.set(node, gate);
   return gate;
 }
 
@@ -78,40 +78,40 @@ export interface Stream {
   close(): void;
 }
 
-/** An answer without an end: the deadline holds for its head, and after that for each silence. */
-export async function openStream(transport: Transport, node: string, ask: Ask, silenceMsMax: number): Promise<Stream> {
+/** Opens a streaming response. The deadline applies to the headers; after that, only the idle timeout applies. */
+export async function openStream(transport: Transport, node: string, request: NodeRequest, idleTimeoutMs: number): Promise<Stream> {
   const controller = new AbortController();
-  const response = await within(ask.signal, transport.timeoutMs, node, async (signal) => {
+  const response = await withDeadline(request.signal, transport.timeoutMs, node, async (signal) => {
     const abort = (): void => controller.abort(signal.reason);
     signal.addEventListener("abort", abort);
     try {
-      const answer = await send(transport, node, ask, controller.signal);
-      if (ask.accepted.includes(answer.status)) return answer;
-      throw refusalIn(node, answer.status, new TextDecoder().decode(await readAll(answer, node)));
+      const opened = await send(transport, node, request, controller.signal);
+      if (request.accepted.includes(opened.status)) return opened;
+      throw parseErrorResponse(node, opened.status, new TextDecoder().decode(await readAll(opened, node)));
     } finally {
       signal.removeEventListener("abort", abort);
     }
   });
-  return { node, chunks: chunksOf(response, silenceMsMax, controller), close: () => controller.abort() };
+  return { node, chunks: chunksOf(response, idleTimeoutMs, controller), close: () => controller.abort() };
 }
 
-function send({ fetch, token }: Transport, node: string, { method, path, headers, body }: Ask, signal: AbortSignal): Promise<Response> {
+function send({ fetch, token }: Transport, node: string, { method, path, headers, body }: NodeRequest, signal: AbortSignal): Promise<Response> {
   const bearer = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return fetch(`${node}${path}`, {
     method,
     headers: { ...headers, ...bearer },
     body: body ?? null,
     signal,
-    // A node never redirects, and what else might must not be given the token.
+    // Nodes never redirect, and following a redirect could leak the token.
     redirect: "error",
-    ...FROM_BROWSERS,
+    ...BROWSER_OPTIONS,
   });
 }
 
-/** Nothing kept from before, and no cookies of the page. */
-const FROM_BROWSERS = { cache: "no-store", credentials: "omit" } as const;
+/** Bypass the browser's cache and do not send the page's cookies. */
+const BROWSER_OPTIONS = { cache: "no-store", credentials: "omit" } as const;
 
-async function within<T>(
+async function withDeadline<T>(
   outer: AbortSignal | undefined,
   timeoutMs: number,
   node: string,
@@ -120,9 +120,9 @@ async function within<T>(
   outer?.throwIfAborted();
   const controller = new AbortController();
   const stop = onAbort(outer, () => controller.abort(outer?.reason));
-  let late = false;
+  let timedOut = false;
   const timer = setTimeout(() => {
-    late = true;
+    timedOut = true;
     controller.abort();
   }, timeoutMs);
   try {
@@ -130,7 +130,7 @@ async function within<T>(
   } catch (error) {
     outer?.throwIfAborted();
     if (error instanceof ClientError) throw error;
-    if (late) throw new ClientError("timeout", `no answer from ${node} within ${timeoutMs / 1000} s`, { node, mayBeStored: true });
+    if (timedOut) throw new ClientError("timeout", `no response from ${node} withDeadline ${timeoutMs / 1000} s`, { node, mayBeStored: true });
     throw unreachable(node, error);
   } finally {
     clearTimeout(timer);
@@ -141,9 +141,9 @@ async function within<T>(
 async function readAll(response: Response, node: string): Promise<Uint8Array<ArrayBuffer>> {
   const chunks: Uint8Array[] = [];
   let size = 0;
-  for await (const chunk of partsOf(response)) {
+  for await (const chunk of readBody(response)) {
     size += chunk.length;
-    if (size > ANSWER_BYTES_MAX) throw new ClientError("not-a-node", `${node} answers with over ${ANSWER_BYTES_MAX} bytes`, { node });
+    if (size > RESPONSE_BYTES_MAX) throw new ClientError("not-a-node", `the response from ${node} exceeds ${RESPONSE_BYTES_MAX} bytes`, { node });
     chunks.push(chunk);
   }
   const bytes = new Uint8Array(size);
@@ -155,14 +155,14 @@ async function readAll(response: Response, node: string): Promise<Uint8Array<Arr
   return bytes;
 }
 
-async function* chunksOf(response: Response, silenceMsMax: number, controller: AbortController): AsyncGenerator<Uint8Array> {
-  const silent = (): void => controller.abort(new Error(`nothing came for ${silenceMsMax / 1000} s`));
-  let timer = setTimeout(silent, silenceMsMax);
+async function* chunksOf(response: Response, idleTimeoutMs: number, controller: AbortController): AsyncGenerator<Uint8Array> {
+  const onIdle = (): void => controller.abort(new Error(`no data received for ${idleTimeoutMs / 1000} s`));
+  let timer = setTimeout(onIdle, idleTimeoutMs);
   try {
-    for await (const chunk of partsOf(response, controller.signal)) {
+    for await (const chunk of readBody(response, controller.signal)) {
       clearTimeout(timer);
       yield chunk;
-      timer = setTimeout(silent, silenceMsMax);
+      timer = setTimeout(onIdle, idleTimeoutMs);
     }
   } finally {
     clearTimeout(timer);
@@ -170,10 +170,10 @@ async function* chunksOf(response: Response, silenceMsMax: number, controller: A
 }
 
 /**
- * With a reader: not every browser iterates over streams. When the signal is aborted its reason is thrown, whatever becomes of the body: Node's
- * fetch hands the reason on only while the Response is there, which it holds weakly, and says "terminated" otherwise.
+ * Uses a reader, because not every browser can iterate over a stream. Throws the abort reason itself: Node's fetch holds the Response
+ * weakly, and reports only "terminated" once it has been garbage-collected.
  */
-async function* partsOf({ body }: Response, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
+async function* readBody({ body }: Response, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
   if (body === null) return;
   const reader = (body as ReadableStream<Uint8Array>).getReader();
   const cancel = (): Promise<void> => reader.cancel().catch(() => undefined);
@@ -201,12 +201,12 @@ async function* partsOf({ body }: Response, signal?: AbortSignal): AsyncGenerato
 
 function unreachable(node: string, error: unknown): ClientError {
   const cause = error instanceof Error ? (error.cause ?? error) : error;
-  const why = cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
+  const reason = cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
   const mayBeStored = !neverConnected(cause);
-  return new ClientError("unreachable", `no node answers at ${node} (${why})`, { node, mayBeStored, cause: error });
+  return new ClientError("unreachable", `no node answers at ${node} (${reason})`, { node, mayBeStored, cause: error });
 }
 
-/** As Node says it, of each address that the name stands for. */
+/** Recognises Node's connect errors. If the host name has several addresses, all of them must have failed. */
 function neverConnected(cause: unknown): boolean {
   const { errors, syscall, code } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown };
   if (errors !== undefined && errors.length > 0) return errors.every(neverConnected);

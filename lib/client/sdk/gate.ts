@@ -1,39 +1,39 @@
 /**
- * How many requests are under way to one node at once. What comes above that waits here, because `fetch` opens a connection for each: a thousand calls
- * together would be a thousand connections, which a node refuses.
+ * Limits the number of concurrent requests to one node and queues the rest. `fetch` opens a connection per concurrent request, and a node
+ * would refuse a thousand of them.
  *
- * A node that has been silent for the whole deadline of a request would hold up those that wait, eight at a time. So they are let go as not sent, and their
- * calls go on to another node.
+ * If a request times out and the node has sent no other response meanwhile, all queued requests fail as "not sent", so that they can move
+ * to another node. Otherwise they would time out eight at a time.
  */
 import { ClientError } from "./error.ts";
 import { onAbort } from "./signals.ts";
 
-/** Browsers open six of their own accord; more gain nothing from a node, which has one thread. */
-const SIDE_BY_SIDE = 8;
+/** Browsers allow six connections per host. A node is single-threaded, so many more would gain nothing. */
+const CONCURRENCY_MAX = 8;
 
 export interface Gate {
-  /** Runs the work when there is room. Rejects with the signal's reason, or with `unreachable` when the node has fallen silent meanwhile. */
+  /** Runs `work` when a slot is free. Rejects with the signal's reason, or with `unreachable` if the node stops responding. */
   pass<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T>;
 }
 
-interface Waiting {
+interface Waiter {
   readonly begin: () => void;
   readonly fail: (error: Error) => void;
 }
 
 export function createGate(node: string): Gate {
-  const waiting = new Set<Waiting>();
-  let underWay = 0;
-  /** Counts what the node has answered, refusals too. */
-  let answers = 0;
+  const waiting = new Set<Waiter>();
+  let inFlight = 0;
+  /** Includes error responses. */
+  let responses = 0;
 
-  const turn = (signal: AbortSignal | undefined): Promise<void> =>
+  const waitForSlot = (signal: AbortSignal | undefined): Promise<void> =>
     new Promise((resolve, reject) => {
       const leave = (): void => {
         stop();
-        waiting.delete(one);
+        waiting.delete(waiter);
       };
-      const one: Waiting = {
+      const waiter: Waiter = {
         begin() {
           leave();
           resolve();
@@ -43,37 +43,37 @@ export function createGate(node: string): Gate {
           reject(error);
         },
       };
-      const stop = onAbort(signal, () => one.fail(signal?.reason as Error));
-      waiting.add(one);
+      const stop = onAbort(signal, () => waiter.fail(signal?.reason as Error));
+      waiting.add(waiter);
     });
 
-  const next = (): void => {
+  const releaseSlot = (): void => {
     const [first] = waiting;
-    // Its place goes on to the one that waits.
-    if (first === undefined) underWay--;
+    // Pass the slot directly to the next waiter.
+    if (first === undefined) inFlight--;
     else first.begin();
   };
 
   return {
     async pass(signal, work) {
       signal?.throwIfAborted();
-      if (underWay >= SIDE_BY_SIDE) await turn(signal);
-      else underWay++;
-      const before = answers;
+      if (inFlight >= CONCURRENCY_MAX) await waitForSlot(signal);
+      else inFlight++;
+      const before = responses;
       try {
         const result = await work();
-        answers++;
+        responses++;
         return result;
       } catch (error) {
         const isSilent = error instanceof ClientError && error.code === "timeout" && error.status === undefined;
-        if (error instanceof ClientError && error.status !== undefined) answers++;
-        if (isSilent && answers === before) {
-          const silent = new ClientError("unreachable", `${node} has fallen silent; this was not sent`, { node, cause: error });
-          for (const one of [...waiting]) one.fail(silent);
+        if (error instanceof ClientError && error.status !== undefined) responses++;
+        if (isSilent && responses === before) {
+          const silent = new ClientError("unreachable", `${node} stopped responding; the request was not sent`, { node, cause: error });
+          for (const waiter of [...waiting]) waiter.fail(silent);
         }
         throw error;
       } finally {
-        next();
+        releaseSlot();
       }
     },
   };

@@ -1,8 +1,8 @@
 /**
- * `fetch` by Node's own http module, as far as the client needs it: for the command line, whose processes are over before the platform's has been loaded. It
- * believes a CA of one's own, and says in words why nobody answers.
+ * A minimal `fetch` built on node:http, for the command line: loading the built-in `fetch` takes longer than a typical command. It also
+ * supports a custom CA and gives readable connection errors.
  *
- * It gives up after a silence, and not at a deadline: a large value may take its time on a slow line.
+ * It uses an idle timeout instead of a deadline, because a large value can take long on a slow link.
  */
 import { Agent, request, type IncomingMessage, type RequestOptions } from "node:http";
 import { TLS_REASONS } from "../../net/auth/tls-reason.ts";
@@ -10,58 +10,58 @@ import { ClientError } from "./error.ts";
 import type { Fetch } from "./exchange.ts";
 
 export interface HttpOptions {
-  /** The certificates, in PEM, of the CA that is believed; those that Node.js knows by default. */
+  /** PEM certificates of the CA to trust. Default: the CAs that Node.js trusts. */
   readonly ca?: string | undefined;
-  /** At the start, and between any two parts of an answer. */
-  readonly silenceMsMax: number;
+  /** The longest wait for the start of a response, or for its next chunk. */
+  readonly idleTimeoutMs: number;
 }
 
 export interface Http {
   readonly fetch: Fetch;
-  /** Lets go of kept connections. */
+  /** Closes all connections. */
   close(): void;
 }
 
-/** Requests side by side; more wait for a connection. */
+/** Further requests wait for a free connection. */
 const SOCKETS_MAX = 32;
 
-export function createHttp({ ca, silenceMsMax }: HttpOptions): Http {
-  const kept = { keepAlive: true, maxSockets: SOCKETS_MAX };
+export function createHttp({ ca, idleTimeoutMs }: HttpOptions): Http {
+  const agentOptions = { keepAlive: true, maxSockets: SOCKETS_MAX };
   let agent: Agent | undefined;
 
   const prepare = async (isSecure: boolean): Promise<typeof request> => {
     if (!isSecure) {
-      agent ??= new Agent(kept);
+      agent ??= new Agent(agentOptions);
       return request;
     }
-    // Loaded where it is needed: it takes longer than a request.
+    // Imported lazily, because loading it takes longer than a request.
     const https = await import("node:https");
-    agent ??= new https.Agent({ ...kept, ...(ca !== undefined && { ca }) });
+    agent ??= new https.Agent({ ...agentOptions, ...(ca !== undefined && { ca }) });
     return https.request;
   };
 
   return {
     async fetch(input, init) {
       const { protocol, hostname, port, origin } = new URL(input);
-      const ask = await prepare(protocol === "https:");
+      const send = await prepare(protocol === "https:");
       const options: RequestOptions = {
-        // Without the brackets that an IPv6 address has in a URL.
+        // Strip the brackets around an IPv6 address.
         host: hostname.replace(/^\[|\]$/g, ""),
         port: port || (protocol === "https:" ? 443 : 80),
         agent: agent!,
         method: init.method ?? "GET",
-        // As it is: a URL would take the key ".." for a step up.
+        // Use the raw path, because URL parsing would treat the key ".." as the parent directory.
         path: input.slice(input.indexOf("/", "https://".length)),
         headers: headersOf(init),
         signal: init.signal ?? undefined,
       };
       return new Promise((resolve, reject) => {
-        const sent = ask(options);
-        sent.setTimeout(silenceMsMax, () => sent.destroy(silence(origin, silenceMsMax)));
-        sent.on("error", (error) => reject(explained(error)));
+        const sent = send(options);
+        sent.setTimeout(idleTimeoutMs, () => sent.destroy(idleTimeoutError(origin, idleTimeoutMs)));
+        sent.on("error", (error) => reject(toReadableError(error)));
         sent.on("response", (incoming) => {
           sent.setTimeout(0);
-          resolve(responseOf(incoming, silenceMsMax, () => silence(origin, silenceMsMax)));
+          resolve(responseOf(incoming, idleTimeoutMs, () => idleTimeoutError(origin, idleTimeoutMs)));
         });
         sent.end(init.body ?? undefined);
       });
@@ -75,12 +75,12 @@ function headersOf({ headers, body }: RequestInit): Record<string, string | numb
   return { ...(headers as Record<string, string>), ...length };
 }
 
-/** What the client reads of a Response. The node is silent only while somebody waits for it: a reader may take a rest. */
-function responseOf(incoming: IncomingMessage, silenceMsMax: number, silent: () => ClientError): Response {
+/** The subset of Response that the client uses. The idle timer runs only during a read, so a slow consumer does not trigger it. */
+function responseOf(incoming: IncomingMessage, idleTimeoutMs: number, timeoutError: () => ClientError): Response {
   const chunks = (incoming as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]();
   const reader = {
     async read() {
-      const timer = setTimeout(() => incoming.destroy(silent()), silenceMsMax);
+      const timer = setTimeout(() => incoming.destroy(timeoutError()), idleTimeoutMs);
       try {
         return await chunks.next();
       } finally {
@@ -93,13 +93,13 @@ function responseOf(incoming: IncomingMessage, silenceMsMax: number, silent: () 
   return { status: incoming.statusCode, headers, body: { getReader: () => reader } } as unknown as Response;
 }
 
-function silence(origin: string, ms: number): ClientError {
-  const message = `no node answers at ${origin} (no answer within ${ms / 1000} s)`;
+function idleTimeoutError(origin: string, ms: number): ClientError {
+  const message = `no node answers at ${origin} (no response within ${ms / 1000} s)`;
   return new ClientError("timeout", message, { node: origin, mayBeStored: true });
 }
 
-/** With the properties by which exchange.ts tells that nothing was sent. */
-function explained(error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] }): Error {
+/** Makes the message readable, and keeps the properties that exchange.ts uses to detect that nothing was sent. */
+function toReadableError(error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] }): Error {
   if (error instanceof ClientError) return error;
   const { code = "", errors } = error;
   const tlsReason = TLS_REASONS[code];
@@ -109,7 +109,7 @@ function explained(error: Error & { readonly code?: string; readonly syscall?: s
 
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connection refused",
-  ECONNRESET: "the connection broke",
-  ENOTFOUND: "no machine of this name",
-  EAI_AGAIN: "no machine of this name",
+  ECONNRESET: "connection reset",
+  ENOTFOUND: "host not found",
+  EAI_AGAIN: "host not found",
 };

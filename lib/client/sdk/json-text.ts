@@ -1,9 +1,9 @@
 /**
- * Parts of JSON as they were written. JavaScript writes 1.0 as 1 and rounds long numbers: whoever changes one part of a value gives the others back to the
- * letter, and whoever prints a value prints it as it is.
+ * Slices JSON text without parsing it. JavaScript turns 1.0 into 1 and rounds large numbers, so code that prints a value or edits one part
+ * of it must work on the original text.
  */
 
-/** The elements of an array, or the properties of an object with their names. Takes valid JSON. */
+/** Splits valid JSON into its array elements, or into its `"name": value` properties. */
 export function slicesOf(json: string): string[] {
   const slices: string[] = [];
   for (let at = json.search(/[[{]/) + 1; at < json.length; at++) {
@@ -17,8 +17,8 @@ export function slicesOf(json: string): string[] {
 }
 
 /**
- * The elements of one array as they arrive, so that a list of any size takes the memory of one. An array that is cut off is an error, not an end: half a list must not
- * pass for a whole one. Throws SyntaxError.
+ * Yields the elements of a streamed array, buffering only one at a time. Throws SyntaxError if the array is truncated, so that a partial
+ * list is never mistaken for a complete one.
  */
 export async function* elementsIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
@@ -29,7 +29,7 @@ export async function* elementsIn(chunks: AsyncIterable<Uint8Array>): AsyncGener
     if (!hasBegun) {
       at = text.search(/\S/) + 1;
       if (at === 0) continue;
-      if (text[at - 1] !== "[") throw new SyntaxError("the list is no array");
+      if (text[at - 1] !== "the list is not an array") throw new SyntaxError("the list is no array");
       hasBegun = true;
     }
     for (let end = endOfPart(text, at); end < text.length; end = endOfPart(text, at)) {
@@ -40,17 +40,17 @@ export async function* elementsIn(chunks: AsyncIterable<Uint8Array>): AsyncGener
     }
     text = text.slice(at);
   }
-  throw new SyntaxError("the list ends in the middle");
+  throw new SyntaxError("the list is truncated");
 }
 
-/** Of the slice of a property. */
+/** Returns the name from a `"name": value` slice. */
 export function nameIn(slice: string): string {
   return JSON.parse(slice.slice(0, endOfString(slice, 0))) as string;
 }
 
 const VALUE = '"value"';
 
-/** Valid JSON in which each property named "value" holds its former text, as a string. One within another is part of that one's text. */
+/** Replaces the value of each "value" property with a string that contains its JSON text. Nested ones stay part of the outer text. */
 export function valuesAsTexts(json: string): string {
   const colon = /\s*:/y;
   let [result, copied] = ["", 0];
@@ -70,7 +70,7 @@ export function valuesAsTexts(json: string): string {
 
 const [QUOTE, COMMA, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x2c, 0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Where the comma or the bracket stands that ends the element or property in which `from` is. */
+/** Returns the index of the comma or bracket that ends the element or property at `from`. */
 function endOfPart(json: string, from: number): number {
   let depth = 0;
   for (let at = from; at < json.length; at++) {
@@ -84,7 +84,7 @@ function endOfPart(json: string, from: number): number {
   return json.length;
 }
 
-/** Behind the closing quote of the string that begins at `from`. */
+/** Returns the index after the closing quote of the string that starts at `from`. */
 function endOfString(json: string, from: number): number {
   for (let at = from + 1; ; at++) {
     at = json.indexOf('"', at);

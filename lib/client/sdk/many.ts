@@ -1,27 +1,27 @@
 /**
- * Calls for many keys, as few requests as they fit into: POST /v1/read and POST /v1/batch, a thousand keys each, one after the other.
+ * Multi-key methods. They use POST /v1/read and POST /v1/batch sequentially, with up to 1,000 keys per request.
  *
- * Single reads go together as well, when there are many at once. The first few go out as they come. Those that come while these are under way wait for one
- * of them to end, and then go as one request: each reads what the node holds after it was called, as alone, and a thousand calls are a few requests.
+ * Concurrent single-key reads are coalesced too. The first few are sent at once. Later ones queue until one of those finishes, and are then
+ * sent as one request. A read never joins a request that is already in flight, so it cannot return data from before its call.
  *
- * In a session (session.ts) each request carries what the session has seen of its keys, so that it is answered by a node that has seen as much.
+ * In a session (session.ts), each request carries the tokens of its keys, so that the node responds with data that is at least as recent.
  */
 import { ClientError } from "./error.ts";
-import { jsonIn, type Ask, type Reply } from "./exchange.ts";
+import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { listFolders } from "./list.ts";
 import type { Nodes } from "./nodes.ts";
-import type { Memory } from "./session.ts";
+import type { SessionMemory } from "./session.ts";
 import { onAbort } from "./signals.ts";
 import type { BatchOperation, BatchResult, CopiesOptions, Found, IncrementOperation, ManyCalls, SeenOfKey } from "./types.ts";
-import { carry, encodeText, jsonOf, typeOf, type Carried, type ValueForm } from "./value.ts";
+import { carry, encodeText, jsonOf, typeOf, type Carried, type ValueCodec } from "./value.ts";
 
-/** As many as a node takes in one request. */
+/** A node's limit per request. */
 const KEYS_MAX = 1_000;
 
-/** Single reads under way, above which the others wait for company. */
-const ALONE_MAX = 4;
+/** With this many reads in flight, further reads are queued and coalesced. */
+const READS_IN_FLIGHT_MAX = 4;
 
-/** Of values in one batch, roughly; a node takes 10 MiB of JSON, where bytes are a third longer. */
+/** Approximate size of the values in one batch. A node accepts 10 MiB of JSON, and base64 adds a third. */
 const BATCH_BYTES = 2 * 1024 * 1024;
 
 const HEADERS = { "content-type": "application/json" } as const;
@@ -30,14 +30,14 @@ type Operation = BatchOperation | IncrementOperation;
 type FoundByKey = ReadonlyMap<string, Found<unknown>>;
 
 export interface ReadManyOptions extends CopiesOptions {
-  /** What is to be seen at least, by key. */
+  /** For each key, the oldest acceptable version. */
   readonly seen?: ReadonlyMap<string, SeenOfKey>;
 }
 
-/** What is there of these keys. */
+/** Missing keys are omitted from the result. */
 export type ReadMany = (keys: readonly string[], options?: ReadManyOptions) => Promise<FoundByKey>;
 
-interface ReadAnswer {
+interface ReadResponse {
   readonly entries: readonly (Carried & {
     readonly key: string;
     readonly siblings?: number;
@@ -45,7 +45,7 @@ interface ReadAnswer {
     readonly etag: string;
     readonly token: string;
   })[];
-  /** The answer was full before the key at this position. */
+  /** If the response was full, the index of the first key that it does not cover. */
   readonly next?: number;
 }
 
@@ -54,15 +54,15 @@ export function createReadMany(nodes: Nodes): ReadMany {
     const found = new Map<string, Found<unknown>>();
     for (let from = 0; from < keys.length;) {
       const part = keys.slice(from, from + KEYS_MAX);
-      const ask = { ...readAsk(part, seen), path: copies === 1 ? "/v1/read" : `/v1/read?r=${copies}`, signal };
+      const request = { ...readRequest(part, seen), path: copies === 1 ? "/v1/read" : `/v1/read?r=${copies}`, signal };
       const gone = part.flatMap((key) => (seen.get(key)?.gone === true ? [seen.get(key)!.token] : []));
-      const reply = await nodes.ask({ kind: "read", ask, check: (answer) => (shows(answer, gone) ? staleError(answer) : undefined) });
-      const { entries, next = part.length } = jsonIn(reply, nodes.form) as ReadAnswer;
+      const reply = await nodes.request({ kind: "read", request, check: (response) => (containsToken(response, gone) ? staleError(response) : undefined) });
+      const { entries, next = part.length } = parseJsonReply(reply, nodes.codec) as ReadResponse;
       for (const entry of entries) {
         const { key, siblings = 1, expiresIn, etag, token } = entry;
         const expiresInMs = expiresIn === undefined ? undefined : expiresIn * 1000;
-        const about = { contentType: typeOf(entry), etag, token, siblings, expiresInMs, node: reply.node };
-        found.set(key, { value: nodes.form.valueOf(entry), ...about });
+        const metadata = { contentType: typeOf(entry), etag, token, siblings, expiresInMs, node: reply.node };
+        found.set(key, { value: nodes.codec.valueOf(entry), ...metadata });
       }
       from += Math.max(1, next);
     }
@@ -70,21 +70,21 @@ export function createReadMany(nodes: Nodes): ReadMany {
   };
 }
 
-function readAsk(keys: readonly string[], seen: ReadonlyMap<string, SeenOfKey>): Ask {
+function readRequest(keys: readonly string[], seen: ReadonlyMap<string, SeenOfKey>): NodeRequest {
   const tokens = keys.map((key) => seen.get(key)?.token ?? null);
   const body = jsonOf(tokens.some((token) => token !== null) ? { keys, tokens } : { keys });
   return { method: "POST", path: "/v1/read", headers: HEADERS, body, accepted: [200] };
 }
 
-function shows({ bytes }: Reply, tokens: readonly string[]): boolean {
+function containsToken({ bytes }: Reply, tokens: readonly string[]): boolean {
   if (tokens.length === 0) return false;
   const text = new TextDecoder().decode(bytes);
   return tokens.some((token) => text.includes(`"${token}"`));
 }
 
-/** Of a key that was deleted or has expired since, as the session knows, and that a node shows as it was. */
+/** The error for a node that still returns a value that the session knows to be deleted or expired. */
 export function staleError({ node, status }: Reply): ClientError {
-  return new ClientError("behind", `${node} still shows what this session knows to be gone`, {
+  return new ClientError("behind", `${node} returned a value that this session knows to be deleted or expired`, {
     status,
     node,
     hint: "Try again a little later.",
@@ -93,61 +93,61 @@ export function staleError({ node, status }: Reply): ClientError {
 
 type ReadOne = (key: string, signal?: AbortSignal) => Promise<Found<unknown> | undefined>;
 
-/** Refusals that may be about one key, or about the request itself, which the first nodes that were released do not know. */
-const ABOUT_ONE: ReadonlySet<string> = new Set(["invalid", "too-large", "damaged", "no-such-route", "wrong-method", "not-allowed"]);
+/** Errors after which each key is retried separately: a single key may be the cause, or the node (0.1.0) lacks POST /v1/read. */
+const RETRY_SEPARATELY: ReadonlySet<string> = new Set(["invalid", "too-large", "damaged", "no-such-route", "wrong-method", "not-allowed"]);
 
-/** The same as `readOne`, for any number of calls at once. */
-export function gatherReads(readOne: ReadOne, readMany: ReadMany): ReadOne {
-  interface Waiting {
+/** Wraps `readOne` so that concurrent calls are coalesced. */
+export function coalesceReads(readOne: ReadOne, readMany: ReadMany): ReadOne {
+  interface QueuedRead {
     readonly key: string;
     readonly signal: AbortSignal | undefined;
-    readonly give: (found: Found<unknown> | undefined | Promise<Found<unknown> | undefined>) => void;
+    readonly settle: (found: Found<unknown> | undefined | Promise<Found<unknown> | undefined>) => void;
     readonly fail: (error: Error) => void;
   }
-  let waiting: Waiting[] = [];
-  let underWay = 0;
+  let waiting: QueuedRead[] = [];
+  let inFlight = 0;
 
-  const readTogether = async (together: readonly Waiting[]): Promise<void> => {
+  const readGroup = async (group: readonly QueuedRead[]): Promise<void> => {
     try {
-      const found = await readMany([...new Set(together.map(({ key }) => key))]);
-      for (const { key, signal, give } of together) {
-        const one = found.get(key);
-        // Several values at once are what a read of the one key may answer otherwise.
-        give(one !== undefined && one.siblings > 1 ? readOne(key, signal) : one);
+      const found = await readMany([...new Set(group.map(({ key }) => key))]);
+      for (const { key, signal, settle } of group) {
+        const item = found.get(key);
+        // A single-key read may present siblings differently, so repeat the read that way.
+        settle(item !== undefined && item.siblings > 1 ? readOne(key, signal) : item);
       }
     } catch (error) {
-      const isAboutOne = error instanceof ClientError && ABOUT_ONE.has(error.code);
-      for (const { key, signal, give, fail } of together) {
-        if (isAboutOne) give(readOne(key, signal));
+      const retrySeparately = error instanceof ClientError && RETRY_SEPARATELY.has(error.code);
+      for (const { key, signal, settle, fail } of group) {
+        if (retrySeparately) settle(readOne(key, signal));
         else fail(error as Error);
       }
     }
   };
 
   const ended = (): void => {
-    underWay--;
-    const together = waiting.slice(0, KEYS_MAX);
-    if (together.length === 0) return;
+    inFlight--;
+    const group = waiting.slice(0, KEYS_MAX);
+    if (group.length === 0) return;
     waiting = waiting.slice(KEYS_MAX);
-    underWay++;
-    void readTogether(together).finally(ended);
+    inFlight++;
+    void readGroup(group).finally(ended);
   };
 
   return (key, signal) => {
-    if (underWay < ALONE_MAX) {
-      underWay++;
+    if (inFlight < READS_IN_FLIGHT_MAX) {
+      inFlight++;
       return readOne(key, signal).finally(ended);
     }
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(signal.reason as Error);
       const stop = onAbort(signal, () => {
-        waiting = waiting.filter((one) => one !== self);
+        waiting = waiting.filter((item) => item !== self);
         reject(signal?.reason as Error);
       });
-      const self: Waiting = {
+      const self: QueuedRead = {
         key,
         signal,
-        give(found) {
+        settle(found) {
           stop();
           resolve(found);
         },
@@ -163,23 +163,23 @@ export function gatherReads(readOne: ReadOne, readMany: ReadMany): ReadOne {
 
 export type Batch = (operations: readonly Operation[], options?: CopiesOptions) => Promise<readonly BatchResult[]>;
 
-/** Several writes that become durable on one node together. In a session each carries the token of its key. */
-export function createBatch(nodes: Nodes, memory: Memory | undefined): Batch {
+/** A batch becomes durable atomically on one node. In a session, each write carries its key's token. */
+export function createBatch(nodes: Nodes, memory: SessionMemory | undefined): Batch {
   const send = async (operations: readonly Operation[], { signal, copies = 1 }: CopiesOptions): Promise<readonly BatchResult[]> => {
-    const written = operations.map((operation) => writtenOf(operation, nodes.form, memory));
+    const written = operations.map((operation) => encodeOperation(operation, nodes.codec, memory));
     const path = copies === 1 ? "/v1/batch" : `/v1/batch?w=${copies}`;
-    const ask = { method: "POST", path, headers: HEADERS, body: jsonOf({ operations: written }), signal, accepted: [200] } as const;
-    const before = catchUpWith(
+    const request = { method: "POST", path, headers: HEADERS, body: jsonOf({ operations: written }), signal, accepted: [200] } as const;
+    const before = catchUpRequest(
       written.filter(({ token }) => token === undefined).map(({ key }) => key),
       memory,
       signal,
     );
-    const { results } = jsonIn(await nodes.ask({ kind: "write", ask, before, waitsForCopies: copies > 1 })) as {
+    const { results } = parseJsonReply(await nodes.request({ kind: "write", request, before, waitsForCopies: copies > 1 })) as {
       readonly results: readonly BatchResult[];
     };
     for (const { key, changed, token } of results) {
       if (changed) memory?.saw(key, token);
-      else memory?.sawNothing(key);
+      else memory?.sawMissing(key);
     }
     return results;
   };
@@ -190,51 +190,51 @@ export function createBatch(nodes: Nodes, memory: Memory | undefined): Batch {
 }
 
 /**
- * What cannot carry a token (a condition, a touch, an increment) is preceded by a look at the same node with the token: it then has seen what the session
- * has. The first nodes that were released do not know the request, and go on without.
+ * Conditional writes, touches and increments cannot carry a token. This read is sent first, and makes the node catch up with the session.
+ * Nodes of 0.1.0 lack the route, so the write then proceeds without it.
  */
-function catchUpWith(keys: readonly string[], memory: Memory | undefined, signal: AbortSignal | undefined): Ask | undefined {
+function catchUpRequest(keys: readonly string[], memory: SessionMemory | undefined, signal: AbortSignal | undefined): NodeRequest | undefined {
   const seen = new Map(
-    keys.flatMap((key) => [[key, memory?.seenOf(key)] as const]).filter((one): one is [string, SeenOfKey] => one[1] !== undefined),
+    keys.flatMap((key) => [[key, memory?.seenOf(key)] as const]).filter((item): item is [string, SeenOfKey] => item[1] !== undefined),
   );
-  return seen.size === 0 ? undefined : { ...readAsk([...seen.keys()], seen), signal, accepted: [200, 404, 405] };
+  return seen.size === 0 ? undefined : { ...readRequest([...seen.keys()], seen), signal, accepted: [200, 404, 405] };
 }
 
-interface Written extends Carried {
+interface EncodedOperation extends Carried {
   readonly op: string;
   readonly key: string;
   readonly token?: string | undefined;
   readonly [name: string]: unknown;
 }
 
-/** As a node takes it. Throws `invalid`. */
-function writtenOf(operation: Operation, form: ValueForm, memory: Memory | undefined): Written {
+/** Converts an operation to the API's format. Throws `invalid`. */
+function encodeOperation(operation: Operation, codec: ValueCodec, memory: SessionMemory | undefined): EncodedOperation {
   const { op, key, ifMatch, ifAbsent } = operation;
   if (ifMatch !== undefined && ifAbsent === true)
-    throw new ClientError("invalid", `the operation on ${JSON.stringify(key)} has ifMatch and ifAbsent`);
+    throw new ClientError("invalid", `the operation on ${JSON.stringify(key)} cannot have both ifMatch and ifAbsent`);
   const condition = { ifMatch, ifNoneMatch: ifAbsent === true ? "*" : undefined };
-  const isFree = ifMatch === undefined && ifAbsent !== true;
+  const isUnconditional = ifMatch === undefined && ifAbsent !== true;
   const ttl = "ttlMs" in operation && operation.ttlMs !== undefined ? operation.ttlMs / 1000 : undefined;
   if (op === "touch") return { op, key, ttl, ...condition };
   if (op === "increment") return { op, key, by: operation.by, ttl, ...condition };
-  const token = operation.token ?? (isFree ? memory?.seenOf(key)?.token : undefined);
+  const token = operation.token ?? (isUnconditional ? memory?.seenOf(key)?.token : undefined);
   if (op === "delete") return { op, key, token, ...condition };
-  if (op === "put") return { op, key, ...carry(operation.value, operation.contentType, form), ttl, token, ...condition };
-  // A program without types may say anything: the node answers what there is.
+  if (op === "put") return { op, key, ...carry(operation.value, operation.contentType, codec), ttl, token, ...condition };
+  // Untyped callers can pass any `op`. The node's error response lists the valid ones.
   return { op, key };
 }
 
 interface ManyDeps {
   readonly nodes: Nodes;
-  readonly memory: Memory | undefined;
+  readonly memory: SessionMemory | undefined;
   readonly readMany: ReadMany;
   readonly batch: Batch;
 }
 
 export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCalls {
-  const inParts = async (operations: readonly BatchOperation[], options: CopiesOptions): Promise<readonly BatchResult[]> => {
+  const sendInBatches = async (operations: readonly BatchOperation[], options: CopiesOptions): Promise<readonly BatchResult[]> => {
     const results: BatchResult[] = [];
-    for (const part of partsOf(operations)) results.push(...(await batch(part, options)));
+    for (const part of splitIntoBatches(operations)) results.push(...(await batch(part, options)));
     return results;
   };
 
@@ -244,11 +244,11 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
     let cursor: string | undefined;
     do {
       const path: string = cursor === undefined ? base : `${base}&cursor=${cursor}`;
-      const ask = { method: "DELETE", path, signal, accepted: [200] } as const;
-      const reply = await nodes.ask({ kind: "write", ask, waitsForCopies: copies > 1 });
-      const answer = jsonIn(reply) as { readonly deleted: number; readonly cursor?: string };
-      deleted += answer.deleted;
-      cursor = answer.cursor;
+      const request = { method: "DELETE", path, signal, accepted: [200] } as const;
+      const reply = await nodes.request({ kind: "write", request, waitsForCopies: copies > 1 });
+      const response = parseJsonReply(reply) as { readonly deleted: number; readonly cursor?: string };
+      deleted += response.deleted;
+      cursor = response.cursor;
     } while (cursor !== undefined);
     return deleted;
   };
@@ -260,23 +260,23 @@ export function createMany({ nodes, memory, readMany, batch }: ManyDeps): ManyCa
       return keys.map((key) => found.get(key)?.value) as never;
     },
     putMany: (entries, options = {}) =>
-      inParts(
+      sendInBatches(
         entries.map((entry) => ({ op: "put", ...entry })),
         options,
       ),
     async deleteMany(keys, options = {}) {
       if ("prefix" in keys) return deletePrefix(keys.prefix, options);
       const operations = [...new Set(keys)].map((key) => ({ op: "delete", key }) as const);
-      return (await inParts(operations, options)).filter(({ changed }) => changed).length;
+      return (await sendInBatches(operations, options)).filter(({ changed }) => changed).length;
     },
     folders: (options) => listFolders(nodes, options),
   };
 }
 
-/** With what the session has seen of the keys, if there is one; it then has seen what is found. */
+/** Reads the keys with the session's tokens, if there is a session, and records the tokens that come back. */
 export function readInSession(
   readMany: ReadMany,
-  memory: Memory | undefined,
+  memory: SessionMemory | undefined,
   keys: readonly string[],
   options: CopiesOptions & { readonly token?: string | undefined } = {},
 ): Promise<FoundByKey> {
@@ -289,16 +289,16 @@ export function readInSession(
     }
     const found = await readMany(keys, { ...options, seen });
     for (const key of keys) {
-      const one = found.get(key);
-      if (one === undefined) memory?.sawNothing(key);
-      else memory?.saw(key, one.token);
+      const item = found.get(key);
+      if (item === undefined) memory?.sawMissing(key);
+      else memory?.saw(key, item.token);
     }
     return found;
   };
   return memory === undefined ? read() : memory.inOrder(keys, read);
 }
 
-function* partsOf(operations: readonly BatchOperation[]): Generator<readonly BatchOperation[]> {
+function* splitIntoBatches(operations: readonly BatchOperation[]): Generator<readonly BatchOperation[]> {
   let part: BatchOperation[] = [];
   let bytes = 0;
   for (const operation of operations) {
@@ -313,7 +313,7 @@ function* partsOf(operations: readonly BatchOperation[]): Generator<readonly Bat
   if (part.length > 0) yield part;
 }
 
-/** Of a value as it will be sent, roughly. What JSON cannot say is refused when it is sent. */
+/** Estimates the encoded size. A value that cannot be serialized is rejected later, when it is sent. */
 function sizeOf(value: unknown): number {
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength;
   if (typeof value === "string") return value.length;

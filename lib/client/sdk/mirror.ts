@@ -1,8 +1,8 @@
 /**
- * The keys of a prefix as a map in the program, kept up to date by a watch: reading it costs no request.
+ * A local map of the keys with a prefix, kept up to date by a watch, so that reading it needs no request.
  *
- * It is filled by a list from the node that is watched. When the watch has missed something (a break, another node) it is filled again, and
- * goes on showing what it had until that is done.
+ * It is loaded by listing the keys on the watched node. If the watch misses events (after a disconnect or failover), the map is reloaded
+ * and serves its old contents until the reload completes.
  */
 import { ClientError } from "./error.ts";
 import { listKeys } from "./list.ts";
@@ -15,8 +15,8 @@ type Store = Pick<Calls<Record<string, unknown>>, "read">;
 
 const KEYS_MAX = 100_000;
 
-/** Between two tries to fill it. */
-const AGAIN_MS = 500;
+/** Delay before retrying a failed load. */
+const RETRY_MS = 500;
 
 export function createMirror(nodes: Nodes, store: Store): (options?: MirrorOptions) => Mirror<unknown> {
   return (options = {}) => new LiveMap(nodes, store, options);
@@ -31,7 +31,7 @@ class LiveMap implements Mirror<unknown> {
   readonly #watch: LiveWatch<unknown>;
   readonly #closing = new AbortController();
   readonly #listeners = new Set<() => void>();
-  #isTelling = false;
+  #isNotifyQueued = false;
   #wasFilled = false;
   #failure: unknown;
 
@@ -43,7 +43,7 @@ class LiveMap implements Mirror<unknown> {
     const close = (): void => this.#closing.abort(signal?.reason);
     if (signal?.aborted === true) close();
     this.#closing.signal.addEventListener("abort", onAbort(signal, close));
-    this.#watch = createWatch(nodes)({ prefix, signal: this.#closing.signal, onState: () => this.#tell() });
+    this.#watch = createWatch(nodes)({ prefix, signal: this.#closing.signal, onState: () => this.#notify() });
     this.ready = new Promise((resolve, reject) => {
       const end = (error: Error): void => {
         if (!this.#closing.signal.aborted) this.#failure = error;
@@ -54,7 +54,7 @@ class LiveMap implements Mirror<unknown> {
       this.#watch.opened.then(fill, end);
       this.#follow(fill).catch(end);
     });
-    // Whoever does not wait for it finds the same in `failure`.
+    // Avoid an unhandled rejection. Callers that do not await `ready` find the error in `failure`.
     this.ready.catch(() => undefined);
   }
 
@@ -69,10 +69,10 @@ class LiveMap implements Mirror<unknown> {
   }
 
   subscribe(listener: () => void): () => void {
-    // Of its own, so that one who comes twice is called twice, and leaves alone.
-    const own = (): void => listener();
-    this.#listeners.add(own);
-    return () => void this.#listeners.delete(own);
+    // Wrap the listener, so that subscribing the same function twice creates two independent subscriptions.
+    const wrapper = (): void => listener();
+    this.#listeners.add(wrapper);
+    return () => void this.#listeners.delete(wrapper);
   }
 
   close(): void {
@@ -113,18 +113,18 @@ class LiveMap implements Mirror<unknown> {
 
   async #follow(fill: () => void): Promise<void> {
     for await (const change of this.#watch) {
-      if (change.kind === "reset" || !(await this.#take(change))) fill();
-      this.#tell();
+      if (change.kind === "reset" || !(await this.#apply(change))) fill();
+      this.#notify();
     }
   }
 
-  /** False when a value that was too large to be told could not be read. */
-  async #take(change: Exclude<Change<unknown>, { readonly kind: "reset" }>): Promise<boolean> {
+  /** Returns false if the value was too large for the event and could not be fetched. */
+  async #apply(change: Exclude<Change<unknown>, { readonly kind: "reset" }>): Promise<boolean> {
     const { key, token } = change;
     if (change.kind !== "put") this.#contents.remove(key);
     else if (change.value !== undefined) this.#contents.put(key, change.value);
     else {
-      const found = await this.#store.read(key, { token, signal: this.#closing.signal }).catch(passing);
+      const found = await this.#store.read(key, { token, signal: this.#closing.signal }).catch(catchTransient);
       if (found === FAILED) return false;
       if (found === undefined) this.#contents.remove(key);
       else this.#contents.put(key, found.value);
@@ -132,13 +132,13 @@ class LiveMap implements Mirror<unknown> {
     return true;
   }
 
-  /** False when another one has begun since, which does the same. */
+  /** Returns false if a newer load has superseded this one. */
   async #fill(): Promise<boolean> {
     const filling = this.#contents.fill();
     for (;;) {
-      const isFilled = await this.#list(filling).catch(passing);
+      const isFilled = await this.#list(filling).catch(catchTransient);
       if (isFilled !== FAILED) return isFilled;
-      await pause(AGAIN_MS, this.#closing.signal);
+      await pause(RETRY_MS, this.#closing.signal);
     }
   }
 
@@ -150,16 +150,16 @@ class LiveMap implements Mirror<unknown> {
     }
     if (!filling.finish()) return false;
     this.#wasFilled = true;
-    this.#tell();
+    this.#notify();
     return true;
   }
 
-  /** Once for all that happens within one turn. */
-  #tell(): void {
-    if (this.#isTelling) return;
-    this.#isTelling = true;
+  /** Coalesces synchronous changes into one notification. */
+  #notify(): void {
+    if (this.#isNotifyQueued) return;
+    this.#isNotifyQueued = true;
     queueMicrotask(() => {
-      this.#isTelling = false;
+      this.#isNotifyQueued = false;
       for (const listener of this.#listeners) queueMicrotask(listener);
     });
   }
@@ -167,30 +167,30 @@ class LiveMap implements Mirror<unknown> {
 
 const FAILED = Symbol("failed");
 
-/** Of what another try may not meet again. */
-function passing(error: unknown): typeof FAILED {
+/** Maps a transient error to FAILED and rethrows a permanent one. */
+function catchTransient(error: unknown): typeof FAILED {
   if (isFinal(error)) throw error;
   return FAILED;
 }
 
 export interface Filling {
-  /** What the list has. False when another list has begun since: this one is of no use any more. */
+  /** Adds a listed key. Returns false if a newer load has superseded this one. */
   add(key: string, value: unknown): boolean;
-  /** The list is over: it is shown from now on. False as above. */
+  /** Makes the loaded keys visible. Returns false if a newer load has superseded this one. */
   finish(): boolean;
 }
 
 /**
- * What a mirror shows, and how it is filled while things change: without a request or a clock.
+ * The contents of a mirror, without any I/O or timers.
  *
- * The list reads a key at some moment after it began, and the watch tells of every change since before that, so what the watch has told counts more.
- * The old map is shown until the new one is whole.
+ * During a load, watch events override listed values: the watch opened before the listing began, so it reports every change that the
+ * listing could miss. The old map stays visible until the new one is complete.
  */
 export class Contents {
   readonly #keysMax: number;
   #shown = new Map<string, unknown>();
-  /** Changes since the list began that is under way. */
-  #news: Map<string, News> | undefined;
+  /** Changes since the current load began. */
+  #changes: Map<string, PendingChange> | undefined;
 
   constructor(keysMax: number) {
     this.#keysMax = keysMax;
@@ -201,37 +201,37 @@ export class Contents {
   }
 
   get isFilling(): boolean {
-    return this.#news !== undefined;
+    return this.#changes !== undefined;
   }
 
-  /** Throws `too-large`, as the calls of a Filling do. */
+  /** Throws `too-large`, as do the methods of a Filling. */
   put(key: string, value: unknown): void {
     this.#set(this.#shown, key, value);
-    this.#news?.set(key, { value });
+    this.#changes?.set(key, { value });
   }
 
   remove(key: string): void {
     this.#shown.delete(key);
-    this.#news?.set(key, undefined);
+    this.#changes?.set(key, undefined);
   }
 
-  /** To be called when the watch is open, and before the list is asked for. */
+  /** Call this after the watch has opened and before requesting the listing. */
   fill(): Filling {
     const fresh = new Map<string, unknown>();
-    const news = (this.#news = new Map<string, News>());
+    const changes = (this.#changes = new Map<string, PendingChange>());
     return {
       add: (key, value) => {
         this.#set(fresh, key, value);
-        return this.#news === news;
+        return this.#changes === changes;
       },
       finish: () => {
-        if (this.#news !== news) return false;
-        for (const [key, change] of news) {
+        if (this.#changes !== changes) return false;
+        for (const [key, change] of changes) {
           if (change === undefined) fresh.delete(key);
           else this.#set(fresh, key, change.value);
         }
         this.#shown = fresh;
-        this.#news = undefined;
+        this.#changes = undefined;
         return true;
       },
     };
@@ -239,9 +239,9 @@ export class Contents {
 
   #set(map: Map<string, unknown>, key: string, value: unknown): void {
     map.set(key, value);
-    if (map.size > this.#keysMax) throw new ClientError("too-large", `there are more than ${this.#keysMax} keys; take a longer prefix`);
+    if (map.size > this.#keysMax) throw new ClientError("too-large", `there are more than ${this.#keysMax} keys; use a longer prefix`);
   }
 }
 
-/** Undefined: it is gone. */
-type News = { readonly value: unknown } | undefined;
+/** Undefined means that the key was removed. */
+type PendingChange = { readonly value: unknown } | undefined;

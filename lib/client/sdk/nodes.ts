@@ -1,58 +1,58 @@
 /**
- * Several nodes as one: a request goes to the node that answered last, and to the next one when that fails. Later the nearer ones are looked after: when one of
- * them is well again the next request goes there. Otherwise all clients would be with one node after the others were restarted in turn.
+ * Failover between nodes. A request goes to the node that last responded, and to the next node if that fails. The client later probes the
+ * nearer nodes and returns to one that is healthy. Otherwise a rolling restart would leave all clients on one node.
  *
- * A read is tried on each node. A write is tried on another one only when it surely was not taken: no connection came about, or the node
- * said so before it began. Everything else might be done twice, and with the value of the second time over what somebody else wrote in
- * between. A deletion by token is the exception: done twice it deletes the same again.
+ * A read is retried on every node. A write is retried only if it certainly was not applied: no connection was established, or the node
+ * rejected it up front. Otherwise it could be applied twice and overwrite another client's write in between. The exception is a delete with
+ * a token, which is idempotent.
  */
 import { ClientError, type ClientErrorDetails } from "./error.ts";
-import { exchange, jsonIn, openStream, type Ask, type Reply, type Stream, type Transport } from "./exchange.ts";
+import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./exchange.ts";
 import type { NodeState } from "./types.ts";
-import { AS_JAVASCRIPT, type ValueForm } from "./value.ts";
+import { AS_JAVASCRIPT, type ValueCodec } from "./value.ts";
 
 export interface Attempt {
-  readonly ask: Ask;
-  /** A repeatable write does the same when it is done twice. */
+  readonly request: NodeRequest;
+  /** A repeatable write is idempotent. */
   readonly kind: "read" | "write" | "repeatable write";
-  /** A write that waits for copies may be stored although the node says that it is overloaded, or stopping. */
+  /** A write that waits for copies may be stored even if the node reports `overloaded` or `stopping`. */
   readonly waitsForCopies?: boolean;
-  /** To be done at the same node first. */
-  readonly before?: Ask | undefined;
-  /** Judges an answer: the failure that it amounts to, if it does. */
+  /** A request to send to the same node first. */
+  readonly before?: NodeRequest | undefined;
+  /** Returns an error if the response should count as a failure. */
   readonly check?: (reply: Reply) => ClientError | undefined;
 }
 
 export interface Nodes {
   readonly addresses: readonly string[];
-  /** In which form the program that asks has its values. */
-  readonly form: ValueForm;
-  ask(attempt: Attempt): Promise<Reply>;
-  open(ask: Ask, silenceMsMax: number): Promise<Stream>;
-  /** One of them alone, which is waited for no longer than that. */
+  /** How the application represents values. */
+  readonly codec: ValueCodec;
+  request(attempt: Attempt): Promise<Reply>;
+  open(request: NodeRequest, idleTimeoutMs: number): Promise<Stream>;
+  /** Returns a client for this node only, optionally with a shorter timeout. */
   at(address: string, timeoutMsMax?: number): Nodes;
-  /** The next request begins with this one. */
+  /** Makes the next request start with this node. */
   prefer(address: string): void;
 }
 
-/** Between two looks after the nearer nodes, which only happen when there is something to ask for. */
+/** Minimum interval between probes of the nearer nodes. Only requests trigger probes. */
 const RETURN_AFTER_MS = 10_000;
 
-/** Failures that another node may not have. */
-const OF_ONE_NODE: ReadonlySet<string> = new Set([
+/** Failures that may not occur on another node. */
+const NODE_SPECIFIC: ReadonlySet<string> = new Set([
   ...["unreachable", "timeout", "not-a-node", "internal", "damaged", "peer-failed"],
   ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused"],
-  // Tokens are brought to the nodes one after the other.
+  // New access tokens are rolled out one node at a time.
   "no-token",
 ]);
 
-/** Refusals before anything was written. */
-const BEFORE_ANYTHING: ReadonlySet<string> = new Set(["overloaded", "stopping", "no-token"]);
+/** Errors that a node sends before it writes anything. */
+const REJECTED_UP_FRONT: ReadonlySet<string> = new Set(["overloaded", "stopping", "no-token"]);
 
 export function createNodes(
   addresses: readonly string[],
   transport: Transport,
-  form = AS_JAVASCRIPT,
+  codec = AS_JAVASCRIPT,
   returnAfterMs = RETURN_AFTER_MS,
 ): Nodes {
   let preferred = 0;
@@ -66,15 +66,15 @@ export function createNodes(
     const from = preferred;
     movedMs = performance.now();
     for (let at = 0; at < from; at++) {
-      if ((await shareHeard(nodes, addresses[at]!)) <= 1 / 2) continue;
-      // Somebody may have moved on meanwhile.
+      if ((await reachableShare(nodes, addresses[at]!)) <= 1 / 2) continue;
+      // Another request may have changed the preferred node meanwhile.
       if (preferred === from) prefer(at);
       return;
     }
   };
 
-  /** Tries the nodes, beginning with the preferred one, until one succeeds or a failure is final. */
-  const tryInTurn = async <T>(work: (node: string) => Promise<T>, mayGoOn: (error: ClientError) => boolean): Promise<T> => {
+  /** Tries each node, starting with the preferred one, until one succeeds or an error cannot be retried. */
+  const tryEachNode = async <T>(work: (node: string) => Promise<T>, mayRetry: (error: ClientError) => boolean): Promise<T> => {
     if (preferred > 0 && performance.now() - movedMs > returnAfterMs) void returnToNearest();
     const first = preferred;
     const failures: ClientError[] = [];
@@ -82,54 +82,54 @@ export function createNodes(
       const at = (first + i) % addresses.length;
       try {
         const result = await work(addresses[at]!);
-        // Where it began, another request may have moved on from meanwhile.
+        // Success on the first node must not undo a failover that another request made meanwhile.
         if (i > 0) prefer(at);
         return result;
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
-        // Whatever becomes of this request, the next one begins elsewhere.
-        if (OF_ONE_NODE.has(error.code) && preferred === at) prefer((at + 1) % addresses.length);
-        if (!mayGoOn(error)) throw error;
+        // Even if this request is not retried, the next one should start on another node.
+        if (NODE_SPECIFIC.has(error.code) && preferred === at) prefer((at + 1) % addresses.length);
+        if (!mayRetry(error)) throw error;
         failures.push(error);
       }
     }
-    throw failures.length === 1 ? failures[0]! : together(failures);
+    throw failures.length === 1 ? failures[0]! : combineFailures(failures);
   };
 
   const nodes: Nodes = {
     addresses,
-    form,
-    ask(attempt) {
-      const { ask, before, check } = attempt;
+    codec,
+    request(attempt) {
+      const { request, before, check } = attempt;
       const once = async (node: string): Promise<Reply> => {
-        // What fails before the request proper has not stored anything.
-        if (before !== undefined) await exchange(transport, node, before).catch(rethrowAs(asNotTaken));
-        const reply = await exchange(transport, node, ask);
-        const problem = check?.(reply);
-        if (problem !== undefined) throw problem;
+        // If the preliminary request fails, nothing has been stored.
+        if (before !== undefined) await exchange(transport, node, before).catch(rethrowAs(asNotApplied));
+        const reply = await exchange(transport, node, request);
+        const failure = check?.(reply);
+        if (failure !== undefined) throw failure;
         return reply;
       };
-      const onceMore = async (node: string): Promise<Reply> => {
+      const withReconnect = async (node: string): Promise<Reply> => {
         try {
           return await once(node);
         } catch (error) {
-          // A kept connection that the node has closed: with one node there is nobody else to ask.
-          const broke = error instanceof ClientError && error.code === "unreachable" && error.mayBeStored;
-          if (!broke || attempt.kind === "write" || addresses.length > 1) throw error;
+          // The node may have closed a keep-alive connection. With no other node to try, retry the same one.
+          const wasDisconnected = error instanceof ClientError && error.code === "unreachable" && error.mayBeStored;
+          if (!wasDisconnected || attempt.kind === "write" || addresses.length > 1) throw error;
           return once(node);
         }
       };
-      const mayGoOn = (error: ClientError): boolean =>
-        OF_ONE_NODE.has(error.code) && (attempt.kind !== "write" || wasNotTaken(error, attempt));
-      return tryInTurn(onceMore, mayGoOn).catch(rethrowAs((error) => withOutcome(error, attempt)));
+      const mayRetry = (error: ClientError): boolean =>
+        NODE_SPECIFIC.has(error.code) && (attempt.kind !== "write" || wasNotApplied(error, attempt));
+      return tryEachNode(withReconnect, mayRetry).catch(rethrowAs((error) => withOutcome(error, attempt)));
     },
-    open: (ask, silenceMsMax) =>
-      tryInTurn(
-        (node) => openStream(transport, node, ask, silenceMsMax),
-        (error) => OF_ONE_NODE.has(error.code),
+    open: (request, idleTimeoutMs) =>
+      tryEachNode(
+        (node) => openStream(transport, node, request, idleTimeoutMs),
+        (error) => NODE_SPECIFIC.has(error.code),
       ),
     at: (address, timeoutMsMax = Infinity) =>
-      createNodes([address], { ...transport, timeoutMs: Math.min(transport.timeoutMs, timeoutMsMax) }, form),
+      createNodes([address], { ...transport, timeoutMs: Math.min(transport.timeoutMs, timeoutMsMax) }, codec),
     prefer(address) {
       prefer(Math.max(0, addresses.indexOf(address)));
     },
@@ -137,22 +137,22 @@ export function createNodes(
   return nodes;
 }
 
-class NotTaken extends ClientError {}
+class NotAppliedError extends ClientError {}
 
-/** What is no ClientError is the reason of the caller's signal, and stays as it is. */
+/** Any error other than a ClientError is the caller's abort reason, and passes through unchanged. */
 function rethrowAs(change: (error: ClientError) => ClientError): (error: unknown) => never {
   return (error) => {
     throw error instanceof ClientError ? change(error) : error;
   };
 }
 
-function asNotTaken(error: ClientError): ClientError {
-  return new NotTaken(error.code, error.message, { ...detailsOf(error), mayBeStored: false });
+function asNotApplied(error: ClientError): ClientError {
+  return new NotAppliedError(error.code, error.message, { ...detailsOf(error), mayBeStored: false });
 }
 
-/** Says of the last failure whether what was to be written may be stored. */
+/** Sets `mayBeStored` on the final error. */
 function withOutcome(error: ClientError, attempt: Attempt): ClientError {
-  const mayBeStored = attempt.kind !== "read" && OF_ONE_NODE.has(error.code) && !wasNotTaken(error, attempt);
+  const mayBeStored = attempt.kind !== "read" && NODE_SPECIFIC.has(error.code) && !wasNotApplied(error, attempt);
   return new ClientError(error.code, error.message, { ...detailsOf(error), mayBeStored });
 }
 
@@ -160,44 +160,44 @@ function detailsOf({ status, hint, field, node, token, cause }: ClientError): Cl
   return { status, hint, field, node, token, cause };
 }
 
-function wasNotTaken(error: ClientError, { waitsForCopies = false }: Attempt): boolean {
-  if (error instanceof NotTaken) return true;
+function wasNotApplied(error: ClientError, { waitsForCopies = false }: Attempt): boolean {
+  if (error instanceof NotAppliedError) return true;
   if (error.code === "unreachable") return !error.mayBeStored;
-  return BEFORE_ANYTHING.has(error.code) && !waitsForCopies;
+  return REJECTED_UP_FRONT.has(error.code) && !waitsForCopies;
 }
 
-/** The last failure, with all of them as its cause. */
-function together(failures: readonly ClientError[]): ClientError {
+/** Returns the last failure, with all failures as its cause. */
+function combineFailures(failures: readonly ClientError[]): ClientError {
   const last = failures[failures.length - 1]!;
-  const message = `none of ${failures.length} nodes could answer; the last one: ${last.message}`;
+  const message = `the request failed on all ${failures.length} nodes; last error: ${last.message}`;
   const mayBeStored = failures.some((failure) => failure.mayBeStored);
   return new ClientError(last.code, message, { ...detailsOf(last), mayBeStored, cause: new AggregateError(failures) });
 }
 
-/** GET /status: how the node is that answers, whom it hears, and how it was told to merge. */
+/** Fetches GET /status: the node's state, its peers and its merge policies. */
 export async function statusOf(nodes: Pick<Nodes, "ask">, signal?: AbortSignal): Promise<NodeState> {
-  const reply = await nodes.ask({ kind: "read", ask: { method: "GET", path: "/status", signal, accepted: [200] } });
-  const { name, version, ready, keys, hash, peers = [], attention = [], merge } = jsonIn(reply) as NodeState;
+  const reply = await nodes.request({ kind: "read", request: { method: "GET", path: "/status", signal, accepted: [200] } });
+  const { name, version, ready, keys, hash, peers = [], attention = [], merge } = parseJsonReply(reply) as NodeState;
   const known = peers.map((peer) => ({ name: peer.name, address: peer.address, status: peer.status, inSync: peer.inSync }));
   return { node: reply.node, name, version, ready, keys, hash, peers: known, attention, merge };
 }
 
-/** For an answer that takes a node a millisecond. */
-const ANSWER_MS_MAX = 3_000;
+/** A healthy node serves its status in about a millisecond. */
+const STATUS_TIMEOUT_MS = 3_000;
 
 /**
- * Of all nodes that it knows, itself included; 0 when it does not answer. What answers and does not say, because the token may not ask or an older node
- * stands there, is given the benefit of the doubt, or as much as is said here.
+ * Returns the fraction of its known cluster that a node can reach, counting itself, or 0 if it is unreachable or not ready. Returns
+ * `shareIfUnknown` if the node responds without a status, because the token lacks permission or the node is too old.
  */
-export async function shareHeard(nodes: Nodes, address: string, signal?: AbortSignal, shareIfUnsaid = 1): Promise<number> {
+export async function reachableShare(nodes: Nodes, address: string, signal?: AbortSignal, shareIfUnknown = 1): Promise<number> {
   try {
-    const { peers, ready } = await statusOf(nodes.at(address, ANSWER_MS_MAX), signal);
+    const { peers, ready } = await statusOf(nodes.at(address, STATUS_TIMEOUT_MS), signal);
     if (!ready) return 0;
-    const met = peers.filter(({ status }) => status !== "unknown");
-    const heard = met.filter(({ status }) => status !== "dead");
-    return (1 + heard.length) / (1 + met.length);
+    const contacted = peers.filter(({ status }) => status !== "unknown");
+    const reachable = contacted.filter(({ status }) => status !== "dead");
+    return (1 + reachable.length) / (1 + contacted.length);
   } catch (error) {
     signal?.throwIfAborted();
-    return error instanceof ClientError && (error.code === "unreachable" || error.code === "timeout") ? 0 : shareIfUnsaid;
+    return error instanceof ClientError && (error.code === "unreachable" || error.code === "timeout") ? 0 : shareIfUnknown;
   }
 }

@@ -1,34 +1,33 @@
 /**
- * What a session has seen of each key, as the token of the last answer: sent along with the next call for the key, it makes the node
- * answer with something that has seen as much.
+ * A session's memory: the last token seen for each key. Sending that token with the next request makes the node respond with data that is
+ * at least as recent.
  *
- * Tokens cannot be compared, so the calls of a session for one key run one after the other: otherwise an answer that was overtaken would
- * take the place of a later one.
+ * Tokens cannot be compared, so a session's calls for one key run sequentially. Otherwise a delayed response could replace a newer token.
  *
- * That a key is gone leaves no token. The session notes it beside the last one: an answer with that very token is one from before.
+ * A missing key has no token. The session marks the last token as `gone`, and treats a later response with that token as stale.
  */
 import type { SeenOfKey, SessionState } from "./types.ts";
 
-export interface Memory {
+export interface SessionMemory {
   seenOf(key: string): SeenOfKey | undefined;
   saw(key: string, token: string): void;
-  /** The key is not there any more. */
-  sawNothing(key: string): void;
+  /** Records that the key no longer exists. */
+  sawMissing(key: string): void;
   save(): SessionState;
-  /** Runs the work when the earlier calls for these keys are over. */
+  /** Runs `work` after all earlier calls for these keys have finished. */
   inOrder<T>(keys: readonly string[], work: () => Promise<T>): Promise<T>;
 }
 
-/** Of a hundred bytes or two each. The key that was used longest ago is forgotten first, and read as if it were new. */
+/** Each key takes 100 to 200 bytes. The least recently used key is evicted, and loses its session guarantee. */
 const KEYS_MAX = 10_000;
 
-export function createMemory(state: SessionState = {}): Memory {
+export function createSessionMemory(state: SessionState = {}): SessionMemory {
   const seen = new Map<string, SeenOfKey>(Object.entries(state));
   const last = new Map<string, Promise<unknown>>();
 
-  const note = (key: string, what: SeenOfKey): void => {
+  const remember = (key: string, version: SeenOfKey): void => {
     seen.delete(key);
-    seen.set(key, what);
+    seen.set(key, version);
     if (seen.size <= KEYS_MAX) return;
     for (const oldest of seen.keys()) {
       seen.delete(oldest);
@@ -38,22 +37,22 @@ export function createMemory(state: SessionState = {}): Memory {
 
   return {
     seenOf: (key) => seen.get(key),
-    saw: (key, token) => note(key, { token }),
-    sawNothing(key) {
+    saw: (key, token) => remember(key, { token }),
+    sawMissing(key) {
       const known = seen.get(key);
-      if (known !== undefined) note(key, { token: known.token, gone: true });
+      if (known !== undefined) remember(key, { token: known.token, gone: true });
     },
     save: () => Object.fromEntries(seen),
     inOrder(keys, work) {
       const before = keys.map((key) => last.get(key) ?? Promise.resolve());
       const result = Promise.all(before).then(work);
-      const over = result.then(
+      const settled = result.then(
         () => undefined,
         () => undefined,
       );
-      for (const key of keys) last.set(key, over);
-      void over.then(() => {
-        for (const key of keys) if (last.get(key) === over) last.delete(key);
+      for (const key of keys) last.set(key, settled);
+      void settled.then(() => {
+        for (const key of keys) if (last.get(key) === settled) last.delete(key);
       });
       return result;
     },

@@ -1,42 +1,39 @@
-/** Signals that end calls: listening to them, and waiting until they come. */
+/** AbortSignal helpers: listening for an abort, and a cancellable sleep. */
 
-/**
- * One listener for each signal, whatever the number of calls that it may end: a thousand of them mean no leak, and Node would warn of one from the
- * eleventh listener on.
- */
+/** All calls that share a signal share one event listener, because Node warns about a leak above ten listeners. */
 const listening = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Returns how to stop listening. A signal that has come already is not told. */
+/** Returns a function that unsubscribes. The listener is not called if the signal is already aborted. */
 export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
   if (signal === undefined || signal.aborted) return () => undefined;
   const listeners = listening.get(signal) ?? listenTo(signal);
-  // A function of its own: the same listener may be given twice.
-  const tell = (): void => listener();
-  listeners.add(tell);
-  return () => listeners.delete(tell);
+  // Wrap the listener, so that the same function can be registered twice.
+  const notify = (): void => listener();
+  listeners.add(notify);
+  return () => listeners.delete(notify);
 }
 
 function listenTo(signal: AbortSignal): Set<() => void> {
   const listeners = new Set<() => void>();
   listening.set(signal, listeners);
-  const tell = (): void => {
+  const notify = (): void => {
     for (const listener of [...listeners]) listener();
   };
-  signal.addEventListener("abort", tell, { once: true });
+  signal.addEventListener("abort", notify, { once: true });
   return listeners;
 }
 
-/** Rejects with the signal's reason when that comes first. */
+/** Sleeps, or rejects with the signal's reason if it is aborted first. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    const over = (): void => {
+    const finish = (): void => {
       clearTimeout(timer);
       stopListening();
       if (signal.aborted) reject(signal.reason as Error);
       else resolve();
     };
-    const timer = setTimeout(over, ms);
-    const stopListening = onAbort(signal, over);
-    if (signal.aborted) over();
+    const timer = setTimeout(finish, ms);
+    const stopListening = onAbort(signal, finish);
+    if (signal.aborted) finish();
   });
 }

@@ -1,23 +1,25 @@
 /**
- * Everything that a program sees of the client: options, answers and calls.
+ * The client's public types: options, results and methods.
  *
- * A schema says which keys hold what: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It is a promise of the program to its compiler;
- * what a node holds is not checked against it.
+ * A schema maps keys to value types: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It exists only at compile time;
+ * stored values are not validated against it.
  */
 import type { Fetch } from "./exchange.ts";
 
 export interface ConnectOptions {
-  /** Base URLs of nodes of one cluster, the nearest first; such as http://localhost:8001, or with the path that a node is mounted under. */
+  /** Base URLs of nodes in one cluster, nearest first, such as `http://localhost:8001`. Include the path of a mounted node. */
   readonly nodes: readonly string[];
-  /** Shown as `Authorization: Bearer …`. */
+  /** Access token, sent as `Authorization: Bearer …`. */
   readonly token?: string | undefined;
-  /** How long one node is waited for, 10 s by default: a node may take 5 s to collect copies, and as long to meet its peers. */
+  /** Timeout per request and node. Default: 10,000, because a node may wait 5 s for replicas and 5 s to contact its peers. */
   readonly timeoutMs?: number | undefined;
-  /** The platform's by default; that of an embedded node needs no network. */
+  /** Default: the global `fetch`. Pass the `fetch` of an embedded node to bypass the network. */
   readonly fetch?: Fetch | undefined;
   /**
-   * `text`: values that are JSON are given and taken as their text, which keeps what JavaScript would change: 2^53 + 1, and 1.0. So a string is always JSON:
-   * `"\"a\""` is the string a.
+   * How JSON values are passed and returned. Default: `"parsed"`.
+   *
+   * With `"text"` they are JSON strings, which preserves numbers that JavaScript would alter, such as 2^53 + 1 and 1.0. Every string is
+   * then treated as JSON: write the string `a` as `'"a"'`.
    */
   readonly json?: "parsed" | "text" | undefined;
 }
@@ -26,18 +28,18 @@ export interface ConnectOptions {
 
 export type Key<S> = keyof S & string;
 
-/** No type was given. */
+/** Marks a type argument that the caller omitted. */
 export interface Unset {
   readonly " unset": true;
 }
 
-/** The type that was given, else the one that the schema has for the key. */
+/** The explicit type argument if there is one, otherwise the schema's type for the key. */
 export type Value<S, K extends Key<S>, T> = [T] extends [Unset] ? S[K] : T;
 
-/** Not one text but a placeholder for many, such as ${string}. */
+/** True for a pattern such as `${string}`, false for a string literal. */
 type IsOpen<T extends string> = Record<never, 1> extends Record<T, 1> ? true : false;
 
-/** Whether a key of this type can begin with this text, compared letter by letter until one of them ends, or anything may follow. */
+/** Whether a key of type K can start with P. Compares character by character until one of them ends or reaches a pattern. */
 type CanBegin<K extends string, P extends string> = P extends `${infer Letter}${infer Rest}`
   ? K extends `${infer First}${infer More}`
     ? true extends IsOpen<First> | IsOpen<Letter>
@@ -48,135 +50,145 @@ type CanBegin<K extends string, P extends string> = P extends `${infer Letter}${
     : IsOpen<K>
   : true;
 
-/** The keys of a schema that can begin with the prefix: all of them when the compiler does not know what it is. */
+/** The schema keys that can start with the prefix. All keys if the prefix is not a literal type. */
 export type KeysWith<S, P extends string, K extends Key<S> = Key<S>> = K extends K ? (CanBegin<K, P> extends false ? never : K) : never;
 
-/** Options whose prefix the compiler knows. */
+/** Options with the prefix captured as a type. */
 export type Prefixed<O, P extends string> = O & { readonly prefix?: P };
 
 // Options.
 
 export interface CallOptions {
-  /** Ends the call, which then rejects with the signal's reason. */
+  /** Cancels the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
-  /** How many nodes are read, 1 by default; what they hold is merged. */
+  /** How many nodes to read. Their values are merged. Default: 1. */
   readonly copies?: number;
-  /** What the answer must have seen: the token of an earlier one for the same key. */
+  /** The `token` of an earlier read or write of this key. The result is at least as recent as that one. */
   readonly token?: string | undefined;
 }
 
 export interface CopiesOptions extends CallOptions {
-  /** How many nodes must hold it on their disks, 1 by default. */
+  /** How many nodes must have the write on disk before the call resolves. Default: 1. */
   readonly copies?: number;
 }
 
 export interface ConditionOptions extends CopiesOptions {
-  /** Only if the key holds what this ETag names, at the node that takes the write. */
+  /** Write only if the key has this ETag. Checked only on the node that accepts the write. */
   readonly ifMatch?: string;
-  /** Only if the key holds nothing, at the node that takes the write. */
+  /** Write only if the key does not exist. Checked only on the node that accepts the write. */
   readonly ifAbsent?: boolean;
 }
 
 export interface WriteOptions extends ConditionOptions {
-  /** Replaces exactly what an earlier answer showed; what has come since stays beside it. */
+  /** The `token` of an earlier read or write. Only the values seen then are replaced; values written since remain as siblings. */
   readonly token?: string | undefined;
 }
 
 export interface PutOptions extends WriteOptions {
-  /** Milliseconds until the value is gone. */
+  /** Time to live in milliseconds. Default: no expiry. */
   readonly ttlMs?: number | undefined;
-  /** Of bytes or of a text; JSON without one, application/octet-stream for bytes. */
+  /** Media type of a string or binary value. Default: `application/octet-stream` for bytes, otherwise JSON. */
   readonly contentType?: string;
 }
 
 export interface IncrementOptions extends ConditionOptions {
-  /** Milliseconds until the number is gone; without, it stays as long as it would have. */
+  /** Time to live of the counter in milliseconds. Default: keep the current expiry. */
   readonly ttlMs?: number | undefined;
 }
 
 export interface PartOptions extends CopiesOptions {
-  /** Milliseconds until the whole value is gone. Without it what the key had stays. */
+  /** Time to live of the whole value in milliseconds. Default: keep the current expiry. */
   readonly ttlMs?: number | undefined;
 }
 
 export interface ListOptions extends CallOptions {
+  /** Only keys that start with this prefix. */
   readonly prefix?: string;
-  /** Without values the list is shorter; true by default. */
+  /** Set to false to list keys without their values. Default: true. */
   readonly values?: boolean;
 }
 
 export interface RangeOptions extends ListOptions {
-  /** The first key that counts, there or not. */
+  /** Start of the range, inclusive. The key need not exist. */
   readonly start?: string | undefined;
-  /** The first key that does not count any more. */
+  /** End of the range, exclusive. */
   readonly end?: string | undefined;
-  /** The last key first. */
+  /** List in descending order. */
   readonly reverse?: boolean | undefined;
-  /** So many keys at most. */
+  /** Maximum number of keys. */
   readonly limit?: number | undefined;
-  /** Without the keys that have it somewhere after the prefix: `folders` has the beginnings of those. */
+  /** Skip keys that contain this separator after the prefix. Use `folders()` to list their common prefixes. */
   readonly separator?: string | undefined;
 }
 
 export interface FolderOptions extends CallOptions {
+  /** The parent folder, including its trailing separator. Default: the top level. */
   readonly prefix?: string | undefined;
-  /** "/" by default. */
+  /** Separates the levels of a key. Default: `"/"`. */
   readonly separator?: string | undefined;
 }
 
 export interface WatchOptions extends CallOptions {
+  /** Only keys that start with this prefix. */
   readonly prefix?: string;
 }
 
 export interface LiveWatchOptions extends WatchOptions {
-  /** Hears of each new state. */
+  /** Called whenever the state of the watch changes. */
   readonly onState?: ((state: WatchState) => void) | undefined;
 }
 
 export interface MirrorOptions extends WatchOptions {
-  /** 100,000 by default. More keys end the mirror with `too-large`. */
+  /** With more keys than this, the mirror closes with a `too-large` error. Default: 100,000. */
   readonly keysMax?: number;
 }
 
-// Answers.
+// Results.
 
+/** A value with its metadata, as returned by `read()`. */
 export interface Found<T> {
   readonly value: T;
   readonly contentType: string;
+  /** Pass it as `ifMatch` for a conditional write. */
   readonly etag: string;
+  /** Identifies the writes that this read saw. Pass it to a write to replace exactly those. */
   readonly token: string;
-  /** Over 1 when writes did not know of each other: one of them is shown. */
+  /** Number of concurrent values. If it is above 1, the key's merge policy determined `value`; see `siblings()`. */
   readonly siblings: number;
-  /** Undefined when it stays. */
+  /** Remaining time to live. Undefined if the value does not expire. */
   readonly expiresInMs: number | undefined;
-  /** The base URL of the node that answered. */
+  /** Base URL of the node that responded. */
   readonly node: string;
 }
 
+/** The result of a successful `put()`. */
 export interface Receipt {
   readonly key: string;
-  /** Nodes that are known to hold it. */
+  /** Number of nodes known to have stored the write. */
   readonly copies: number;
+  /** Identifies this write. Pass it to a later read or write of the key. */
   readonly token: string;
+  /** Pass it as `ifMatch` for a conditional write. */
   readonly etag: string | undefined;
 }
 
 export interface Incremented {
   readonly key: string;
-  /** As the node shows it now; undefined when it is gone already. */
+  /** The counter's new value on that node. Undefined if the key has already expired or been deleted. */
   readonly value: number | undefined;
-  /** Nodes that are known to hold it. */
+  /** Number of nodes known to have stored the increment. */
   readonly copies: number;
   readonly token: string | undefined;
   readonly etag: string | undefined;
 }
 
+/** One key from `list()`. The metadata has the same meaning as in {@link Found}. */
 export interface Entry<T, K extends string = string> {
   readonly key: K;
-  /** Undefined when the list is without values. */
+  /** Undefined when listed with `values: false`. */
   readonly value: T | undefined;
   readonly contentType: string;
   readonly bytes: number;
@@ -186,12 +198,15 @@ export interface Entry<T, K extends string = string> {
   readonly token: string | undefined;
 }
 
-/** `reset`: what was missed is not known, for instance because another node answers now; whoever keeps a copy lists the keys anew. */
+/**
+ * One event from `watch()`. `reset` means that events may have been missed, for example after a failover to another node. If you keep a
+ * copy of the keys, list them again.
+ */
 export type Change<T, K extends string = string> =
   | {
       readonly kind: "put";
       readonly key: K;
-      /** Undefined for a value over 1 MiB: read it. */
+      /** Undefined for a value over 1 MiB. Fetch it with `get()`. */
       readonly value: T | undefined;
       readonly contentType: string;
       readonly token: string;
@@ -199,79 +214,86 @@ export type Change<T, K extends string = string> =
   | { readonly kind: "delete" | "expire"; readonly key: K; readonly token: string }
   | { readonly kind: "reset" };
 
+/** A stream of changes. Consume it with `for await`. */
 export interface Watch<T, K extends string = string> extends AsyncIterable<Change<T, K>> {
-  /** Resolves when the node watches: what is written from then on is told. */
+  /** Resolves once the watch is established. Every later write is reported. */
   readonly opened: Promise<void>;
+  /** Ends the iteration and closes the connection. */
   close(): void;
 }
 
 /**
- * `behind`: the node hears half of the nodes or fewer, so that much of what is written elsewhere may be missing, and no better one answers.
- * `reconnecting`: no node is watched at the moment.
+ * - `connecting`: the first connection is not open yet.
+ * - `live`: changes are being received.
+ * - `behind`: the watched node reaches at most half of the cluster and no better node is available. Writes made elsewhere may be missing.
+ * - `reconnecting`: the connection was lost and is being reopened.
+ * - `closed`: the watch has ended.
  */
 export type WatchState = "connecting" | "live" | "behind" | "reconnecting" | "closed";
 
 export interface LiveWatch<T, K extends string = string> extends Watch<T, K> {
-  /** A break is noticed by whoever reads the changes. */
+  /** A lost connection is only detected while you iterate over the changes. */
   readonly state: WatchState;
-  /** The base URL of the node that is watched, or was last. */
+  /** Base URL of the node that is being watched, or was watched last. */
   readonly node: string | undefined;
 }
 
-/** A map that only the nodes change. Its order means nothing. */
+/** A read-only local copy of a set of keys, kept up to date by a watch. Iteration order is unspecified. */
 export interface Mirror<T, K extends string = string> extends ReadonlyMap<string, T> {
   entries(): MapIterator<[K, T]>;
   keys(): MapIterator<K>;
   [Symbol.iterator](): MapIterator<[K, T]>;
-  /** Resolves when all keys are in it for the first time. */
+  /** Resolves when the initial load is complete. */
   readonly ready: Promise<void>;
-  /** `live`: it shows what its node holds. Otherwise it may be behind, in the ways of a watch. */
+  /** `live` means that the mirror matches its node. In any other state it may be stale. */
   readonly state: WatchState;
-  /** Why it has ended by itself; undefined as long as it has not. */
+  /** The error that closed the mirror, if any. */
   readonly failure: unknown;
-  /** Calls the listener after each change of what it shows, or of its state. Returns how to stop. */
+  /** Calls the listener after the contents or the state change. Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void;
+  /** Stops updating. The current contents remain readable. */
   close(): void;
 }
 
-/** One of several values of a key, which were written without knowledge of each other. */
+/** One of several concurrent values of a key. Writes are concurrent if neither had seen the other. */
 export interface Sibling<T> {
   readonly value: T;
   readonly contentType: string;
-  /** Names the write that it came by. */
+  /** Unique ID of the write that created this value. */
   readonly dot: string;
-  /** The name of the node that took the write. */
+  /** Name of the node that accepted the write. */
   readonly writtenAt: string;
-  /** When, by the clocks of the nodes: ISO 8601. */
+  /** Time of the write according to the nodes' clocks, in ISO 8601. */
   readonly time: string;
-  /** Undefined when it stays. */
+  /** Remaining time to live. Undefined if the value does not expire. */
   readonly expiresInMs: number | undefined;
 }
 
+/** A key with several concurrent values. */
 export interface Conflict<K extends string = string> {
   readonly key: K;
-  /** How many different values it holds. */
+  /** Number of distinct values. */
   readonly siblings: number;
-  /** The merge policy that makes or chooses what the key shows. */
+  /** The merge policy that determines what a read returns. */
   readonly rule: string;
-  /** Names all of them: a write with it replaces them. */
+  /** Covers all the values. A write with this token replaces them. */
   readonly token: string;
 }
 
 export interface NodeState {
-  /** The base URL at which it answered. */
+  /** Base URL of the node that responded. */
   readonly node: string;
   readonly name: string;
   readonly version: string;
-  /** It has met its peers, or waited long enough for them. */
+  /** True once the node has contacted its peers, or has timed out waiting for them. */
   readonly ready: boolean;
   readonly keys: number;
-  /** Equal on all nodes that hold the same data. */
+  /** Equal on all nodes that store the same data. */
   readonly hash: string;
   readonly peers: readonly PeerState[];
-  /** What a person has to decide or to mend. */
+  /** Problems that need an operator's decision or action. */
   readonly attention: readonly string[];
-  /** Which keys have which merge policy: the longest prefix counts. Undefined when an older node does not say. */
+  /** Merge policies by key prefix; the longest matching prefix wins. Undefined if the node is too old to report them. */
   readonly merge: readonly { readonly prefix: string; readonly policy: string }[] | undefined;
 }
 
@@ -279,7 +301,7 @@ export interface PeerState {
   readonly name: string;
   readonly address: string;
   readonly status: "unknown" | "alive" | "suspect" | "dead";
-  /** Undefined before the first comparison. */
+  /** Whether the peer stores the same data. Undefined before the first comparison. */
   readonly inSync: boolean | undefined;
 }
 
@@ -310,7 +332,7 @@ export interface IncrementOperation<K = string> extends BatchCondition {
 
 export interface BatchResult {
   readonly key: string;
-  /** False for a deletion or a touch that found nothing. */
+  /** False if a delete or touch found no such key. */
   readonly changed: boolean;
   readonly token: string;
   readonly etag?: string;
@@ -319,9 +341,9 @@ export interface BatchResult {
 interface PutOne<K, V> {
   readonly key: K;
   readonly value: V;
-  /** Milliseconds until the value is gone. */
+  /** Time to live in milliseconds. Default: no expiry. */
   readonly ttlMs?: number | undefined;
-  /** Of bytes or of a text. */
+  /** Media type of a string or binary value. */
   readonly contentType?: string | undefined;
 }
 
@@ -331,69 +353,78 @@ export type PutEntry<S = Record<string, unknown>> = { [K in Key<S>]: PutOne<K, S
 
 export type ElementOf<V> = V extends readonly (infer E)[] ? E : unknown;
 
-/** A property that is given as undefined is taken out. */
+/** A property set to `undefined` is removed. */
 export type PatchOf<V> = { readonly [P in keyof V]?: V[P] | undefined };
 
-// Calls.
+// Methods.
 
 /**
- * Everything rejects with ClientError, or with the reason of the signal.
+ * The basic key-value methods. All of them reject with a `ClientError`, or with the signal's reason if cancelled.
  *
- * Calls for many keys have two forms. Without a type in angle brackets the schema says what the keys hold that begin with the prefix; with one,
- * `list<User>(…)`, the program does.
+ * `list` and `watch` have two overloads. Without a type argument, the value type comes from the schema keys that match the prefix. With
+ * one, as in `list<User>(…)`, that type is used.
  */
 export interface Calls<S> {
-  /** Undefined when the key is not there. */
+  /** Returns the value, or undefined if the key does not exist. */
   get<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: ReadOptions): Promise<Value<S, K, T> | undefined>;
-  /** The value and what there is to say of it. */
+  /** Like `get`, but also returns metadata such as the ETag, the token and the time to live. */
   read<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: ReadOptions): Promise<Found<Value<S, K, T>> | undefined>;
-  /** Resolves when it is on the disk of the node, and on as many others as asked for. */
+  /** Stores a value. Resolves once it is on disk on as many nodes as `copies` requires. */
   put<const K extends Key<S>>(key: K, value: S[K], options?: PutOptions): Promise<Receipt>;
-  /** False when the key was not there. */
+  /** Deletes a key. Returns false if it did not exist. */
   delete(key: Key<S>, options?: WriteOptions): Promise<boolean>;
-  /** The values stay, and expire after so many milliseconds, or never. False when the key was not there. */
+  /** Sets a new time to live without changing the value; `undefined` removes the expiry. Returns false if the key does not exist. */
   touch(key: Key<S>, ttlMs: number | undefined, options?: ConditionOptions): Promise<boolean>;
-  /** Adds a whole number; what is added at all nodes adds up. After a lost answer it is not tried again: it would count twice. */
+  /**
+   * Adds an integer (default: 1) to a counter. Concurrent increments on different nodes all count. If the response is lost, the call is not
+   * retried, because it could count twice.
+   */
   increment(key: Key<S>, by?: number, options?: IncrementOptions): Promise<Incremented>;
-  /** Durable on one node all together, or not at all. */
+  /** Applies several operations atomically on one node: either all of them become durable, or none. */
   batch(operations: readonly (BatchOperation<S> | IncrementOperation<Key<S>>)[], options?: CopiesOptions): Promise<readonly BatchResult[]>;
-  /** Keys in the order of their bytes, or from the last one back, fetched page by page. */
+  /** Iterates over keys in byte order, fetching pages as needed. */
   list<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<RangeOptions, P>): AsyncIterable<Entry<T, K>>;
   list<T>(options?: RangeOptions): AsyncIterable<Entry<T, Key<S>>>;
-  /** What changes at a node, from now on. Goes on after a break, and at another node when this one is gone or cut off from the others. */
+  /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<WatchOptions, P>): Watch<T, K>;
   watch<T>(options?: WatchOptions): Watch<T, Key<S>>;
 }
 
 export interface ManyCalls<S = Record<string, unknown>> {
-  /** The values in the order of the keys; undefined where there is none. */
+  /** Returns the values in the order of `keys`, with undefined for each missing key. */
   getMany<T = Unset, const K extends Key<S> = Key<S>>(keys: readonly K[], options?: CallOptions): Promise<(Value<S, K, T> | undefined)[]>;
-  /** A thousand at a time become durable together, or not at all. When it rejects, those before may be stored. */
+  /** Stores many values in atomic batches of up to 1,000. If the call rejects, earlier batches may have been stored. */
   putMany(entries: readonly PutEntry<S>[], options?: CopiesOptions): Promise<readonly BatchResult[]>;
-  /** These keys, or all that begin with a prefix. Resolves with how many were there. */
+  /** Deletes the given keys, or all keys with a prefix. Returns how many existed. */
   deleteMany(keys: readonly Key<S>[] | { readonly prefix: string }, options?: CopiesOptions): Promise<number>;
-  /** Keys as paths: the folders at this level. `list` with the same prefix and separator has the keys beside them. */
+  /**
+   * Treats keys as paths and returns the folders directly below `prefix`. For the keys at that level, call `list` with the same prefix and
+   * separator.
+   */
   folders(options?: FolderOptions): Promise<string[]>;
 }
 
-/** Each resolves with false when there was nothing to change. */
+/** Updates to part of a value, which merge with concurrent updates. Each method returns false if there was nothing to change. */
 export interface PartCalls<S> {
-  /** Puts elements into a set, an array whose order means nothing. */
+  /** Adds elements to a set, stored as an unordered array. The key must have the merge policy `union`. */
   add<const K extends Key<S>>(key: K, elements: readonly ElementOf<S[K]>[], options?: PartOptions): Promise<boolean>;
-  /** Takes elements out of a set. */
+  /** Removes elements from a set. The key must have the merge policy `union`. */
   remove<const K extends Key<S>>(key: K, elements: readonly ElementOf<S[K]>[], options?: PartOptions): Promise<boolean>;
-  /** Sets properties of an object, and takes out those that are undefined. */
+  /** Sets properties of an object, and removes those given as `undefined`. The key must have the merge policy `fields`. */
   patch<const K extends Key<S>>(key: K, changes: PatchOf<S[K]>, options?: PartOptions): Promise<boolean>;
 }
 
 export interface ConflictCalls<S> {
-  /** The different values of a key that holds several, the one first that `get` shows. Empty when there is one, or none. */
+  /** Returns the key's distinct concurrent values, starting with the one that `get` returns. Empty if there is no conflict. */
   siblings<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: CallOptions): Promise<readonly Sibling<Value<S, K, T>>[]>;
-  /** The keys that hold several values. It costs what it finds, however many keys there are. */
+  /** Iterates over the keys that have concurrent values. The cost depends on the number of conflicts, not on the number of keys. */
   conflicts<const P extends string, K extends KeysWith<S, P>>(options?: Prefixed<CallOptions, P>): AsyncIterable<Conflict<K>>;
   /**
-   * Writes what `choose` makes of the values in the place of just these; what has come since stays beside it. It expires when the last of them
-   * would have, and one of them that is chosen keeps its content type. Undefined, and nothing is chosen, when the key holds one value or none.
+   * Resolves a conflict: calls `choose` with the concurrent values and replaces exactly those values with its result. Values written in the
+   * meantime remain as siblings.
+   *
+   * By default the result expires when the longest-lived value would have. If `choose` returns one of the values, its content type is kept.
+   * If there is no conflict, returns undefined without calling `choose`.
    */
   resolve<const K extends Key<S>>(
     key: K,
@@ -402,31 +433,35 @@ export interface ConflictCalls<S> {
   ): Promise<Receipt | undefined>;
 }
 
+/** A client for one cluster, as returned by `connect()`. `S` is the optional schema that maps keys to value types. */
 export interface Connection<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S>, ConflictCalls<S> {
+  /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K>;
   watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>>;
-  /** The keys of a prefix as a map that follows what changes. */
+  /** Returns a local map of the keys with a prefix, which updates itself. Await its `ready` before reading it. */
   mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K>;
   mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>>;
-  /** How the node is that answers, and whom it hears. */
+  /** Returns the state of the responding node and its view of its peers. */
   status(options?: CallOptions): Promise<NodeState>;
   /**
-   * Calls that see what earlier calls of the same session have seen and written, whichever node answers: a node that is behind catches up
-   * first, or another one is asked, or the call is refused as `behind`. Lists and watches have no such promise.
+   * Starts a session, or resumes one from `save()`. A session guarantees read-your-writes and monotonic reads for each key, on any node.
+   *
+   * If a node is behind, it catches up first or the client tries another node; failing that, the call rejects with `behind`. The guarantee
+   * does not cover `list` and `watch`.
    */
   session(state?: SessionState): Session<S>;
 }
 
 export interface Session<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S> {
-  /** What the session has seen, to go on with elsewhere: JSON. */
+  /** Returns the session's state as a JSON-serializable object. Pass it to `session()` to resume, for example in another process. */
   save(): SessionState;
 }
 
-/** How a session is kept between processes: by key, what it has seen last. */
+/** A saved session: the last version seen of each key. */
 export type SessionState = Readonly<Record<string, SeenOfKey>>;
 
 export interface SeenOfKey {
   readonly token: string;
-  /** The key was gone after that. */
+  /** The key was later found to be deleted or expired. */
   readonly gone?: boolean | undefined;
 }

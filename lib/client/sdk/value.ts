@@ -1,6 +1,6 @@
 /**
- * Values on their way between a program and a node. What a node holds as JSON a program has as JavaScript has it, or as its text (`json: "text"`),
- * which keeps what JavaScript would change: 2^53 + 1, and 1.0. Anything else is bytes with a media type. Without Node's Buffer, so that it runs in browsers.
+ * Encodes and decodes values. JSON is either parsed, or passed as text (`json: "text"`) to preserve numbers such as 2^53 + 1 and 1.0. Any
+ * other value is bytes with a media type. Avoids Node's Buffer, so that it runs in browsers.
  */
 import { ClientError } from "./error.ts";
 import { valuesAsTexts } from "./json-text.ts";
@@ -13,27 +13,27 @@ export interface Encoded {
   readonly body: string | Uint8Array<ArrayBuffer>;
 }
 
-/** In which form a program gives and gets its values. */
-export interface ValueForm {
-  /** As the body of a request. Throws `invalid`. */
+/** Converts between the application's representation of values and the HTTP API's. */
+export interface ValueCodec {
+  /** Encodes a request body. Throws `invalid`. */
   encode(value: unknown, contentType?: string): Encoded;
-  /** Of an answer that is nothing but the value. */
+  /** Decodes a response whose body is the value itself. */
   decode(bytes: Uint8Array<ArrayBuffer>, contentType: string): unknown;
-  /** An answer in JSON that has values in it: each is found by `valueOf`. */
+  /** Parses a JSON response with embedded values. Extract each one with `valueOf`. */
   parse(json: string): unknown;
   valueOf(carried: Carried): unknown;
 }
 
-/** What a program gets that has asked for the text of JSON: a string is JSON, and anything else bytes. It gives the same. */
+/** The type of values with `json: "text"`: a string is JSON text, and any other value is bytes. */
 export type TextOrBytes = string | Uint8Array<ArrayBuffer>;
 
-export const AS_JAVASCRIPT: ValueForm = { encode: encodeValue, decode: decodeValue, parse: JSON.parse, valueOf };
+export const AS_JAVASCRIPT: ValueCodec = { encode: encodeValue, decode: decodeValue, parse: JSON.parse, valueOf };
 
-export const AS_TEXT: ValueForm = {
+export const AS_TEXT: ValueCodec = {
   encode(value, contentType) {
     if (typeof value !== "string") {
       if (bytesIn(value) !== undefined) return encodeValue(value, contentType);
-      throw new ClientError("invalid", `this client takes JSON as its text, and was given a value of type ${typeof value}`);
+      throw new ClientError("invalid", `with json: "text" a value must be JSON text or bytes, got ${typeof value}`);
     }
     return encodeValue(new TextEncoder().encode(value), contentType ?? JSON_TYPE);
   },
@@ -46,46 +46,46 @@ export const AS_TEXT: ValueForm = {
   },
 };
 
-/** Throws `invalid`. With another content type than JSON a text is sent as it stands. */
+/** A string with a non-JSON content type is sent unchanged. Throws `invalid`. */
 export function encodeValue(value: unknown, contentType?: string): Encoded {
   const bytes = bytesIn(value);
   if (bytes !== undefined) return { contentType: contentType ?? BYTES_TYPE, body: bytes };
   if (contentType === undefined || isJson(contentType)) return { contentType: JSON_TYPE, body: jsonOf(value) };
   if (typeof value === "string") return { contentType, body: value };
-  throw new ClientError("invalid", `a value of type ${contentType} is given as a text or as bytes`);
+  throw new ClientError("invalid", `a value of type ${contentType} must be a string or bytes`);
 }
 
 export function decodeValue(bytes: Uint8Array<ArrayBuffer>, contentType: string): unknown {
   return isJson(contentType) ? JSON.parse(new TextDecoder().decode(bytes)) : bytes;
 }
 
-/** What a buffer or a view of one holds, such as a Float32Array; undefined for any other value. */
+/** Returns the bytes of an ArrayBuffer or of a view such as a Float32Array, otherwise undefined. */
 function bytesIn(value: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer as ArrayBuffer, value.byteOffset, value.byteLength);
   return classOf(value) === "ArrayBuffer" ? new Uint8Array(value as ArrayBuffer) : undefined;
 }
 
-/** Also of what comes from another window or test environment, whose classes are others of the same names. */
+/** Unlike `instanceof`, this also works for objects from another realm, such as an iframe or a test sandbox. */
 function classOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
-const BYTES_INSIDE = "bytes are a value of their own, or stand in JSON as base64";
+const BYTES_INSIDE = "store the bytes under their own key, or encode them as base64";
 
-/** What JavaScript writes as {} without a word, and what to give instead. */
+/** Classes that JSON.stringify silently turns into {}, with a hint for each. */
 const LOST_IN_JSON: Readonly<Record<string, string>> = {
-  Map: "give Object.fromEntries(map)",
-  Set: "give [...set]",
-  WeakMap: "nobody can list what it holds",
-  WeakSet: "nobody can list what it holds",
+  Map: "pass Object.fromEntries(map)",
+  Set: "pass [...set]",
+  WeakMap: "its contents cannot be listed",
+  WeakSet: "its contents cannot be listed",
   Promise: "await it first",
-  Blob: "give await blob.arrayBuffer()",
-  File: "give await file.arrayBuffer()",
+  Blob: "pass await blob.arrayBuffer()",
+  File: "pass await file.arrayBuffer()",
   ArrayBuffer: BYTES_INSIDE,
   DataView: BYTES_INSIDE,
 };
 
-/** Throws `invalid` for what JSON cannot say. */
+/** Throws `invalid` if JSON cannot represent the value. */
 export function jsonOf(value: unknown): string {
   let text: string | undefined;
   try {
@@ -93,18 +93,18 @@ export function jsonOf(value: unknown): string {
   } catch (error) {
     throw new ClientError("invalid", `the value cannot be written as JSON: ${String(error)}`, { cause: error });
   }
-  if (text?.includes("{}") === true) JSON.stringify(value, refuseLost);
+  if (text?.includes("{}") === true) JSON.stringify(value, rejectLossy);
   if (text !== undefined) return text;
-  throw new ClientError("invalid", `the value is ${typeof value}, which JSON cannot say; delete the key, or write null`);
+  throw new ClientError("invalid", `the value is ${typeof value}, which JSON cannot represent; delete the key, or write null`);
 }
 
-function refuseLost(_name: string, part: unknown): unknown {
+function rejectLossy(_name: string, part: unknown): unknown {
   const name = classOf(part);
   if (!Object.hasOwn(LOST_IN_JSON, name)) return part;
-  throw new ClientError("invalid", `the value holds a ${name}, which JSON cannot say: ${LOST_IN_JSON[name]}`);
+  throw new ClientError("invalid", `the value contains a ${name}, which JSON cannot represent: ${LOST_IN_JSON[name]}`);
 }
 
-/** The members of a JSON answer that hold a value. */
+/** The properties that represent a value inside a JSON request or response. */
 export interface Carried {
   readonly value?: unknown;
   readonly contentType?: string;
@@ -113,7 +113,7 @@ export interface Carried {
 
 export function valueOf({ value, contentType, encoding }: Carried): unknown {
   if (encoding === "base64") return bytesOf(String(value));
-  // Text of a media type travels as text, and is bytes here as `get` gives them.
+  // Non-JSON text arrives as a string. Return bytes, as `get` does.
   return contentType === undefined || isJson(contentType) ? value : new TextEncoder().encode(String(value));
 }
 
@@ -121,9 +121,9 @@ export function typeOf({ contentType }: Carried): string {
   return contentType ?? JSON_TYPE;
 }
 
-/** As a batch takes it. */
-export function carry(value: unknown, contentType?: string, form = AS_JAVASCRIPT): Carried {
-  const encoded = form.encode(value, contentType);
+/** Encodes a value for a batch request. */
+export function carry(value: unknown, contentType?: string, codec = AS_JAVASCRIPT): Carried {
+  const encoded = codec.encode(value, contentType);
   if (encoded.contentType === JSON_TYPE && typeof encoded.body === "string") return { value };
   const bytes = typeof encoded.body === "string" ? new TextEncoder().encode(encoded.body) : encoded.body;
   return { value: base64Of(bytes), contentType: encoded.contentType, encoding: "base64" };
@@ -133,12 +133,12 @@ function isJson(contentType: string): boolean {
   return contentType.split(";", 1)[0]?.trim().toLowerCase() === JSON_TYPE;
 }
 
-/** Arguments of one call. */
-const PART = 8 * 1024;
+/** Bytes per String.fromCharCode call, to stay below the engine's argument limit. */
+const CHUNK_BYTES = 8 * 1024;
 
 function base64Of(bytes: Uint8Array): string {
   let text = "";
-  for (let at = 0; at < bytes.length; at += PART) text += String.fromCharCode(...bytes.subarray(at, at + PART));
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) text += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES));
   return btoa(text);
 }
 
@@ -149,17 +149,20 @@ function bytesOf(base64: string): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
-/** Every URL class takes "." and ".." for steps, escaped or not, and nodes refuse control characters in a URL: such a key travels in a body. */
-export function isForBody(key: string): boolean {
+/**
+ * Whether the key must be sent in a request body. URL parsers normalize "." and ".." even when escaped, and nodes reject control characters
+ * in URLs.
+ */
+export function needsKeyInBody(key: string): boolean {
   return key === "." || key === ".." || /[\u0000-\u001f\u007f]/.test(key);
 }
 
-/** As a segment of a path. Throws `invalid`. */
+/** Encodes a key as a path segment. Throws `invalid`. */
 export function encodeKey(key: string): string {
-  // Every URL class takes these for steps, escaped or not.
+  // URL parsers normalize these segments even when they are escaped.
   if (key === "." || key === "..")
-    throw new ClientError("invalid", `the key ${JSON.stringify(key)} cannot stand in a URL; choose another one`);
-  if (key === "") throw new ClientError("invalid", "the key is empty; a key has 1 to 1024 bytes");
+    throw new ClientError("invalid", `the key ${JSON.stringify(key)} cannot be used in a URL; choose another one`);
+  if (key === "") throw new ClientError("invalid", "the key is empty; a key must have 1 to 1024 bytes");
   return encodeText(key);
 }
 
@@ -168,6 +171,6 @@ export function encodeText(text: string): string {
   try {
     return encodeURIComponent(text);
   } catch {
-    throw new ClientError("invalid", "the text holds half of a surrogate pair");
+    throw new ClientError("the text contains an unpaired surrogate", "the text holds half of a surrogate pair");
   }
 }

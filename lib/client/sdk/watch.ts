@@ -1,26 +1,25 @@
 /**
- * GET /v1/watch as an iterator that goes on: when the stream breaks, or has been silent for too long, it is opened again after the last
- * event that was read, at the same node or at the next one. A node that cannot go on from there says so, and the watcher is told: `reset`.
+ * GET /v1/watch as an async iterator that reconnects. If the stream breaks or is idle for too long, it resumes after the last event, on the
+ * same node or the next one. A node that cannot resume from that point sends `reset`.
  *
- * A node that is cut off from its peers has nothing to tell and looks like one where nothing happens. So it is asked now and then whom it hears. When it hears
- * half of the nodes or fewer, or does not answer any more, the others are asked the same, and the watch moves on to one that hears more. When there is
- * none it stays, and says that it is behind.
+ * A node that is cut off from its peers looks the same as an idle one, so the client polls its status. If the node reaches at most half of
+ * the cluster, or stops responding, the watch moves to a better connected node. If there is none, it stays and reports `behind`.
  */
 import { ClientError } from "./error.ts";
 import type { Stream } from "./exchange.ts";
-import { shareHeard, type Nodes } from "./nodes.ts";
+import { reachableShare, type Nodes } from "./nodes.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "./types.ts";
-import { encodeText, typeOf, type Carried, type ValueForm } from "./value.ts";
+import { encodeText, typeOf, type Carried, type ValueCodec } from "./value.ts";
 
-/** Three heartbeats of a node. */
-const SILENCE_MS_MAX = 15_000;
+/** Three heartbeat intervals. */
+const IDLE_TIMEOUT_MS = 15_000;
 
-/** From the first try to the last, doubled each time: a restart takes seconds, and somebody may be looking at a page meanwhile. */
+/** Exponential backoff for reconnects. The cap is low because a restart takes only seconds and a user may be waiting. */
 const PAUSE_MS = 250;
 const PAUSE_MS_MAX = 2_000;
 
-/** Refusals that waiting does not change. */
+/** Errors that a retry cannot fix. */
 const FINAL: ReadonlySet<string> = new Set(["invalid", "no-token", "not-allowed", "no-such-route", "too-large"]);
 
 export function isFinal(error: unknown): boolean {
@@ -28,17 +27,17 @@ export function isFinal(error: unknown): boolean {
 }
 
 export function createWatch(nodes: Nodes): (options?: LiveWatchOptions) => LiveWatch<unknown> {
-  return (options = {}) => followEvents(nodes, options, (event) => changeOf(event, nodes.form));
+  return (options = {}) => followEvents(nodes, options, (event) => changeOf(event, nodes.codec));
 }
 
 export interface EventFollower<T> extends Omit<LiveWatch<unknown>, typeof Symbol.asyncIterator>, AsyncIterable<T> {}
 
 export interface FollowOptions extends LiveWatchOptions {
-  /** Hears why a stream ended, before it is opened again; undefined when the node ended it. */
-  readonly onBreak?: ((why: unknown) => void) | undefined;
+  /** Called before each reconnect with the error, or with undefined if the node ended the stream. */
+  readonly onBreak?: ((reason: unknown) => void) | undefined;
 }
 
-/** What `read` makes of the events of a watch, without those of which it makes nothing. */
+/** Yields the watch's events as converted by `read`, skipping those for which it returns undefined. */
 export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (event: StreamEvent) => T | undefined): EventFollower<T> {
   const { prefix = "", signal, onState, onBreak } = options;
   const controller = new AbortController();
@@ -48,7 +47,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
   let stream: Stream | undefined;
   let stopWatchingConnectivity = (): void => undefined;
   let state: WatchState = "connecting";
-  const turn = (next: WatchState): void => {
+  const setState = (next: WatchState): void => {
     if (state === next || state === "closed") return;
     state = next;
     onState?.(next);
@@ -56,12 +55,12 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
   const path = `/v1/watch?prefix=${encodeText(prefix)}`;
   const open = async (lastId: string | undefined): Promise<Stream> => {
     const headers = lastId === undefined ? {} : { "last-event-id": lastId };
-    stream = await nodes.open({ method: "GET", path, headers, signal: controller.signal, accepted: [200] }, SILENCE_MS_MAX);
+    stream = await nodes.open({ method: "GET", path, headers, signal: controller.signal, accepted: [200] }, IDLE_TIMEOUT_MS);
     if (controller.signal.aborted) stream.close();
-    else turn("live");
+    else setState("live");
     return stream;
   };
-  // Whoever closes a watch need not read on: nothing may stay behind that keeps a program from ending.
+  // The caller may stop iterating after closing the watch, so release everything here that would keep the process alive.
   controller.signal.addEventListener("abort", () => {
     stream?.close();
     stopWatchingConnectivity();
@@ -70,7 +69,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
   let closed = false;
   const close = (): void => {
     closed = true;
-    turn("closed");
+    setState("closed");
     stopListening();
     controller.abort();
   };
@@ -81,24 +80,24 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     let lastId: string | undefined;
     try {
       for (let current = await first; ; current = await reopen(open, lastId, controller.signal)) {
-        stopWatchingConnectivity = watchConnectivity(nodes, current, turn);
-        let why: unknown;
+        stopWatchingConnectivity = watchConnectivity(nodes, current, setState);
+        let reason: unknown;
         try {
           for await (const event of readEvents(current.chunks)) {
             lastId = event.id;
-            const made = read(event);
-            if (made !== undefined) yield made;
+            const item = read(event);
+            if (item !== undefined) yield item;
           }
         } catch (error) {
-          if (isFault(error)) throw error;
-          why = error;
+          if (isMalformedData(error)) throw error;
+          reason = error;
         } finally {
           stopWatchingConnectivity();
           current.close();
         }
         signal?.throwIfAborted();
-        turn("reconnecting");
-        onBreak?.(why);
+        setState("reconnecting");
+        onBreak?.(reason);
       }
     } catch (error) {
       if (!closed) throw error;
@@ -119,17 +118,17 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
   };
 }
 
-/** Data that cannot be read is no break in the line: to come back would only meet it again. */
-function isFault(error: unknown): boolean {
+/** Malformed data is not a connection problem: reconnecting would only deliver it again. */
+function isMalformedData(error: unknown): boolean {
   return error instanceof SyntaxError;
 }
 
-function changeOf({ event, data }: StreamEvent, form: ValueForm): Change<unknown> | undefined {
+function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unknown> | undefined {
   if (event === "reset") return { kind: "reset" };
   if (event !== "put" && event !== "delete" && event !== "expire") return undefined;
-  const told = form.parse(data) as Carried & { readonly key: string; readonly token: string };
-  const { key, token } = told;
-  return event === "put" ? { kind: "put", key, value: form.valueOf(told), contentType: typeOf(told), token } : { kind: event, key, token };
+  const payload = codec.parse(data) as Carried & { readonly key: string; readonly token: string };
+  const { key, token } = payload;
+  return event === "put" ? { kind: "put", key, value: codec.valueOf(payload), contentType: typeOf(payload), token } : { kind: event, key, token };
 }
 
 async function reopen(
@@ -147,28 +146,28 @@ async function reopen(
   }
 }
 
-/** As often as a node sends a sign of life. */
-const LOOK_EVERY_MS = 5_000;
+/** The same as a node's heartbeat interval. */
+const POLL_INTERVAL_MS = 5_000;
 
-/** Returns how to stop. */
+/** Polls the watched node's connectivity, and closes the stream if a better node exists. Returns a function that stops polling. */
 export function watchConnectivity(
   nodes: Nodes,
   stream: Stream,
-  tell: (state: "live" | "behind") => void,
-  everyMs = LOOK_EVERY_MS,
+  report: (state: "live" | "behind") => void,
+  everyMs = POLL_INTERVAL_MS,
 ): () => void {
-  const over = new AbortController();
+  const polling = new AbortController();
   const run = async (): Promise<void> => {
     for (;;) {
-      await pause(everyMs, over.signal);
-      const hears = await shareHeard(nodes, stream.node, over.signal);
-      if (hears > 1 / 2) {
-        tell("live");
+      await pause(everyMs, polling.signal);
+      const share = await reachableShare(nodes, stream.node, polling.signal);
+      if (share > 1 / 2) {
+        report("live");
         continue;
       }
-      const better = await findBetterConnected(nodes, stream.node, hears, over.signal);
+      const better = await findBetterConnected(nodes, stream.node, share, polling.signal);
       if (better === undefined) {
-        tell("behind");
+        report("behind");
         continue;
       }
       nodes.prefer(better);
@@ -176,33 +175,33 @@ export function watchConnectivity(
       return;
     }
   };
-  // It ends by being stopped.
+  // The loop rejects when it is aborted.
   run().catch(() => undefined);
-  return () => over.abort();
+  return () => polling.abort();
 }
 
-async function findBetterConnected(nodes: Nodes, watched: string, hears: number, signal: AbortSignal): Promise<string | undefined> {
+async function findBetterConnected(nodes: Nodes, watched: string, share: number, signal: AbortSignal): Promise<string | undefined> {
   const others = nodes.addresses.filter((address) => address !== watched);
-  const shares = await Promise.all(others.map((address) => shareHeard(nodes, address, signal, 0)));
+  const shares = await Promise.all(others.map((address) => reachableShare(nodes, address, signal, 0)));
   const best = Math.max(...shares);
-  return best > hears ? others[shares.indexOf(best)] : undefined;
+  return best > share ? others[shares.indexOf(best)] : undefined;
 }
 
 export interface StreamEvent {
-  /** The last id that the stream has named. */
+  /** The most recent event ID in the stream. */
   readonly id: string;
-  /** "message" when the stream names none. */
+  /** The event type. Default: "message". */
   readonly event: string;
   /** "" for a heartbeat. */
   readonly data: string;
 }
 
-/** One event: a value of a mebibyte as base64, and room. */
+/** Well above the largest event, which contains a 1 MiB value in base64. */
 const EVENT_CHARS_MAX = 16 * 1024 * 1024;
 
 /**
- * Server-sent events as they arrive. One without data is given too, because it carries an id: a node sends it as a sign of life. One that is cut off is not.
- * Throws `not-a-node` for an event without an end.
+ * Parses server-sent events. Events without data (heartbeats) are yielded too, because they carry an ID. A truncated event is dropped.
+ * Throws `not-a-node` if an event exceeds the size limit.
  */
 export async function* readEvents(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<StreamEvent> {
   const decoder = new TextDecoder();
@@ -218,7 +217,7 @@ export async function* readEvents(chunks: AsyncIterable<Uint8Array>): AsyncGener
       id = event.id;
       yield event;
     }
-    if (text.length > EVENT_CHARS_MAX) throw new ClientError("not-a-node", `an event of over ${EVENT_CHARS_MAX} characters`);
+    if (text.length > EVENT_CHARS_MAX) throw new ClientError("not-a-node", `an event exceeds ${EVENT_CHARS_MAX} characters`);
   }
 }
 

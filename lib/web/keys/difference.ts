@@ -1,17 +1,17 @@
 /**
- * Marks in several texts what is not in all of them, so that one sees at once in what two values of a key differ.
+ * A word-level diff that highlights how a key's concurrent values differ.
  *
- * Texts are compared word by word, a string of JSON being one word: the longest sequence that both have is what they share.
+ * It uses the longest common subsequence. A JSON string counts as one word.
  */
 export interface Piece {
   readonly text: string;
   readonly differs: boolean;
 }
 
-/** Words of one text times those of the other, less what is equal at both ends. Beyond that all between the ends counts as different. */
+/** Limit for the size of the LCS table. Above it, everything between the common prefix and suffix counts as different. */
 const STEPS_MAX = 250_000;
 
-/** For each text its pieces. */
+/** Splits each text into shared and differing pieces. */
 export function differencesIn(texts: readonly string[]): Piece[][] {
   const words = texts.map(wordsOf);
   const [first = [], ...others] = words;
@@ -29,7 +29,7 @@ interface Shared {
   readonly ofOther: ReadonlySet<number>;
 }
 
-/** The places of the words that both have in the same order. */
+/** Returns the positions of the longest common subsequence in both texts. */
 function sharedBy(a: readonly string[], b: readonly string[]): Shared {
   const [ofFirst, ofOther] = [new Set<number>(), new Set<number>()];
   const share = (i: number, j: number): void => void (ofFirst.add(i), ofOther.add(j));
@@ -39,7 +39,7 @@ function sharedBy(a: readonly string[], b: readonly string[]): Shared {
   while (endA > start && endB > start && a[endA - 1] === b[endB - 1]) share(--endA, --endB);
   const [rows, columns] = [endA - start, endB - start];
   if (rows * columns > STEPS_MAX) return { ofFirst, ofOther };
-  // lengths[i][j]: how many words the rests from i and from j on share.
+  // lengths[i][j] is the LCS length of the suffixes that start at i and j.
   const lengths = Array.from({ length: rows + 1 }, () => new Uint16Array(columns + 1));
   for (let i = rows - 1; i >= 0; i--) {
     for (let j = columns - 1; j >= 0; j--) {

@@ -1,38 +1,38 @@
-/** The form for a value: JSON, text, or a file, and when it expires. Beside the button stands the command that does the same. */
+/** The form for editing a value (JSON, text or a file) and its expiry, with the equivalent curl command. */
 import { useState } from "preact/hooks";
-import type { Ask, Asker } from "../request.ts";
+import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../parts.tsx";
 import { isText, JSON_TYPE, type Content, type Value } from "./held.ts";
-import { problemIn, setOut } from "./json-form.ts";
+import { jsonErrorIn, prettyPrint } from "./json-form.ts";
 
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
 export interface EditorProps {
-  readonly asker: Asker;
-  /** To begin with. */
+  readonly client: ApiClient;
+  /** The initial value. */
   readonly value?: Value | undefined;
   readonly button: string;
-  readonly askOf: (content: Content) => Ask;
-  readonly onSend: (ask: Ask) => void;
+  readonly buildRequest: (content: Content) => ApiRequest;
+  readonly onSend: (request: ApiRequest) => void;
   readonly onCancel?: () => void;
 }
 
-export function Editor({ asker, value, button, askOf, onSend, onCancel }: EditorProps) {
+export function Editor({ client, value, button, buildRequest, onSend, onCancel }: EditorProps) {
   const [type, setType] = useState(value === undefined ? JSON_TYPE : value.text === undefined ? "file" : value.type);
-  const [text, setText] = useState(() => startOf(value));
+  const [text, setText] = useState(() => initialText(value));
   const [file, setFile] = useState<File>();
   const [seconds, setSeconds] = useState(() => secondsLeft(value));
-  const problem = type === JSON_TYPE && text !== "" ? problemIn(text) : undefined;
-  const isReady = type === "file" ? file !== undefined : type !== JSON_TYPE || (text !== "" && problem === undefined);
+  const error = type === JSON_TYPE && text !== "" ? jsonErrorIn(text) : undefined;
+  const isReady = type === "file" ? file !== undefined : type !== JSON_TYPE || (text !== "" && error === undefined);
   const ttlSeconds = Number(seconds) > 0 ? Number(seconds) : undefined;
-  const ask = askOf({
+  const request = buildRequest({
     type: type === "file" ? file?.type || "application/octet-stream" : type,
     body: type === "file" ? (file ?? "") : text,
     ttlSeconds,
   });
   const send = (event: Event): void => {
     event.preventDefault();
-    if (isReady) onSend(ask);
+    if (isReady) onSend(request);
   };
   return (
     <form class="editor" onSubmit={send}>
@@ -63,7 +63,7 @@ export function Editor({ asker, value, button, askOf, onSend, onCancel }: Editor
       ) : (
         <textarea
           aria-label="Value"
-          aria-invalid={problem !== undefined}
+          aria-invalid={error !== undefined}
           rows={Math.min(16, Math.max(3, text.split("\n").length + 1))}
           spellcheck={false}
           value={text}
@@ -71,7 +71,7 @@ export function Editor({ asker, value, button, askOf, onSend, onCancel }: Editor
         />
       )}
       <p class="small warn" role="status">
-        {problem}
+        {error}
       </p>
       <div class="line">
         <button class="do" disabled={!isReady}>
@@ -83,17 +83,17 @@ export function Editor({ asker, value, button, askOf, onSend, onCancel }: Editor
           </button>
         )}
       </div>
-      {isReady && <Curl asker={asker} ask={ask} />}
+      {isReady && <Curl client={client} request={request} />}
     </form>
   );
 }
 
-/** Who changes a value that expires wants it to expire all the same. */
+/** Prefills the remaining time to live, so that editing a value keeps its expiry. */
 function secondsLeft(value: Value | undefined): string {
   return value?.expiresAtMs === undefined ? "" : String(Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000)));
 }
 
-function startOf(value: Value | undefined): string {
+function initialText(value: Value | undefined): string {
   if (value?.text === undefined) return "";
-  return value.type === JSON_TYPE ? setOut(value.text) : value.text;
+  return value.type === JSON_TYPE ? prettyPrint(value.text) : value.text;
 }

@@ -1,33 +1,33 @@
-/** What a key holds, as the node tells it: the value that it shows, and all of them when there are several. */
+/** Reads a key's state from the node (its value, siblings and history), and builds the requests that change it. */
 import { valuesAsTexts } from "../../client/sdk/json-text.ts";
-import { textOf, type Ask, type Asker, type Refused } from "../request.ts";
+import { textOf, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 
 export const JSON_TYPE = "application/json";
 
-/** Of one write, with the text that was written: 1.0 stays 1.0. */
+/** One value, with its text exactly as written: 1.0 stays 1.0. */
 export interface Value {
   readonly type: string;
-  /** Undefined for what is no text. */
+  /** Undefined for a binary value. */
   readonly text: string | undefined;
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly expiresAtMs: number | undefined;
-  /** Missing for a value that was made of several. */
+  /** Missing for a value that was merged from several. */
   readonly dot?: string;
   readonly node?: string;
   readonly time?: string;
 }
 
-export interface Held {
+export interface KeyState {
   readonly key: string;
-  /** Names all that it holds: a write with it replaces just that. */
+  /** Covers all the values. A write with this token replaces exactly those. */
   readonly token: string;
   readonly etag: string;
   readonly shown: Value;
-  /** When there are several; the one first that is shown. */
+  /** The concurrent values, if there are several. The one that reads return comes first. */
   readonly siblings: readonly Value[];
 }
 
-/** A value in an answer of the node, its JSON as a string (connect/json-text.ts). */
+/** A value in a response, after `valuesAsTexts` has turned its JSON into a string. */
 interface Carried {
   readonly value: string;
   readonly contentType?: string;
@@ -44,8 +44,8 @@ interface Entry extends Carried {
   readonly values?: readonly Carried[];
 }
 
-export async function readHeld(asker: Asker, key: string): Promise<Held | Refused | "missing"> {
-  const reply = await asker.ask({ method: "POST", path: "v1/read", body: JSON.stringify({ keys: [key], siblings: true }) });
+export async function readKeyState(client: ApiClient, key: string): Promise<KeyState | ApiFailure | "missing"> {
+  const reply = await client.send({ method: "POST", path: "v1/read", body: JSON.stringify({ keys: [key], siblings: true }) });
   if (!reply.ok) return reply;
   const { entries } = JSON.parse(valuesAsTexts(textOf(reply))) as { readonly entries: readonly Entry[] };
   const [entry] = entries;
@@ -56,20 +56,20 @@ export async function readHeld(asker: Asker, key: string): Promise<Held | Refuse
 
 function valueIn({ value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: Carried): Value {
   const expiresAtMs = expiresIn === undefined ? undefined : Date.now() + expiresIn * 1_000;
-  const about = {
+  const metadata = {
     type,
     expiresAtMs,
     ...(dot === undefined ? {} : { dot }),
     ...(node === undefined ? {} : { node }),
     ...(time === undefined ? {} : { time }),
   };
-  const given = type === JSON_TYPE ? value : (JSON.parse(value) as string);
-  if (encoding !== "base64") return { ...about, text: given, bytes: new TextEncoder().encode(given) };
-  const bytes = Uint8Array.from(atob(given), (character) => character.charCodeAt(0));
-  return { ...about, text: textIn(type, bytes), bytes };
+  const raw = type === JSON_TYPE ? value : (JSON.parse(value) as string);
+  if (encoding !== "base64") return { ...metadata, text: raw, bytes: new TextEncoder().encode(raw) };
+  const bytes = Uint8Array.from(atob(raw), (character) => character.charCodeAt(0));
+  return { ...metadata, text: textIn(type, bytes), bytes };
 }
 
-/** Siblings come as bytes, whatever they are. */
+/** Siblings arrive as bytes, even if they are text. */
 function textIn(type: string, bytes: Uint8Array): string | undefined {
   if (!isText(type)) return undefined;
   try {
@@ -89,11 +89,11 @@ export interface Content {
   readonly ttlSeconds?: number | undefined;
 }
 
-/** `seen`: what the write replaces. Without it the key must be new. */
-export function putOf(key: string, { type, body, ttlSeconds }: Content, seen?: Held): Ask {
+/** Builds a PUT that replaces `seen`. Without `seen`, the key must not exist yet. */
+export function putOf(key: string, { type, body, ttlSeconds }: Content, seen?: KeyState): ApiRequest {
   const headers: Record<string, string> = { "Content-Type": type };
   if (seen === undefined) headers["If-None-Match"] = "*";
-  // Of several values the token names those that were shown. Of one the tag does, and what came meanwhile is not replaced unseen.
+  // With siblings, the token replaces just those displayed. With one value, the ETag prevents overwriting a newer write.
   else if (seen.siblings.length > 1) headers["Concord-Token"] = seen.token;
   else headers["If-Match"] = seen.etag;
   const query = ttlSeconds === undefined ? "" : `?ttl=${ttlSeconds}`;
@@ -101,16 +101,16 @@ export function putOf(key: string, { type, body, ttlSeconds }: Content, seen?: H
 }
 
 export function pathOf(key: string): string {
-  // A colon may stand in a path, and is in many keys.
+  // Colons are valid in a path and common in keys, so keep them readable.
   return `v1/kv/${encodeURIComponent(key).replaceAll("%3A", ":")}`;
 }
 
-/** Where the writes of a key come from (GET /v1/why). */
+/** A key's write history, from GET /v1/why. */
 export interface Why {
   readonly rule?: string;
   readonly because: string;
   readonly writes: readonly KnownWrite[];
-  /** What was replaced lately, the last first. */
+  /** Recently replaced writes, newest first. */
   readonly gone: readonly (Pick<KnownWrite, "dot"> & Partial<KnownWrite> & { readonly by: readonly string[] })[];
   readonly holders: readonly { readonly name: string; readonly holds: "here" | "same" | "other" | "nothing" | "unknown" | "away" }[];
 }
@@ -119,11 +119,11 @@ interface KnownWrite {
   readonly dot: string;
   readonly node: string;
   readonly time: string;
-  /** JSON or text as it was written; missing for other values, and for long ones. */
+  /** The JSON or text as written. Missing for binary and long values. */
   readonly value?: string;
 }
 
-export async function readWhy(asker: Asker, key: string): Promise<Why | undefined> {
-  const reply = await asker.ask({ method: "GET", path: `v1/why/${encodeURIComponent(key)}` });
+export async function readWhy(client: ApiClient, key: string): Promise<Why | undefined> {
+  const reply = await client.send({ method: "GET", path: `v1/why/${encodeURIComponent(key)}` });
   return reply.ok ? (JSON.parse(valuesAsTexts(textOf(reply))) as Why) : undefined;
 }

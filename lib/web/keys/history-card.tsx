@@ -1,19 +1,19 @@
-/** The drawing of a key's history, and who holds what of it now. */
+/** Draws a key's write history, and lists the nodes that currently differ on it. */
 import { useRef } from "preact/hooks";
 import { useWidth } from "../hooks.tsx";
 import { clockTime, listed } from "../words.ts";
 import type { Why } from "./held.ts";
 import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
 
-/** The drawing has units of its own, so that it grows with the letters of the page: so many are a rem. */
+/** SVG units per rem, so that the graph scales with the page's font size. */
 const REM = 16;
 
 const [ROW, TOP, LEFT] = [56, 58, 18];
 
-/** Of a column: with less it can be scrolled, and with more the lines would be long. */
+/** Column width limits. The graph scrolls instead of shrinking below the minimum. */
 const [COLUMN_MIN, COLUMN_MAX] = [170, 420];
 
-/** Of the letters of a label. */
+/** The width of one character in a label. */
 const LETTER = 9.1;
 
 export function HistoryCard({ why }: { readonly why: Why }) {
@@ -21,10 +21,10 @@ export function HistoryCard({ why }: { readonly why: Why }) {
   if (drawing.writes.length === 0) return null;
   return (
     <section class="card" aria-label="History">
-      <h2>How it came to this</h2>
+      <h2>History</h2>
       <p class="soft">
-        Each dot is a write, below the node that took it. A line leads to what replaced it
-        {why.writes.length > 1 && "; loose ends are values that did not know of each other"}.
+        Each dot is a write, below the node that accepted it. A line leads to the write that replaced it
+        {why.writes.length > 1 && "; loose ends are concurrent values"}.
       </p>
       <Graph {...drawing} />
       <Holders why={why} />
@@ -34,19 +34,19 @@ export function HistoryCard({ why }: { readonly why: Why }) {
 
 function Graph(drawing: Drawing) {
   const { columns, writes, lines } = drawing;
-  const room = useRef<HTMLDivElement>(null);
-  const columnWidth = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, (useWidth(room) * REM - LEFT) / columns.length));
+  const container = useRef<HTMLDivElement>(null);
+  const columnWidth = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, (useWidth(container) * REM - LEFT) / columns.length));
   const x = ({ column }: DrawnWrite): number => LEFT + column * columnWidth;
   const y = ({ row }: DrawnWrite): number => TOP + row * ROW;
   const [width, height] = [LEFT + columns.length * columnWidth, TOP + writes.length * ROW - 16];
   return (
-    <div ref={room} class="scroll">
+    <div ref={container} class="scroll">
       <svg
         class="history"
         viewBox={`0 0 ${width} ${height}`}
         style={{ width: `${width / REM}rem` }}
         role="img"
-        aria-label={saidOf(drawing)}
+        aria-label={altTextOf(drawing)}
       >
         {columns.map((name, column) => (
           <g key={name}>
@@ -95,10 +95,10 @@ function labelOf({ is, value: text }: DrawnWrite, charsMax: number): string {
   return short ?? (is === "replaced" ? "replaced" : "a value");
 }
 
-/** The drawing in words. */
-function saidOf({ columns, writes }: Drawing): string {
-  const said = { shown: "is shown", held: "is held beside it", replaced: "was replaced", deletion: "was a deletion" };
-  return writes.map(({ column, is }) => `a write on ${columns[column]} ${said[is]}`).join("; ");
+/** The graph's text alternative, for screen readers. */
+function altTextOf({ columns, writes }: Drawing): string {
+  const labels = { shown: "is shown", held: "is kept as a sibling", replaced: "was replaced", deletion: "was a deletion" };
+  return writes.map(({ column, is }) => `a write on ${columns[column]} ${labels[is]}`).join("; ");
 }
 
 function Holders({ why: { holders } }: { readonly why: Why }) {
@@ -113,9 +113,9 @@ function Holders({ why: { holders } }: { readonly why: Why }) {
   return (
     <p class="soft">
       {other === "" && nothing === "" && away === "" ? `All ${holders.length} nodes hold the same.` : ""}
-      {other !== "" && ` ${other} holds something else of it just now.`}
-      {nothing !== "" && ` ${nothing} holds nothing of it just now.`}
-      {away !== "" && ` ${away} did not answer.`}
+      {other !== "" && ` ${other} currently has a different value.`}
+      {nothing !== "" && ` ${nothing} currently lacks this key.`}
+      {away !== "" && ` ${away} did not respond.`}
     </p>
   );
 }

@@ -1,6 +1,6 @@
 /**
- * How a key came to hold what it holds, as a drawing: each write is a dot in the column of the node that took it, later ones further down, and lines lead from
- * what was replaced to what replaced it. Two loose ends are two values.
+ * Lays out a key's history as a graph. Each write is a point in the column of the node that accepted it, with later writes further down. A
+ * line connects each write to its replacement, so two loose ends are two concurrent values.
  */
 import type { Why } from "./held.ts";
 
@@ -10,18 +10,18 @@ export interface DrawnWrite {
   readonly row: number;
   readonly time: string | undefined;
   readonly value: string | undefined;
-  /** `deletion`: it left nothing. */
+  /** `shown`: the value that reads return. `held`: another current sibling. */
   readonly is: "shown" | "held" | "replaced" | "deletion";
 }
 
 export interface Drawing {
-  /** Names of nodes. */
+  /** Node names. */
   readonly columns: readonly string[];
   readonly writes: readonly DrawnWrite[];
   readonly lines: readonly { readonly from: DrawnWrite; readonly to: DrawnWrite }[];
 }
 
-/** The last of those that were replaced. What is older tells nothing of how it is now. */
+/** Only the most recent replaced writes are drawn. */
 const REPLACED_MAX = 8;
 
 const UNKNOWN = "another node";
@@ -32,7 +32,7 @@ export function drawingOf({ writes, gone }: Why): Drawing {
   for (const { dot, node } of [...writes, ...recent]) if (node !== undefined) names.set(writerOf(dot), node);
   const nodeOf = (dot: string): string => names.get(writerOf(dot)) ?? UNKNOWN;
   const known = new Set([...writes, ...gone].map(({ dot }) => dot));
-  // What has replaced something, and is neither held nor replaced itself, was a deletion.
+  // A write that replaced something, but is neither current nor replaced itself, was a delete.
   const deletions = new Map<string, string | undefined>();
   for (const { by, time } of recent) for (const dot of by) if (!known.has(dot)) deletions.set(dot, later(deletions.get(dot), time));
 
@@ -46,7 +46,7 @@ export function drawingOf({ writes, gone }: Why): Drawing {
       is: "deletion" as const,
     })),
     ...writes.map(({ dot, time, value }, at) => ({ dot, time, value, order: time, is: at === 0 ? ("shown" as const) : ("held" as const) })),
-  ].sort(inTime);
+  ].sort(compareByTime);
   const columns = [...new Set(all.map(({ dot }) => nodeOf(dot)))].sort();
   const drawn = new Map<string, DrawnWrite>(
     all.map(({ dot, time, value, is }, row) => [dot, { dot, time, value, is, row, column: columns.indexOf(nodeOf(dot)) }]),
@@ -60,8 +60,8 @@ export function drawingOf({ writes, gone }: Why): Drawing {
   return { columns, writes: [...drawn.values()], lines };
 }
 
-/** Of equal times the one that is shown counts as the later. */
-function inTime(a: Ordered, b: Ordered): number {
+/** On a tie, the value that reads return sorts last. */
+function compareByTime(a: Ordered, b: Ordered): number {
   const [first, second] = [a.order ?? "", b.order ?? ""];
   if (first !== second) return first < second ? -1 : 1;
   return Number(a.is === "shown") - Number(b.is === "shown");
@@ -71,7 +71,7 @@ interface Ordered extends Pick<DrawnWrite, "is"> {
   readonly order: string | undefined;
 }
 
-/** A node writes under one identity until it starts anew without its data. */
+/** The identity in a dot. A node keeps its identity until it restarts without its data. */
 function writerOf(dot: string): string {
   return dot.slice(0, dot.indexOf(":"));
 }

@@ -1,38 +1,38 @@
-/** One key: what it holds, what one can do with it, and how it came to this. */
+/** The detail view of one key: its value, actions and history. */
 import { useEffect, useState } from "preact/hooks";
-import type { Ask, Asker, Refused } from "../request.ts";
+import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
-import { CarefulButton, Curl, Problem } from "../parts.tsx";
+import { ConfirmButton, Curl, ErrorMessage } from "../parts.tsx";
 import { duration, size, visible } from "../words.ts";
 import { Editor } from "./editor.tsx";
-import { JSON_TYPE, pathOf, putOf, readHeld, readWhy, type Held, type Why } from "./held.ts";
+import { JSON_TYPE, pathOf, putOf, readKeyState, readWhy, type KeyState, type Why } from "./held.ts";
 import { HistoryCard } from "./history-card.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { ValueView } from "./value-view.tsx";
 
 export interface KeyCardProps {
-  readonly asker: Asker;
+  readonly client: ApiClient;
   readonly name: string;
-  /** Changes whenever the node holds something else. */
+  /** Changes whenever the node's data changes. */
   readonly hash: string;
 }
 
-export function KeyCard({ asker, name, hash }: KeyCardProps) {
-  const { held: found, why, problem: unread, again } = useHeld(asker, name, hash);
+export function KeyCard({ client, name, hash }: KeyCardProps) {
+  const { held: found, why, error: readError, reload } = useKeyState(client, name, hash);
   const held = found === "missing" ? undefined : found;
-  const [problem, setProblem] = useState<Refused>();
-  /** What was there when somebody began to edit: a change replaces that and nothing newer. */
-  const [edited, setEdited] = useState<Held>();
-  const send = async (ask: Ask): Promise<void> => {
-    const reply = await asker.ask(ask);
-    setProblem(reply.ok ? undefined : explained(reply));
+  const [error, setError] = useState<ApiFailure>();
+  /** The state when editing began. Saving replaces only that, never a newer write. */
+  const [edited, setEdited] = useState<KeyState>();
+  const send = async (request: ApiRequest): Promise<void> => {
+    const reply = await client.send(request);
+    setError(reply.ok ? undefined : explainConflict(reply));
     if (reply.ok) setEdited(undefined);
     else if (reply.status === 412 && edited !== undefined) {
-      // From now on the newer value has been seen.
-      const newer = await readHeld(asker, name);
+      // The user now sees the newer value, so the next save may replace it.
+      const newer = await readKeyState(client, name);
       if (newer !== "missing" && !("ok" in newer)) setEdited(newer);
     }
-    again();
+    reload();
   };
   return (
     <>
@@ -41,21 +41,21 @@ export function KeyCard({ asker, name, hash }: KeyCardProps) {
           <a href={hrefOf({ view: "keys", item: undefined })}>‹ All keys</a>
         </p>
         <Head name={name} held={held} why={why} />
-        <Problem of={problem ?? unread} />
-        {found === "missing" && <p class="soft">The key is not there, or not any more.</p>}
-        {held !== undefined && (edited === undefined || problem?.status === 412) && (
-          <Shown asker={asker} held={held} rule={why?.rule} onSend={(ask) => void send(ask)} />
+        <ErrorMessage of={error ?? readError} />
+        {found === "missing" && <p class="soft">This key does not exist.</p>}
+        {held !== undefined && (edited === undefined || error?.status === 412) && (
+          <Shown client={client} held={held} rule={why?.rule} onSend={(request) => void send(request)} />
         )}
         {held !== undefined && edited === undefined && (
-          <Actions asker={asker} held={held} onEdit={() => setEdited(held)} onSend={(ask) => void send(ask)} />
+          <Actions client={client} held={held} onEdit={() => setEdited(held)} onSend={(request) => void send(request)} />
         )}
         {edited !== undefined && (
           <Editor
-            asker={asker}
+            client={client}
             value={edited.shown}
-            button={edited.siblings.length > 1 ? "Write in place of all" : "Save"}
-            askOf={(content) => putOf(name, content, edited)}
-            onSend={(ask) => void send(ask)}
+            button={edited.siblings.length > 1 ? "Replace all" : "Save"}
+            buildRequest={(content) => putOf(name, content, edited)}
+            onSend={(request) => void send(request)}
             onCancel={() => setEdited(undefined)}
           />
         )}
@@ -69,56 +69,56 @@ function Shown({ held, ...props }: SiblingsViewProps) {
   return held.siblings.length > 1 ? <SiblingsView held={held} {...props} /> : <ValueView value={held.shown} />;
 }
 
-const LOOK_MS = 3_000;
+const POLL_MS = 3_000;
 
 interface Known {
-  /** Undefined before anybody knows. */
-  readonly held?: Held | "missing";
+  /** Undefined until the first response. */
+  readonly held?: KeyState | "missing";
   readonly why?: Why;
-  readonly problem?: Refused;
+  readonly error?: ApiFailure;
 }
 
-function useHeld(asker: Asker, name: string, hash: string): Known & { readonly again: () => void } {
+function useKeyState(client: ApiClient, name: string, hash: string): Known & { readonly reload: () => void } {
   const [known, setKnown] = useState<Known>({});
-  const [asked, setAsked] = useState(0);
+  const [reloads, setReloads] = useState(0);
   useEffect(() => {
-    let isOver = false;
+    let isStopped = false;
     const read = async (): Promise<void> => {
-      const held = await readHeld(asker, name);
-      if (isOver) return;
-      // What was there stays to be seen when the node does not answer.
-      setKnown(({ problem: _, ...before }) => (held !== "missing" && "ok" in held ? { ...before, problem: held } : { ...before, held }));
-      // The other nodes are asked what they hold, which may take a moment.
-      const why = await readWhy(asker, name);
-      if (!isOver && why !== undefined) setKnown((before) => ({ ...before, why }));
+      const held = await readKeyState(client, name);
+      if (isStopped) return;
+      // Keep showing the previous value if the node does not respond.
+      setKnown(({ error: _, ...before }) => (held !== "missing" && "ok" in held ? { ...before, error: held } : { ...before, held }));
+      // This queries the other nodes too, so it may be slow.
+      const why = await readWhy(client, name);
+      if (!isStopped && why !== undefined) setKnown((before) => ({ ...before, why }));
     };
     void read();
-    return () => void (isOver = true);
-  }, [asker, name, hash, asked]);
-  const again = (): void => setAsked((before) => before + 1);
+    return () => void (isStopped = true);
+  }, [client, name, hash, reloads]);
+  const reload = (): void => setReloads((before) => before + 1);
   const token = known.held === undefined || known.held === "missing" ? undefined : known.held.token;
-  // Somebody may let the value live longer. That changes no hash, since the data is the same.
+  // A touch changes the expiry but not the store's hash, so poll the key's token as well.
   useEffect(() => {
-    const look = async (): Promise<void> => {
-      const held = document.hidden ? "missing" : await readHeld(asker, name);
-      if (held !== "missing" && !("ok" in held) && held.token !== token) again();
+    const poll = async (): Promise<void> => {
+      const held = document.hidden ? "missing" : await readKeyState(client, name);
+      if (held !== "missing" && !("ok" in held) && held.token !== token) reload();
     };
-    const timer = token === undefined ? undefined : setInterval(() => void look(), LOOK_MS);
+    const timer = token === undefined ? undefined : setInterval(() => void poll(), POLL_MS);
     return () => clearInterval(timer);
-  }, [asker, name, token]);
-  return { ...known, again };
+  }, [client, name, token]);
+  return { ...known, reload };
 }
 
-/** To a person "If-Match" says nothing. */
-function explained(refused: Refused): Refused {
-  if (refused.status !== 412) return refused;
+/** Replaces the node's "If-Match" error with a message for users. */
+function explainConflict(error: ApiFailure): ApiFailure {
+  if (error.status !== 412) return error;
   return {
-    ...refused,
-    message: "somebody has written the key meanwhile. You see the new value now. Saved once more, yours takes its place.",
+    ...error,
+    message: "another client changed this key. Its new value is shown. Save again to overwrite it.",
   };
 }
 
-function Head({ name, held, why }: { readonly name: string; readonly held: Held | undefined; readonly why: Why | undefined }) {
+function Head({ name, held, why }: { readonly name: string; readonly held: KeyState | undefined; readonly why: Why | undefined }) {
   const nowMs = useNow();
   const shown = held?.shown;
   return (
@@ -141,25 +141,25 @@ function sentenceOf(words: string): string {
 }
 
 interface ActionsProps {
-  readonly asker: Asker;
-  readonly held: Held;
+  readonly client: ApiClient;
+  readonly held: KeyState;
   readonly onEdit: () => void;
-  readonly onSend: (ask: Ask) => void;
+  readonly onSend: (request: ApiRequest) => void;
 }
 
-function Actions({ asker, held, onEdit, onSend }: ActionsProps) {
+function Actions({ client, held, onEdit, onSend }: ActionsProps) {
   const { key, shown, siblings } = held;
   const [seconds, setSeconds] = useState("60");
   const path = pathOf(key);
-  const add = (by: number): Ask => ({ method: "POST", path: `${path}/increment`, body: JSON.stringify({ by }) });
-  const touch = (ttl: string): Ask => ({ method: "POST", path: `${path}/touch?ttl=${ttl}` });
-  const remove: Ask = {
+  const add = (by: number): ApiRequest => ({ method: "POST", path: `${path}/increment`, body: JSON.stringify({ by }) });
+  const touch = (ttl: string): ApiRequest => ({ method: "POST", path: `${path}/touch?ttl=${ttl}` });
+  const remove: ApiRequest = {
     method: "DELETE",
     path,
     headers: siblings.length > 1 ? { "Concord-Token": held.token } : { "If-Match": held.etag },
   };
   const isNumber = shown.type === JSON_TYPE && /^-?\d{1,15}$/.test(shown.text ?? "");
-  const commands: readonly (readonly [string, Ask])[] = [
+  const commands: readonly (readonly [string, ApiRequest])[] = [
     ["Read", { method: "GET", path }],
     ...(isNumber ? [["Add one", add(1)] as const] : []),
     ["Expire", touch(seconds || "60")],
@@ -169,11 +169,11 @@ function Actions({ asker, held, onEdit, onSend }: ActionsProps) {
     <>
       <div class="line">
         <button type="button" class={siblings.length > 1 ? "" : "do"} onClick={onEdit}>
-          {siblings.length > 1 ? "Write another value in place of all" : "Edit"}
+          {siblings.length > 1 ? "Replace all with a new value" : "Edit"}
         </button>
         {isNumber && (
           <span class="group" role="group" aria-label="Count">
-            <button type="button" aria-label="Take one away" onClick={() => onSend(add(-1))}>
+            <button type="button" aria-label="Subtract one" onClick={() => onSend(add(-1))}>
               −1
             </button>
             <button type="button" aria-label="Add one" onClick={() => onSend(add(1))}>
@@ -200,25 +200,25 @@ function Actions({ asker, held, onEdit, onSend }: ActionsProps) {
             </button>
           )}
         </span>
-        <CarefulButton question="Really delete it?" onClick={() => onSend(remove)}>
+        <ConfirmButton question="Really delete it?" onClick={() => onSend(remove)}>
           Delete
-        </CarefulButton>
+        </ConfirmButton>
       </div>
-      <Commands asker={asker} commands={commands} />
+      <Commands client={client} commands={commands} />
     </>
   );
 }
 
-function Commands({ asker, commands }: { readonly asker: Asker; readonly commands: readonly (readonly [string, Ask])[] }) {
+function Commands({ client, commands }: { readonly client: ApiClient; readonly commands: readonly (readonly [string, ApiRequest])[] }) {
   return (
     <details>
-      <summary>The same in a terminal</summary>
+      <summary>Equivalent curl commands</summary>
       <dl class="commands">
-        {commands.map(([name, ask]) => (
+        {commands.map(([name, request]) => (
           <div key={name}>
             <dt>{name}</dt>
             <dd>
-              <Curl asker={asker} ask={ask} />
+              <Curl client={client} request={request} />
             </dd>
           </div>
         ))}

@@ -1,62 +1,62 @@
 /**
- * Reads the list of keys from the node: the pages that somebody comes to see, how many keys the folders hold that are seen, and all of it anew when the node's
- * data has changed. One request at a time, so that a page that is open costs the node little.
+ * Loads the key list lazily: pages as they scroll into view, key counts for visible folders, and a refresh when the node's data changes. It
+ * sends one request at a time, to keep the load on the node low.
  */
-import { jsonOf, type Asker, type Reply, type Refused } from "../request.ts";
+import { jsonOf, type ApiClient, type Reply, type ApiFailure } from "../request.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "./rows.ts";
 
-/** What ends the name of a folder, in most stores. */
+/** The usual folder separators in keys. */
 const SEPARATORS = ":/";
 
 const PAGE_KEYS = 200;
 
-/** While somebody writes, the data changes at each look. To count so many keys takes the node some milliseconds, and is not done each time. */
+/** Under write load, every poll triggers a refresh. Folders this large take milliseconds to count, so recount them less often. */
 const MANY_KEYS = 100_000;
 const COUNT_MS = 30_000;
 
 export interface KeyListOptions {
   readonly prefix: string;
-  /** Only the keys that hold several values. */
+  /** List only the keys that have siblings. */
   readonly onlySeveral: boolean;
 }
 
 export interface KeyList {
   readonly rows: readonly Row[];
-  readonly problem: Refused | undefined;
-  /** How many keys a folder holds; undefined before it was asked for. */
+  readonly error: ApiFailure | undefined;
+  /** The number of keys in a folder, or undefined until it has been fetched. */
   countOf(folder: string): number | undefined;
   toggle(at: number): void;
-  /** Says which rows are seen, and reads what is missing there. */
+  /** Sets the range of visible rows, and loads what is missing in it. */
   see(from: number, to: number): void;
-  /** The node holds something else now. */
+  /** Call this when the node's data has changed. */
   refresh(): void;
   close(): void;
 }
 
-/** `onChange`: there is something else to be shown. */
-export function createKeyList(asker: Asker, { prefix, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
+/** `onChange` is called when the list needs to be rendered again. */
+export function createKeyList(client: ApiClient, { prefix, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
   let rows = startRows(prefix);
-  let problem: Refused | undefined;
-  let [seenFrom, seenTo] = [0, 1];
+  let error: ApiFailure | undefined;
+  let [visibleFrom, visibleTo] = [0, 1];
   let [isStale, isWorking, isClosed] = [false, false, false];
   const counts = new Map<string, number>();
   const uncounted = new Set<string>();
   let recounting: ReturnType<typeof setTimeout> | undefined;
 
-  const read = (query: Readonly<Record<string, string | undefined>>): Promise<Reply | Refused> => {
-    const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]));
-    return asker.ask({ method: "GET", path: `v1/${onlySeveral ? "conflicts" : "kv"}?${given.join("&")}` });
+  const read = (query: Readonly<Record<string, string | undefined>>): Promise<Reply | ApiFailure> => {
+    const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]));
+    return client.send({ method: "GET", path: `v1/${onlySeveral ? "conflicts" : "kv"}?${params.join("&")}` });
   };
   const pageIn = (reply: Reply): Page => {
-    const said = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
-    return { ...said, entries: said.conflicts ?? said.entries };
+    const body = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
+    return { ...body, entries: body.conflicts ?? body.entries };
   };
   const levelOf = (parent: string): Record<string, string> =>
     onlySeveral ? { prefix: parent } : { prefix: parent, separators: SEPARATORS };
 
   const readMore = async (more: MoreRow): Promise<void> => {
     const reply = await read({ ...levelOf(more.parent), limit: String(PAGE_KEYS), cursor: more.cursor });
-    problem = reply.ok ? undefined : reply;
+    error = reply.ok ? undefined : reply;
     if (reply.ok) rows = filled(rows, more, pageIn(reply), Date.now());
   };
   const readAgain = async (): Promise<void> => {
@@ -65,22 +65,22 @@ export function createKeyList(asker: Asker, { prefix, onlySeveral }: KeyListOpti
       if (reply.ok) rows = restart(prefix, pageIn(reply));
       return;
     }
-    for (const span of spansIn(rows, seenFrom, seenTo)) {
+    for (const span of spansIn(rows, visibleFrom, visibleTo)) {
       const reply = await read({ ...levelOf(span.parent), start: span.first, limit: String(span.length + 20) });
       if (reply.ok) rows = refreshed(rows, span, pageIn(reply), Date.now());
     }
   };
   const countNext = async (folder: string): Promise<void> => {
     uncounted.delete(folder);
-    const reply = await asker.ask({ method: "GET", path: `v1/count?prefix=${encodeURIComponent(folder)}` });
+    const reply = await client.send({ method: "GET", path: `v1/count?prefix=${encodeURIComponent(folder)}` });
     if (reply.ok) counts.set(folder, (jsonOf(reply) as { readonly count: number }).count);
   };
   const nextWork = (): (() => Promise<void>) | undefined => {
-    const seen = rows.slice(seenFrom, seenTo);
-    const more = seen.find((row) => row.kind === "more");
-    if (more !== undefined && problem === undefined) return () => readMore(more);
+    const visibleRows = rows.slice(visibleFrom, visibleTo);
+    const more = visibleRows.find((row) => row.kind === "more");
+    if (more !== undefined && error === undefined) return () => readMore(more);
     if (isStale) return () => ((isStale = false), readAgain());
-    const folder = seen.find(({ kind, name }) => kind === "folder" && (uncounted.has(name) || !counts.has(name)));
+    const folder = visibleRows.find(({ kind, name }) => kind === "folder" && (uncounted.has(name) || !counts.has(name)));
     return folder === undefined ? undefined : () => countNext(folder.name);
   };
   const work = async (): Promise<void> => {
@@ -103,8 +103,8 @@ export function createKeyList(asker: Asker, { prefix, onlySeveral }: KeyListOpti
     get rows() {
       return rows;
     },
-    get problem() {
-      return problem;
+    get error() {
+      return error;
     },
     countOf: (folder) => counts.get(folder),
     toggle(at) {
@@ -112,11 +112,11 @@ export function createKeyList(asker: Asker, { prefix, onlySeveral }: KeyListOpti
       onChange();
     },
     see(from, to) {
-      [seenFrom, seenTo] = [from, to];
+      [visibleFrom, visibleTo] = [from, to];
       void work();
     },
     refresh() {
-      problem = undefined;
+      error = undefined;
       isStale = true;
       const isLarge = [...counts.values()].some((count) => count > MANY_KEYS);
       recounting ??= setTimeout(countAgain, isLarge ? COUNT_MS : 0);

@@ -1,8 +1,8 @@
 /**
- * The list of keys as one sees it: a tree of which only the rows in view are in the document.
+ * The key list as a virtualized tree: only the visible rows are in the DOM.
  *
- * The keyboard works as in every tree (ARIA, "tree view"): up and down, right opens a folder, left closes it, Enter shows a key. The focus stays on the tree itself, which
- * names the row that is meant, since rows come and go.
+ * Keyboard handling follows the ARIA tree view pattern. Because rows are added and removed while scrolling, the focus stays on the tree,
+ * and `aria-activedescendant` names the active row.
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useNow } from "../hooks.tsx";
@@ -10,11 +10,11 @@ import { count, duration, visible } from "../words.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
 
-/** Of a row, in units of the page's letters: as style.css has it. */
+/** The row height. It must match style.css. */
 const ROW_REM = 2;
 
-/** Rows beyond the edges, so that none is missing while one scrolls. */
-const BEYOND = 8;
+/** Extra rows rendered beyond each edge, so that scrolling shows no gaps. */
+const OVERSCAN = 8;
 
 export interface KeyTreeProps {
   readonly list: KeyList;
@@ -26,7 +26,7 @@ export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
   const tree = useRef<HTMLDivElement>(null);
   const [active, setActive] = useState(0);
   const { rows } = list;
-  const { from, to, rowPx, look } = useRowsInView(tree, rows.length);
+  const { from, to, rowPx, measure } = useRowsInView(tree, rows.length);
   const nowMs = useNow();
   useEffect(() => list.see(from, to), [list, from, to, rows]);
   useEffect(() => {
@@ -46,10 +46,10 @@ export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
     const { scrollTop, clientHeight } = tree.current!;
     if (next * rowPx < scrollTop) tree.current!.scrollTop = next * rowPx;
     else if ((next + 1) * rowPx > scrollTop + clientHeight) tree.current!.scrollTop = (next + 1) * rowPx - clientHeight;
-    look();
+    measure();
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    const next = nextFor(event.key, rows, active, to - from - 2 * BEYOND);
+    const next = nextFor(event.key, rows, active, to - from - 2 * OVERSCAN);
     if (next === undefined) return;
     event.preventDefault();
     if (next === "act") act(active);
@@ -64,10 +64,10 @@ export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
       aria-label="Keys"
       tabIndex={0}
       aria-activedescendant={active >= from && active < to ? `row-${active}` : undefined}
-      onScroll={look}
+      onScroll={measure}
       onKeyDown={onKeyDown}
     >
-      {rows.length === 0 && <p class="soft small">No key begins like this.</p>}
+      {rows.length === 0 && <p class="soft small">No matching keys.</p>}
       <div role="none" style={{ height: `${rows.length * ROW_REM}rem` }}>
         {shown.map((row, i) => (
           <TreeRow
@@ -104,7 +104,7 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
       </div>
     );
   }
-  // In a folder the folder's name need not be said again.
+  // Inside a folder, omit the folder's prefix.
   const label = visible(depth === 0 ? name : name.slice(parent.length)) || "(empty)";
   const isFolder = kind === "folder";
   return (
@@ -135,27 +135,27 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
   );
 }
 
-/** Which rows are in view, with some beyond the edges. */
+/** The range of visible rows, including the overscan. */
 function useRowsInView(tree: { readonly current: HTMLDivElement | null }, length: number) {
   const [view, setView] = useState({ from: 0, to: 1, rowPx: 30 });
-  const look = (): void => {
+  const measure = (): void => {
     if (tree.current === null) return;
     const rowPx = ROW_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
     const { scrollTop, clientHeight } = tree.current;
-    const from = Math.max(0, Math.floor(scrollTop / rowPx) - BEYOND);
-    const to = Math.ceil((scrollTop + clientHeight) / rowPx) + BEYOND;
+    const from = Math.max(0, Math.floor(scrollTop / rowPx) - OVERSCAN);
+    const to = Math.ceil((scrollTop + clientHeight) / rowPx) + OVERSCAN;
     if (from !== view.from || to !== view.to || rowPx !== view.rowPx) setView({ from, to, rowPx });
   };
-  useLayoutEffect(look, [length]);
+  useLayoutEffect(measure, [length]);
   useEffect(() => {
-    const observer = new ResizeObserver(look);
+    const observer = new ResizeObserver(measure);
     observer.observe(tree.current!);
     return () => observer.disconnect();
   });
-  return { ...view, look };
+  return { ...view, measure };
 }
 
-/** Where a key of the keyboard leads to; "act" when it means the row itself, undefined when it means nothing here. */
+/** Maps a key press to the next active row, to "act" (activate this row), or to undefined (not handled). */
 function nextFor(pressed: string, rows: readonly Row[], at: number, page: number): number | "act" | undefined {
   const row = rows[at];
   const isFolder = row?.kind === "folder";

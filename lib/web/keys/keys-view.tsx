@@ -1,38 +1,38 @@
-/** Keys, for programmers: on one side the list, on the other what a key holds. On a narrow screen one of the two. */
+/** The "Keys" view, for developers: the key list next to the selected key. A narrow screen shows only one of the two. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Asker } from "../request.ts";
+import type { ApiClient } from "../request.ts";
 import { hrefOf, type Place } from "../hooks.tsx";
-import { Problem } from "../parts.tsx";
+import { ErrorMessage } from "../parts.tsx";
 import { plural } from "../words.ts";
 import { KeyCard } from "./key-card.tsx";
 import { createKeyList, type KeyList } from "./key-list.ts";
 import { NewKey } from "./new-key.tsx";
 import { KeyTree } from "./key-tree.tsx";
 
-/** Somebody is still typing. */
+/** Debounce delay for the search field. */
 const TYPING_MS = 150;
 
-/** What is hidden has lost the focus by then. */
+/** Long enough for a hidden element to lose the focus. */
 const FOCUS_MS = 100;
 
 export interface KeysViewProps {
-  readonly asker: Asker;
-  /** Changes whenever the node holds something else. */
+  readonly client: ApiClient;
+  /** Changes whenever the node's data changes. */
   readonly hash: string;
   readonly keys: number;
-  /** `new` shows the form for a new key, `several` the keys with several values, and `keys` one key or none. */
+  /** `new` shows the form for a new key, `several` lists the keys with siblings, and `keys` shows the selected key, if any. */
   readonly place: Place;
 }
 
-export function KeysView({ asker, hash, keys, place: { view, item } }: KeysViewProps) {
+export function KeysView({ client, hash, keys, place: { view, item } }: KeysViewProps) {
   const [search, setSearch] = useState("");
   const [onlySeveral, setOnlySeveral] = useState(view === "several");
   useEffect(() => (view === "several" ? setOnlySeveral(true) : undefined), [view]);
-  const list = useKeyList(asker, search, onlySeveral, hash);
+  const list = useKeyList(client, search, onlySeveral, hash);
   const detail = useRef<HTMLDivElement>(null);
   const choose = (key: string): void => {
     location.hash = hrefOf({ view: "keys", item: key });
-    // On a narrow screen the list goes, and the focus with it: then it moves to the key.
+    // On a narrow screen the list is hidden and loses the focus, so move the focus to the key.
     setTimeout(() => document.activeElement === document.body && detail.current?.focus(), FOCUS_MS);
   };
   const key = view === "keys" ? item : undefined;
@@ -53,7 +53,7 @@ export function KeysView({ asker, hash, keys, place: { view, item } }: KeysViewP
             New
           </a>
         </div>
-        <Problem of={list?.problem} />
+        <ErrorMessage of={list?.error} />
         {list !== undefined && <KeyTree list={list} chosen={key} onChoose={choose} />}
         <label class="several">
           <input type="checkbox" checked={onlySeveral} onChange={({ currentTarget }) => setOnlySeveral(currentTarget.checked)} /> only keys
@@ -63,33 +63,33 @@ export function KeysView({ asker, hash, keys, place: { view, item } }: KeysViewP
       </section>
       <div ref={detail} class="detail" tabIndex={-1}>
         {view === "new" ? (
-          <NewKey asker={asker} onDone={choose} />
+          <NewKey client={client} onDone={choose} />
         ) : key === undefined ? (
-          <p class="soft hint">Choose a key: what it holds is shown here, and how it came to hold it.</p>
+          <p class="soft hint">Select a key to see its value and history.</p>
         ) : (
-          <KeyCard key={key} asker={asker} name={key} hash={hash} />
+          <KeyCard key={key} client={client} name={key} hash={hash} />
         )}
       </div>
     </div>
   );
 }
 
-function useKeyList(asker: Asker, search: string, onlySeveral: boolean, hash: string): KeyList | undefined {
+function useKeyList(client: ApiClient, search: string, onlySeveral: boolean, hash: string): KeyList | undefined {
   const [list, setList] = useState<KeyList>();
   const [, setChanges] = useState(0);
   useEffect(() => {
-    let made: KeyList | undefined;
+    let created: KeyList | undefined;
     const begin = (): void => {
-      made = createKeyList(asker, { prefix: search, onlySeveral }, () => setChanges((changes) => changes + 1));
-      setList(made);
+      created = createKeyList(client, { prefix: search, onlySeveral }, () => setChanges((changes) => changes + 1));
+      setList(created);
     };
-    // What is shown stays until there is something better.
+    // Keep the old list on screen while the user types.
     const timer = setTimeout(begin, list === undefined ? 0 : TYPING_MS);
     return () => {
       clearTimeout(timer);
-      made?.close();
+      created?.close();
     };
-  }, [asker, search, onlySeveral]);
+  }, [client, search, onlySeveral]);
   useEffect(() => list?.refresh(), [hash]);
   return list;
 }

@@ -1,23 +1,23 @@
-/** The form for a key that is not there yet. */
+/** The form for creating a key. */
 import { useState } from "preact/hooks";
-import type { Ask, Asker, Refused } from "../request.ts";
+import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
-import { Problem } from "../parts.tsx";
+import { ErrorMessage } from "../parts.tsx";
 import { Editor } from "./editor.tsx";
 import { putOf } from "./held.ts";
 
 export interface NewKeyProps {
-  readonly asker: Asker;
+  readonly client: ApiClient;
   readonly onDone: (key: string) => void;
 }
 
-export function NewKey({ asker, onDone }: NewKeyProps) {
+export function NewKey({ client, onDone }: NewKeyProps) {
   const [key, setKey] = useState("");
-  const [problem, setProblem] = useState<Refused>();
-  const send = async (ask: Ask): Promise<void> => {
-    const reply = await asker.ask(ask);
+  const [error, setError] = useState<ApiFailure>();
+  const send = async (request: ApiRequest): Promise<void> => {
+    const reply = await client.send(request);
     if (reply.ok) onDone(key);
-    else setProblem(reply);
+    else setError(reply);
   };
   return (
     <section class="card" aria-label="New key">
@@ -36,12 +36,12 @@ export function NewKey({ asker, onDone }: NewKeyProps) {
         onInput={({ currentTarget }) => setKey(currentTarget.value)}
       />
       <Editor
-        asker={asker}
+        client={client}
         button="Write"
-        askOf={(content) => putOf(key, content)}
-        onSend={(ask) => void (key === "" ? undefined : send(ask))}
+        buildRequest={(content) => putOf(key, content)}
+        onSend={(request) => void (key === "" ? undefined : send(request))}
       />
-      <Problem of={problem} />
+      <ErrorMessage of={error} />
     </section>
   );
 }

@@ -1,22 +1,22 @@
 /**
- * The list of keys as a tree, whose rows lie in one array in the order in which they are seen.
+ * The key tree, flattened into one array in display order.
  *
- * A level that is not read to its end ends with a row that stands for the rest ("more") and knows the cursor. Whoever comes to see that row has the next page
- * read, which takes its place. So a million keys are no more work than those that somebody looks at.
+ * A partly loaded level ends with a "more" row that holds the cursor. When that row scrolls into view, the next page replaces it. The cost
+ * therefore depends on the rows viewed, not on the number of keys.
  */
 import { compareKeys } from "../words.ts";
 
 interface Common {
-  /** Of a folder with its separator; of "more" that of its level. */
+  /** A folder's name includes its separator. A "more" row has the name of its parent. */
   readonly name: string;
-  /** The folder that it lies in, or the beginning that was searched for. */
+  /** The containing folder, or the search prefix. */
   readonly parent: string;
   readonly depth: number;
 }
 
 export interface KeyRow extends Common {
   readonly kind: "key";
-  /** How many values it holds. */
+  /** The number of concurrent values. */
   readonly siblings: number;
   readonly expiresAtMs: number | undefined;
 }
@@ -28,13 +28,13 @@ export interface FolderRow extends Common {
 
 export interface MoreRow extends Common {
   readonly kind: "more";
-  /** Undefined at the beginning of the level. */
+  /** Undefined for the first page of the level. */
   readonly cursor: string | undefined;
 }
 
 export type Row = KeyRow | FolderRow | MoreRow;
 
-/** What GET /v1/kv and GET /v1/conflicts answer, as far as rows are made of it. */
+/** The relevant fields of a response from GET /v1/kv or GET /v1/conflicts. */
 export interface Page {
   readonly entries: readonly { readonly key: string; readonly siblings?: number; readonly expiresIn?: number }[];
   readonly folders?: readonly string[];
@@ -45,23 +45,23 @@ export function startRows(prefix: string): Row[] {
   return [{ kind: "more", name: prefix, parent: prefix, depth: 0, cursor: undefined }];
 }
 
-/** Opens a folder that is closed, and closes one that is open. */
+/** Opens or closes the folder at this index. */
 export function toggled(rows: readonly Row[], at: number): Row[] {
   const folder = rows[at];
   if (folder?.kind !== "folder") return [...rows];
-  const turned = { ...folder, isOpen: !folder.isOpen };
+  const flipped = { ...folder, isOpen: !folder.isOpen };
   const { name, depth } = folder;
   const inside: Row[] = folder.isOpen ? [] : [{ kind: "more", name, parent: name, depth: depth + 1, cursor: undefined }];
-  return [...rows.slice(0, at), turned, ...inside, ...rows.slice(endOf(rows, at))];
+  return [...rows.slice(0, at), flipped, ...inside, ...rows.slice(endOf(rows, at))];
 }
 
-/** Puts a page in the place of the row that stood for it. */
+/** Replaces a "more" row with the page that was loaded for it. */
 export function filled(rows: readonly Row[], more: MoreRow, page: Page, nowMs: number): Row[] {
   const at = rows.indexOf(more);
   return at < 0 ? [...rows] : [...rows.slice(0, at), ...rowsOf(page, more, nowMs), ...rows.slice(at + 1)];
 }
 
-/** The part of one level that is seen: from the first to the last of its rows, whatever is open between them. */
+/** The visible rows of one level, from first to last. Open folders may lie between them. */
 export interface Span {
   readonly parent: string;
   readonly depth: number;
@@ -80,10 +80,7 @@ export function spansIn(rows: readonly Row[], from: number, to: number): Span[] 
   return [...spans.values()];
 }
 
-/**
- * Puts into the place of a span what a page says that lies there now. The page begins with the first of the span. Folders that are open stay so, with all that is
- * read of them.
- */
+/** Replaces a span with a fresh page that starts at the span's first row. Open folders stay open and keep their loaded rows. */
 export function refreshed(rows: readonly Row[], span: Span, page: Page, nowMs: number): Row[] {
   const isOfLevel = (row: Row): boolean => row.parent === span.parent && row.depth === span.depth;
   const from = rows.findIndex((row) => isOfLevel(row) && row.name === span.first);
@@ -91,24 +88,24 @@ export function refreshed(rows: readonly Row[], span: Span, page: Page, nowMs: n
   if (from < 0 || last < from) return [...rows];
   const to = endOf(rows, last);
   const next = rows[to];
-  // Behind the end of a level that is read to its end there may be new keys. Elsewhere the rows behind the span stand for themselves.
+  // At the end of a fully loaded level, accept new keys after the span. Elsewhere, the following rows cover that range.
   const isEnd = next === undefined || !isOfLevel(next);
   const fresh = rowsOf(page, span, nowMs).filter((row) => isEnd || (row.kind !== "more" && compareKeys(row.name, span.last) <= 0));
-  const told = fresh.findLast(({ kind }) => kind !== "more")?.name ?? "";
-  const isCut = page.cursor !== undefined && compareKeys(told, span.last) < 0;
+  const lastLoaded = fresh.findLast(({ kind }) => kind !== "more")?.name ?? "";
+  const isTruncated = page.cursor !== undefined && compareKeys(lastLoaded, span.last) < 0;
   const old = blocksIn(rows, from, to, isOfLevel);
   const result: Row[] = [];
   for (const row of fresh) {
-    if (row.kind === "more" && isCut) continue;
+    if (row.kind === "more" && isTruncated) continue;
     const before = old.get(`${row.kind} ${row.name}`);
     if (row.kind === "folder" && before !== undefined) result.push(...before);
     else result.push(row);
   }
-  if (isCut) for (const block of old.values()) if (compareKeys(block[0]!.name, told) > 0) result.push(...block);
+  if (isTruncated) for (const block of old.values()) if (compareKeys(block[0]!.name, lastLoaded) > 0) result.push(...block);
   return [...rows.slice(0, from), ...result, ...rows.slice(to)];
 }
 
-/** By kind and name: each row of the level with what is open below it. */
+/** Groups each row of the level with its open descendants, keyed by kind and name. */
 function blocksIn(rows: readonly Row[], from: number, to: number, isOfLevel: (row: Row) => boolean): Map<string, Row[]> {
   const blocks = new Map<string, Row[]>();
   let block: Row[] = [];
@@ -119,7 +116,7 @@ function blocksIn(rows: readonly Row[], from: number, to: number, isOfLevel: (ro
   return blocks;
 }
 
-/** Behind the row and all that lies in it. */
+/** The index after the row and all its descendants. */
 function endOf(rows: readonly Row[], at: number): number {
   let end = at + 1;
   while (end < rows.length && rows[end]!.depth > rows[at]!.depth) end++;

@@ -1,35 +1,35 @@
-/** Several values of one key side by side, marked where they differ. One of them can be kept; that write replaces all that are shown here, and nothing else. */
+/** Shows a key's concurrent values side by side, with their differences highlighted. Keeping one replaces only the values displayed. */
 import { useState } from "preact/hooks";
-import type { Ask, Asker } from "../request.ts";
+import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../parts.tsx";
 import { clockTime } from "../words.ts";
 import { differencesIn, type Piece } from "./difference.ts";
-import { JSON_TYPE, putOf, type Held, type Value } from "./held.ts";
-import { setOut } from "./json-form.ts";
+import { JSON_TYPE, putOf, type KeyState, type Value } from "./held.ts";
+import { prettyPrint } from "./json-form.ts";
 import { ValueView } from "./value-view.tsx";
 
-/** Beyond that the comparison would take longer than a look. */
+/** Longer values are not diffed, because it would take too long. */
 const COMPARED_CHARS_MAX = 20_000;
 
-/** Policies that make one value of all. */
+/** Policies that combine all siblings into one value. */
 const MERGING: ReadonlySet<string> = new Set(["fields", "union", "counter"]);
 
 export interface SiblingsViewProps {
-  readonly asker: Asker;
-  readonly held: Held;
+  readonly client: ApiClient;
+  readonly held: KeyState;
   /** The merge policy, once it is known. */
   readonly rule: string | undefined;
-  readonly onSend: (ask: Ask) => void;
+  readonly onSend: (request: ApiRequest) => void;
 }
 
-export function SiblingsView({ asker, held, rule, onSend }: SiblingsViewProps) {
+export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) {
   const isMerged = rule !== undefined && MERGING.has(rule);
   const values = isMerged ? [held.shown, ...held.siblings] : held.siblings;
-  const [meant, setMeant] = useState(0);
-  const texts = values.map(({ type, text = "" }) => (type === JSON_TYPE ? setOut(text) : text));
+  const [hovered, setHovered] = useState(0);
+  const texts = values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text));
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
   const pieces = isCompared ? differencesIn(texts) : undefined;
-  const keepOf = (value: Value): Ask => {
+  const keepRequest = (value: Value): ApiRequest => {
     const ttlSeconds = value.expiresAtMs === undefined ? undefined : Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000));
     return putOf(held.key, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds }, held);
   };
@@ -40,24 +40,24 @@ export function SiblingsView({ asker, held, rule, onSend }: SiblingsViewProps) {
           <li
             key={value.dot ?? "together"}
             class={at === 0 ? "shown" : ""}
-            onMouseEnter={() => setMeant(at)}
-            onFocusIn={() => setMeant(at)}
+            onMouseEnter={() => setHovered(at)}
+            onFocusIn={() => setHovered(at)}
           >
             <p>
-              <strong>{value.node ?? "Together"}</strong>{" "}
+              <strong>{value.node ?? "Merged"}</strong>{" "}
               <span class="soft">
                 {value.time !== undefined && clockTime(Date.parse(value.time))}
                 {at === 0 && " shown to readers"}
               </span>
             </p>
             {pieces === undefined ? <ValueView value={value} /> : <Marked pieces={pieces[at]!} />}
-            <button type="button" class={at === 0 ? "do" : ""} onClick={() => onSend(keepOf(value))}>
+            <button type="button" class={at === 0 ? "do" : ""} onClick={() => onSend(keepRequest(value))}>
               Keep this one
             </button>
           </li>
         ))}
       </ul>
-      <Curl asker={asker} ask={keepOf(values[Math.min(meant, values.length - 1)]!)} />
+      <Curl client={client} request={keepRequest(values[Math.min(hovered, values.length - 1)]!)} />
     </>
   );
 }

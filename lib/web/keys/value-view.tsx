@@ -1,16 +1,16 @@
-/** A value, shown by what it is: JSON set out, text as it stands, a picture, or the first bytes. Whatever it says stays text. */
+/** Displays a value as formatted JSON, text, an image or a hex dump. A value is never interpreted as HTML. */
 import { useEffect, useState } from "preact/hooks";
 import { size } from "../words.ts";
 import { JSON_TYPE, type Value } from "./held.ts";
-import { setOut } from "./json-form.ts";
+import { prettyPrint } from "./json-form.ts";
 
-/** More of a text makes the page slow. All of it is in the editor, and behind the link. */
+/** Longer text makes the page slow. The editor still has all of it. */
 const SHOWN_CHARS_MAX = 50_000;
 
 const SHOWN_BYTES = 256;
 
-/** A browser draws them and runs nothing in them. */
-const PICTURES = /^image\/(?:png|jpeg|gif|webp|avif)$/;
+/** Image types that cannot contain scripts. */
+const IMAGE_TYPES = /^image\/(?:png|jpeg|gif|webp|avif)$/;
 
 export function ValueView({ value }: { readonly value: Value }) {
   const { type, text, bytes } = value;
@@ -18,8 +18,8 @@ export function ValueView({ value }: { readonly value: Value }) {
   if (text === undefined) {
     return (
       <div class="value">
-        {PICTURES.test(type) && url !== undefined && <img src={url} alt={`The value, a picture of ${size(bytes.length)}`} />}
-        {!PICTURES.test(type) && <pre>{hexOf(bytes)}</pre>}
+        {IMAGE_TYPES.test(type) && url !== undefined && <img src={url} alt={`Image, ${size(bytes.length)}`} />}
+        {!IMAGE_TYPES.test(type) && <pre>{hexOf(bytes)}</pre>}
         <p class="small">
           {type}, {size(bytes.length)}{" "}
           {url !== undefined && (
@@ -31,7 +31,7 @@ export function ValueView({ value }: { readonly value: Value }) {
       </div>
     );
   }
-  const shown = type === JSON_TYPE && text.length <= SHOWN_CHARS_MAX ? setOut(text) : text;
+  const shown = type === JSON_TYPE && text.length <= SHOWN_CHARS_MAX ? prettyPrint(text) : text;
   return (
     <pre class={`value ${shown.length < 24 ? "short" : ""}`}>
       {shown.slice(0, SHOWN_CHARS_MAX)}
@@ -44,23 +44,23 @@ function useBlobUrl(value: Value | undefined): string | undefined {
   const [url, setUrl] = useState<string>();
   useEffect(() => {
     if (value === undefined) return undefined;
-    const made = URL.createObjectURL(
-      new Blob([value.bytes], { type: PICTURES.test(value.type) ? value.type : "application/octet-stream" }),
+    const created = URL.createObjectURL(
+      new Blob([value.bytes], { type: IMAGE_TYPES.test(value.type) ? value.type : "application/octet-stream" }),
     );
-    setUrl(made);
-    return () => URL.revokeObjectURL(made);
+    setUrl(created);
+    return () => URL.revokeObjectURL(created);
   }, [value]);
   return url;
 }
 
-/** As hexdump shows it. */
+/** Formats the first bytes like hexdump. */
 function hexOf(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let at = 0; at < Math.min(bytes.length, SHOWN_BYTES); at += 16) {
     const row = [...bytes.subarray(at, Math.min(at + 16, SHOWN_BYTES))];
-    const signs = row.map((byte) => (byte > 0x1f && byte < 0x7f ? String.fromCharCode(byte) : "."));
+    const characters = row.map((byte) => (byte > 0x1f && byte < 0x7f ? String.fromCharCode(byte) : "."));
     const digits = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
-    lines.push(`${digits.padEnd(47)}  ${signs.join("")}`);
+    lines.push(`${digits.padEnd(47)}  ${characters.join("")}`);
   }
   return bytes.length > SHOWN_BYTES ? `${lines.join("\n")}\n…` : lines.join("\n");
 }

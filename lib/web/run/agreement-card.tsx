@@ -1,37 +1,37 @@
-/** With whom the node agreed over the last hour: a band for each peer, whose parts differ by pattern as well as by colour. */
+/** A timeline for each peer that shows when it was in sync during the last hour. States differ in pattern as well as colour. */
 import { nameOf, type Cluster, type Span } from "../status.ts";
 import { clockTime, duration } from "../words.ts";
 
-/** Of a cluster that has just begun one would see nothing on the scale of an hour. */
+/** The minimum time range. A one-hour scale would show nothing for a new cluster. */
 const SHORTEST_MS = 300_000;
 
-/** What is shorter is not written into its part. */
-const NAMED_PERCENT = 7;
+/** Narrower spans get no label. */
+const LABEL_PERCENT_MIN = 7;
 
-const MEANINGS = { same: "same data", other: "other data", away: "away", unknown: "not compared yet" };
+const LABELS = { same: "same data", other: "different data", away: "unreachable", unknown: "not compared yet" };
 
 export function AgreementCard({ cluster: { nodes, nowMs } }: { readonly cluster: Cluster }) {
-  const [asked] = nodes;
-  const history = asked?.status?.history;
+  const [queried] = nodes;
+  const history = queried?.status?.history;
   if (history === undefined || history.peers.length === 0) return null;
   const placeOf = (peer: string): number => nodes.findIndex(({ address }) => address === peer);
   const peers = history.peers.toSorted((a, b) => placeOf(a.peer) - placeOf(b.peer));
   const fromMs = Math.min(history.fromMs, nowMs - SHORTEST_MS);
   const percent = (ms: number): number => ((ms - fromMs) / (nowMs - fromMs)) * 100;
   return (
-    <section class="card wide-card" aria-label="Who agreed with whom">
-      <h2>Who agreed with {nameOf(asked!)}</h2>
+    <section class="card wide-card" aria-label="Sync history">
+      <h2>Sync history of {nameOf(queried!)}</h2>
       <div class="lanes">
         {peers.map(({ peer, name, spans }) => (
           <div key={peer}>
             <strong>{nameOf({ name, address: peer })}</strong>
-            <div class="lane" role="img" aria-label={saidOf(spans, nowMs)}>
+            <div class="lane" role="img" aria-label={altTextOf(spans, nowMs)}>
               {spans.map(({ fromMs: begin, is }, at) => {
                 const end = spans[at + 1]?.fromMs ?? nowMs;
                 const width = percent(end) - percent(begin);
                 return (
                   <span key={begin} class={is} style={{ left: `${percent(begin)}%`, width: `${width}%` }}>
-                    {is === "away" && width > NAMED_PERCENT && duration(end - begin)}
+                    {is === "away" && width > LABEL_PERCENT_MIN && duration(end - begin)}
                   </span>
                 );
               })}
@@ -51,7 +51,7 @@ export function AgreementCard({ cluster: { nodes, nowMs } }: { readonly cluster:
       <p class="soft small legend" aria-hidden="true">
         {(["same", "other", "away"] as const).map((is) => (
           <span key={is}>
-            <i class={is} /> {MEANINGS[is]}
+            <i class={is} /> {LABELS[is]}
           </span>
         ))}
       </p>
@@ -59,8 +59,8 @@ export function AgreementCard({ cluster: { nodes, nowMs } }: { readonly cluster:
   );
 }
 
-/** The last changes in words. */
-function saidOf(spans: readonly Span[], nowMs: number): string {
+/** The latest changes as text, for screen readers. */
+function altTextOf(spans: readonly Span[], nowMs: number): string {
   const last = spans.slice(-4).filter(({ is }) => is !== "unknown");
-  return last.map(({ fromMs, is }) => `${MEANINGS[is]} from ${clockTime(fromMs, nowMs)}`).join(", ");
+  return last.map(({ fromMs, is }) => `${LABELS[is]} from ${clockTime(fromMs, nowMs)}`).join(", ");
 }

@@ -1,4 +1,4 @@
-/** A curve over time, small enough to stand beside its number. Who points at it reads the value there. */
+/** A sparkline with its current value. Hovering shows the value at that time. */
 import { useState } from "preact/hooks";
 import { clockTime } from "../words.ts";
 
@@ -10,13 +10,13 @@ export interface CurvePoint {
 export interface CurveProps {
   readonly name: string;
   readonly points: readonly CurvePoint[];
-  readonly say: (value: number) => string;
+  readonly format: (value: number) => string;
 }
 
 const [WIDTH, HEIGHT] = [300, 40];
 
-export function Curve({ name, points, say }: CurveProps) {
-  const [meant, setMeant] = useState<number>();
+export function Curve({ name, points, format }: CurveProps) {
+  const [hovered, setHovered] = useState<number>();
   const last = points.at(-1);
   if (last === undefined) return null;
   const [from, to] = [points[0]!.atMs, last.atMs];
@@ -24,29 +24,29 @@ export function Curve({ name, points, say }: CurveProps) {
   const x = ({ atMs }: CurvePoint): number => (to === from ? WIDTH : ((atMs - from) / (to - from)) * WIDTH);
   const y = ({ value }: CurvePoint): number => HEIGHT - 2 - (value / top) * (HEIGHT - 4);
   const line = points.map((point) => `${x(point).toFixed(1)} ${y(point).toFixed(1)}`).join("L");
-  const point = meant === undefined ? last : points[Math.min(meant, points.length - 1)]!;
+  const point = hovered === undefined ? last : points[Math.min(hovered, points.length - 1)]!;
   const find = ({ offsetX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
     const wanted = from + (offsetX / currentTarget.clientWidth) * (to - from);
     const next = points.findIndex(({ atMs }) => atMs >= wanted);
-    setMeant(next < 0 ? points.length - 1 : next);
+    setHovered(next < 0 ? points.length - 1 : next);
   };
   return (
     <div class="curve">
       <p>
-        {name} {meant !== undefined && <span class="soft">at {clockTime(point.atMs)}</span>}
-        <strong>{say(point.value)}</strong>
+        {name} {hovered !== undefined && <span class="soft">at {clockTime(point.atMs)}</span>}
+        <strong>{format(point.value)}</strong>
       </p>
       <svg
         viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
         preserveAspectRatio="none"
         role="img"
-        aria-label={`${name}: ${say(last.value)} now, ${say(top)} at most since ${clockTime(from)}`}
+        aria-label={`${name}: ${format(last.value)} now, ${format(top)} at most since ${clockTime(from)}`}
         onPointerMove={find}
-        onPointerLeave={() => setMeant(undefined)}
+        onPointerLeave={() => setHovered(undefined)}
       >
         <path class="area" d={`M0 ${HEIGHT}L${line}L${WIDTH} ${HEIGHT}`} />
         <path class="line" d={`M${line}`} />
-        {meant !== undefined && <path class="line" d={`M${x(point)} 0V${HEIGHT}`} />}
+        {hovered !== undefined && <path class="line" d={`M${x(point)} 0V${HEIGHT}`} />}
       </svg>
     </div>
   );

@@ -1,18 +1,18 @@
-/** What is worth a look, each with a way to look closer. */
+/** Lists the cluster's problems, with buttons to investigate them. */
 import { useState } from "preact/hooks";
-import { jsonOf, type Ask, type Asker, type Refused } from "../request.ts";
+import { jsonOf, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
-import { Curl, Problem } from "../parts.tsx";
+import { Curl, ErrorMessage } from "../parts.tsx";
 import type { Cluster } from "../status.ts";
 import { plural, visible } from "../words.ts";
 import { findingsIn } from "./findings.ts";
 
-export function FindingsCard({ asker, cluster }: { readonly asker: Asker; readonly cluster: Cluster }) {
+export function FindingsCard({ client, cluster }: { readonly client: ApiClient; readonly cluster: Cluster }) {
   const findings = findingsIn(cluster);
   return (
-    <section class="card" aria-label="Worth a look">
-      <h2>Worth a look</h2>
-      {findings.length === 0 && <p class="ok">✓ Nothing. All is as it should be.</p>}
+    <section class="card" aria-label="Needs attention">
+      <h2>Needs attention</h2>
+      {findings.length === 0 && <p class="ok">✓ Nothing. No problems found.</p>}
       <ul class="findings">
         {findings.map(({ what, isBad, text, button }) => (
           <li key={what.replace(/\d.*/, "")}>
@@ -24,10 +24,10 @@ export function FindingsCard({ asker, cluster }: { readonly asker: Asker; readon
             </div>
             {button?.does === "several" && (
               <a class="button" href={hrefOf({ view: "several", item: undefined })}>
-                Decide
+                Resolve
               </a>
             )}
-            {button?.does === "compare" && <Comparison asker={asker} peer={button.peer} />}
+            {button?.does === "compare" && <Comparison client={client} peer={button.peer} />}
           </li>
         ))}
       </ul>
@@ -40,19 +40,19 @@ interface Names {
   readonly removes: readonly string[];
 }
 
-/** What POST /repair answers with dryRun. */
+/** The response to POST /repair?dryRun=true. */
 interface Compared {
   readonly atLeast: number;
   readonly keys?: { readonly here: Names; readonly peer: Names };
 }
 
-function Comparison({ asker, peer }: { readonly asker: Asker; readonly peer: string }) {
-  const [found, setFound] = useState<Compared | Refused>();
+function Comparison({ client, peer }: { readonly client: ApiClient; readonly peer: string }) {
+  const [found, setFound] = useState<Compared | ApiFailure>();
   const [isBusy, setBusy] = useState(false);
-  const ask: Ask = { method: "POST", path: `repair?peer=${encodeURIComponent(peer)}&dryRun=true` };
+  const request: ApiRequest = { method: "POST", path: `repair?peer=${encodeURIComponent(peer)}&dryRun=true` };
   const compare = (): void => {
     setBusy(true);
-    void asker.ask(ask).then((reply) => {
+    void client.send(request).then((reply) => {
       setFound(reply.ok ? (jsonOf(reply) as Compared) : reply);
       setBusy(false);
     });
@@ -60,12 +60,12 @@ function Comparison({ asker, peer }: { readonly asker: Asker; readonly peer: str
   return (
     <>
       <button type="button" disabled={isBusy} onClick={compare}>
-        {isBusy ? "Comparing …" : "What differs"}
+        {isBusy ? "Comparing …" : "Show differences"}
       </button>
       {found !== undefined && (
         <div class="compared" role="status">
-          {"ok" in found ? <Problem of={found} /> : <Found of={found} />}
-          <Curl asker={asker} ask={ask} />
+          {"ok" in found ? <ErrorMessage of={found} /> : <Found of={found} />}
+          <Curl client={client} request={request} />
         </div>
       )}
     </>
@@ -75,13 +75,13 @@ function Comparison({ asker, peer }: { readonly asker: Asker; readonly peer: str
 const SHOWN_MAX = 12;
 
 function Found({ of: { atLeast, keys } }: { readonly of: Compared }) {
-  if (atLeast === 0) return <p>Nothing any more.</p>;
-  if (keys === undefined) return <p>{plural(atLeast, "value")} or more: too many to name them.</p>;
+  if (atLeast === 0) return <p>No differences remain.</p>;
+  if (keys === undefined) return <p>{plural(atLeast, "value")} or more: too many to list.</p>;
   const rows = [
-    ["comes to this node", keys.here.receives],
-    ["goes from this node", keys.here.removes],
-    ["comes to the other", keys.peer.receives],
-    ["goes from the other", keys.peer.removes],
+    ["this node would receive", keys.here.receives],
+    ["this node would remove", keys.here.removes],
+    ["the peer would receive", keys.peer.receives],
+    ["the peer would remove", keys.peer.removes],
   ] as const;
   return (
     <dl>

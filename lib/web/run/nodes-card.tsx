@@ -1,16 +1,16 @@
-/** All nodes, a row for each. On a narrow screen each row is a block with its names beside the figures. */
-import { HashSign } from "../parts.tsx";
-import { printsOf } from "../print.ts";
+/** The table of nodes. On a narrow screen, each row becomes a block with labelled figures. */
+import { HashBadge } from "../parts.tsx";
+import { fingerprintsOf } from "../print.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
 import { count, duration } from "../words.ts";
 import type { Rate } from "./rates.tsx";
 import { isUp } from "./verdict.ts";
 
-const STATES = { up: "up", slow: "slow", down: "down", unknown: "not heard yet" };
+const STATES = { up: "up", slow: "slow", down: "down", unknown: "no response yet" };
 
 export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; readonly rates: ReadonlyMap<string, readonly Rate[]> }) {
   const { nodes, nowMs } = cluster;
-  const prints = printsOf(nodes.map(({ status }) => status?.hash));
+  const prints = fingerprintsOf(nodes.map(({ status }) => status?.hash));
   return (
     <section class="card" aria-label="Nodes">
       <h2>Nodes</h2>
@@ -30,7 +30,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
           {nodes.map((node) => {
             const { address, asked, status } = node;
             const at = address.replace(/^https?:\/\//, "");
-            // Of a node that is away the last figures tell nothing.
+            // The last figures of an unreachable node are stale, so hide them.
             const { lagMs, roundTripMs }: Partial<ClusterNode> = isUp(node) ? node : {};
             const rate = rates.get(address)?.at(-1);
             return (
@@ -38,7 +38,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
                 <td>
                   <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>
                 </td>
-                <td>{status === undefined ? "–" : <HashSign print={prints.get(status.hash)} />}</td>
+                <td>{status === undefined ? "–" : <HashBadge print={prints.get(status.hash)} />}</td>
                 <td class={node.state === "up" ? "ok" : node.state === "down" ? "bad" : "warn"}>{stateOf(node, nowMs)}</td>
                 <Figure name="keys">{status === undefined ? "–" : count(status.keys)}</Figure>
                 <Figure name="behind">{asked || lagMs === undefined ? "–" : lagMs === 0 ? "0 s" : duration(lagMs)}</Figure>
@@ -63,7 +63,7 @@ function Figure({ name, children }: { readonly name: string; readonly children: 
   );
 }
 
-/** Of a node that is up its process tells since when, of one that is down the node that was asked. */
+/** Uptime is reported by the node itself, downtime by the queried node. */
 function stateOf({ state, sinceMs, status }: ClusterNode, nowMs: number): string {
   const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : nowMs - sinceMs;
   return forMs === undefined || state === "unknown" ? STATES[state] : `${STATES[state]} ${duration(forMs)}`;

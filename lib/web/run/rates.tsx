@@ -1,4 +1,4 @@
-/** How much is asked of nodes a second: what they have counted, at two looks. */
+/** Computes requests per second from the nodes' counters in consecutive polls. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Cluster } from "../status.ts";
 
@@ -8,10 +8,10 @@ export interface Rate {
   readonly writes: number;
 }
 
-/** Of one node. */
-const KEPT = 120;
+/** Samples kept per node. */
+const SAMPLES_MAX = 120;
 
-/** By address; the latest last. */
+/** Returns the samples for each address, oldest first. */
 export function useRates(cluster: Cluster | undefined): ReadonlyMap<string, readonly Rate[]> {
   const before = useRef(new Map<string, Rate>());
   const [rates, setRates] = useState<ReadonlyMap<string, readonly Rate[]>>(new Map());
@@ -23,11 +23,11 @@ export function useRates(cluster: Cluster | undefined): ReadonlyMap<string, read
       const now = { atMs: cluster.nowMs, reads: status.requests.reads, writes: status.requests.writes };
       const last = before.current.get(address);
       before.current.set(address, now);
-      // A node that was started anew counts from 0.
+      // The counters reset when a node restarts.
       if (last === undefined || now.reads < last.reads || now.writes < last.writes || now.atMs <= last.atMs) continue;
       const seconds = (now.atMs - last.atMs) / 1_000;
       const rate = { atMs: now.atMs, reads: (now.reads - last.reads) / seconds, writes: (now.writes - last.writes) / seconds };
-      next.set(address, [...(next.get(address) ?? []), rate].slice(-KEPT));
+      next.set(address, [...(next.get(address) ?? []), rate].slice(-SAMPLES_MAX));
     }
     setRates(next);
   }, [cluster]);

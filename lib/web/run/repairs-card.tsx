@@ -1,4 +1,4 @@
-/** What repairs have moved over the last hour on all nodes, and why there was something to move. Those that run come first. */
+/** Lists the repairs of the last hour on all nodes, with their causes. Running repairs come first. */
 import { nameOf, type Cluster, type Repair } from "../status.ts";
 import { clockTime, count, duration, size } from "../words.ts";
 
@@ -9,8 +9,8 @@ interface Row {
   readonly when: string;
   readonly to: string;
   readonly from: string;
-  readonly came: number;
-  readonly went: number | undefined;
+  readonly received: number;
+  readonly removed: number | undefined;
   readonly bytes: number;
   readonly took: string;
   readonly why: string;
@@ -20,9 +20,9 @@ export function RepairsCard({ cluster }: { readonly cluster: Cluster }) {
   const rows = rowsOf(cluster);
   return (
     <section class="card wide-card" aria-label="Repairs">
-      <h2>What repairs moved in the last hour</h2>
+      <h2>Repairs in the last hour</h2>
       {rows.length === 0 ? (
-        <p class="soft">Nothing: all writes came by themselves.</p>
+        <p class="soft">None. All writes were replicated directly.</p>
       ) : (
         <table>
           <thead>
@@ -30,26 +30,26 @@ export function RepairsCard({ cluster }: { readonly cluster: Cluster }) {
               <th>when</th>
               <th>to</th>
               <th>from</th>
-              <th class="figure">came</th>
-              <th class="figure">went</th>
+              <th class="figure">received</th>
+              <th class="figure">removed</th>
               <th class="figure">size</th>
               <th class="figure">took</th>
               <th>why</th>
             </tr>
           </thead>
           <tbody>
-            {rows.map(({ id, when, to, from, came, went, bytes, took, why }) => (
+            {rows.map(({ id, when, to, from, received, removed, bytes, took, why }) => (
               <tr key={id}>
                 <td>
                   <strong>{when}</strong>
                 </td>
                 <td data-name="to">{to}</td>
                 <td data-name="from">{from}</td>
-                <td class="figure" data-name="came">
-                  {count(came)}
+                <td class="figure" data-name="received">
+                  {count(received)}
                 </td>
-                <td class="figure" data-name="went">
-                  {went === undefined ? "" : count(went)}
+                <td class="figure" data-name="removed">
+                  {removed === undefined ? "" : count(removed)}
                 </td>
                 <td class="figure" data-name="size">
                   {size(bytes)}
@@ -72,9 +72,9 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
   const running = nodes.flatMap(({ name: to, status }): Row[] => {
     const repairing = status?.repairing;
     if (repairing === undefined) return [];
-    const { peer, sinceMs, entriesIn: came, bytesIn: bytes } = repairing;
+    const { peer, sinceMs, entriesIn: received, bytesIn: bytes } = repairing;
     return [
-      { id: to, when: "now", to, from: nameAt(peer), came, went: undefined, bytes, took: `${duration(nowMs - sinceMs)} …`, why: "it runs" },
+      { id: to, when: "now", to, from: nameAt(peer), received, removed: undefined, bytes, took: `${duration(nowMs - sinceMs)} …`, why: "in progress" },
     ];
   });
   const ended = nodes
@@ -82,14 +82,14 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
     .sort((a, b) => b.repair.endedMs - a.repair.endedMs)
     .slice(0, SHOWN_MAX)
     .map(({ to, repair }): Row => {
-      const { peer, name, endedMs, entriesIn: came, dropped: went, bytesIn: bytes, tookMs } = repair;
+      const { peer, name, endedMs, entriesIn: received, dropped: removed, bytesIn: bytes, tookMs } = repair;
       const [when, from] = [clockTime(endedMs, nowMs), nameOf({ name, address: peer })];
-      return { id: `${to} ${endedMs}`, when, to, from, came, went, bytes, took: duration(tookMs), why: whyOf(repair) };
+      return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: duration(tookMs), why: whyOf(repair) };
     });
   return [...running, ...ended];
 }
 
 function whyOf({ cause, awayMs = 0 }: Repair): string {
-  if (cause === "away") return `the two had not heard of each other for ${duration(awayMs)}`;
-  return cause === "start" ? "the node had just started" : "a push was lost, or came late";
+  if (cause === "away") return `the nodes were out of contact for ${duration(awayMs)}`;
+  return cause === "start" ? "the node had just started" : "a push was lost or delayed";
 }

@@ -1,7 +1,7 @@
-/** Run, for operators: a sentence that says how the cluster is, what is worth a look, and the figures behind both. All nodes are seen through the one that is asked. */
-import type { Asker } from "../request.ts";
-import { useWatched } from "../hooks.tsx";
-import { Problem } from "../parts.tsx";
+/** The "Run" view, for operators: a health summary, current problems and metrics. All data comes through the queried node. */
+import type { ApiClient } from "../request.ts";
+import { usePolled } from "../hooks.tsx";
+import { ErrorMessage } from "../parts.tsx";
 import { nameOf, type Cluster, type ClusterNode, type Minute } from "../status.ts";
 import { duration, size } from "../words.ts";
 import { AgreementCard } from "./agreement-card.tsx";
@@ -13,28 +13,28 @@ import { useRates, type Rate } from "./rates.tsx";
 import { RepairsCard } from "./repairs-card.tsx";
 import { verdictOf } from "./verdict.ts";
 
-const LOOK_MS = 3_000;
+const POLL_MS = 3_000;
 
-/** What is further away is no forecast. */
+/** Forecasts further ahead than this are not shown. */
 const YEAR_MS = 365 * 86_400_000;
 
-export function RunView({ asker }: { readonly asker: Asker }) {
-  const { value: cluster, problem } = useWatched<Cluster>(asker, "v1/cluster?history=true", LOOK_MS);
+export function RunView({ client }: { readonly client: ApiClient }) {
+  const { value: cluster, error } = usePolled<Cluster>(client, "v1/cluster?history=true", POLL_MS);
   const rates = useRates(cluster);
-  if (cluster === undefined) return <Problem of={problem} />;
-  const [asked] = cluster.nodes;
+  if (cluster === undefined) return <ErrorMessage of={error} />;
+  const [queried] = cluster.nodes;
   const verdict = verdictOf(cluster);
   return (
     <div class="run">
       <p class="verdict">{verdict}</p>
-      {/* To be said when it is something else, and not whenever a second has passed. */}
+      {/* Omit durations, so that screen readers announce only real changes. */}
       <p class="unseen" role="status">
         {verdict.replace(/ for \d+ \w+/g, "")}
       </p>
-      <FindingsCard asker={asker} cluster={cluster} />
+      <FindingsCard client={client} cluster={cluster} />
       <DiskCard nodes={cluster.nodes} />
       <NodesCard cluster={cluster} rates={rates} />
-      <RequestsCard node={asked!} nowMs={cluster.nowMs} rates={rates.get(asked!.address) ?? []} />
+      <RequestsCard node={queried!} nowMs={cluster.nowMs} rates={rates.get(queried!.address) ?? []} />
       <AgreementCard cluster={cluster} />
       <RepairsCard cluster={cluster} />
     </div>
@@ -59,7 +59,7 @@ function DiskCard({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
             <div class="bar">
               <div class={share > 0.9 ? "short" : ""} style={{ width: `${share * 100}%` }} />
             </div>
-            {fullMs !== undefined && fullMs < YEAR_MS && <p class="soft small">At this pace full in {duration(fullMs)}</p>}
+            {fullMs !== undefined && fullMs < YEAR_MS && <p class="soft small">At this rate, full in {duration(fullMs)}</p>}
           </div>
         );
       })}
@@ -68,24 +68,24 @@ function DiskCard({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
 }
 
 function RequestsCard({ node, nowMs, rates }: { readonly node: ClusterNode; readonly nowMs: number; readonly rates: readonly Rate[] }) {
-  // The last minute is still running, and tells nothing in its first seconds.
+  // The current minute has too little data in its first seconds.
   const minutes = (node.status?.history?.minutes ?? []).filter(({ fromMs }) => nowMs - fromMs > 10_000);
   const endOf = ({ fromMs }: Minute): number => Math.min(fromMs + 60_000, nowMs);
   const pointsOf = (what: "reads" | "writes"): CurvePoint[] => {
     const past = minutes.map((minute) => ({ atMs: endOf(minute), value: (minute[what] * 1_000) / (endOf(minute) - minute.fromMs) }));
-    // Before there is an hour, or a few minutes, the curve is what this page has seen itself.
+    // Until the node has a few minutes of history, use the page's own samples.
     return past.length > 3 ? past : rates.map((rate) => ({ atMs: rate.atMs, value: rate[what] }));
   };
   const slow = minutes.flatMap((minute) => (minute.slowMs === undefined ? [] : [{ atMs: endOf(minute), value: minute.slowMs }]));
-  const aSecond = (value: number): string =>
-    `${value > 0 && value < 10 ? value.toFixed(1) : Math.round(value).toLocaleString("en")} a second`;
+  const perSecond = (value: number): string =>
+    `${value > 0 && value < 10 ? value.toFixed(1) : Math.round(value).toLocaleString("en")} per second`;
   return (
     <section class="card side" aria-label="Requests">
-      <h2>Requests of {nameOf(node)}</h2>
+      <h2>Requests to {nameOf(node)}</h2>
       {rates.length === 0 && minutes.length === 0 && <p class="soft">Counting …</p>}
-      <Curve name="Reads" points={pointsOf("reads")} say={aSecond} />
-      <Curve name="Writes" points={pointsOf("writes")} say={aSecond} />
-      <Curve name="99 of 100 took at most" points={slow} say={(ms) => `${ms} ms`} />
+      <Curve name="Reads" points={pointsOf("reads")} format={perSecond} />
+      <Curve name="Writes" points={pointsOf("writes")} format={perSecond} />
+      <Curve name="Latency (p99)" points={slow} format={(ms) => `${ms} ms`} />
     </section>
   );
 }

@@ -1,108 +1,108 @@
-/** Each step in a sentence, and why it is so in another. For people who see it for the first time. */
+/** Describes each step for beginners: one sentence for what happened, and one for why. */
 import { brief, listed } from "../words.ts";
-import { agree, namesIn, writerOf, type SeenCluster, type SeenNode, type Step } from "./story.ts";
+import { agree, namesIn, writerOf, type ClusterSnapshot, type NodeSnapshot, type Step } from "./story.ts";
 
-export interface Said {
+export interface StepDescription {
   readonly what: string;
   readonly why: string;
 }
 
-export function said(step: Step): Said {
+export function describeStep(step: Step): StepDescription {
   const { kind, data, after, messages } = step;
   const { from = "", to = "" } = data;
   switch (kind) {
     case "begin":
-      if (after.nodes.length === 1) return { what: "One node, by itself.", why: "With two or more of them you see how they agree." };
+      if (after.nodes.length === 1) return { what: "A single node.", why: "Start two or more to see replication." };
       return {
-        what: agree(after) ? "Equal signs: the nodes hold the same data." : "The signs differ: the nodes hold different data.",
-        why: "Each node is a process of its own. They tell each other their signs again and again.",
+        what: agree(after) ? "Equal hashes: the nodes hold the same data." : "The hashes differ: the nodes hold different data.",
+        why: "Each node is a separate process. They regularly exchange a hash of their data.",
       };
     case "node":
-      return ofNode(step);
+      return describeNode(step);
     case "wire":
-      return ofWire(step);
+      return describeWire(step);
     case "write":
-      return ofWrite(step);
+      return describeWrite(step);
     case "differ":
-      return { what: `${from} and ${to} ping each other: their signs differ.`, why: "A ping tells that something differs, not what." };
+      return { what: `${from} and ${to} ping each other: their hashes differ.`, why: "A ping shows that the data differs, but not which keys." };
     case "ask":
       return {
         what: `${from} asks ${to}: I have seen ${data.seen || "nothing"}. What is new?`,
-        why: "That is all it says of what it has: how far it has seen each node's writes.",
+        why: "It sends only its version vector: which of each node's writes it has seen.",
       };
     case "answer":
       return {
         what: `${from} sends what ${to} has not seen: ${someOf((data.puts ?? []).map((key) => brief(key))) || "no value"}.`,
         why: data.deletes?.length
-          ? `And ${someOf(data.deletes.map((key) => brief(key)))} goes: ${from} has seen that write and does not hold it any more, so it was deleted.`
+          ? `${to} removes ${someOf(data.deletes.map((key) => brief(key)))}: ${from} has seen that write but no longer has it, so it was deleted.`
           : messages.length > 1
-            ? "Each gets what it lacks. Nothing else moves."
-            : "Nothing else moves.",
+            ? "Each node receives only what it is missing."
+            : "Nothing else is sent.",
       };
     case "same":
       return {
-        what: "Equal signs again: all that are up hold the same.",
-        why: severalIn(after) ?? "Nobody has compared a single key for that, only one hash.",
+        what: "Equal hashes again: all running nodes hold the same data.",
+        why: describeSiblings(after) ?? "Checking this took one hash comparison, not one per key.",
       };
   }
 }
 
-function ofNode({ data: { node = "", is, why }, after }: Step): Said {
+function describeNode({ data: { node = "", is, why }, after }: Step): StepDescription {
   const others = after.nodes.filter(({ name, state }) => name !== node && state === "up");
-  const goOn =
+  const consequence =
     others.length === 0
-      ? "Nobody is left to answer."
-      : "The others go on, for reads and for writes. There is no leader that could be missing.";
-  if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: goOn };
+      ? "No node is left to serve requests."
+      : "The others still serve reads and writes. There is no leader to lose.";
+  if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: consequence };
   if (is === "paused")
-    return { what: `${node} is halted: it hears nothing and says nothing.`, why: `To the others that looks like a broken wire. ${goOn}` };
+    return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
   if (is === "wiped")
-    return { what: `${node} has lost its disk.`, why: "It comes back empty and has seen nothing. Will it empty the others?" };
-  if (is === "starting") return { what: `${node} starts.`, why: "It still has what it had, and does not know what it has missed." };
-  return { what: `${node} is up.`, why: "The next ping tells whether it holds what the others hold." };
+    return { what: `${node} has lost its disk.`, why: "It restarts empty and has seen no writes. Will the others lose their data too?" };
+  if (is === "starting") return { what: `${node} starts.`, why: "It still has its data, but does not know what it missed." };
+  return { what: `${node} is up.`, why: "The next ping will show whether it is in sync." };
 }
 
-function ofWire({ data: { between: [one, other] = ["", ""], cut } }: Step): Said {
-  if (cut !== true) return { what: `${one} and ${other} are joined again.`, why: "They will ping each other now." };
+function describeWire({ data: { between: [one, other] = ["", ""], cut } }: Step): StepDescription {
+  if (cut !== true) return { what: `${one} and ${other} are connected reload.`, why: "They will ping each other now." };
   return {
-    what: `The wire between ${one} and ${other} is cut.`,
-    why: "Both run. Neither can know whether the other is dead, or only out of reach.",
+    what: `The link between ${one} and ${other} is cut.`,
+    why: "Both are running. Neither can tell whether the other has crashed or is only unreachable.",
   };
 }
 
-function ofWrite(step: Step): Said {
+function describeWrite(step: Step): StepDescription {
   const { data, after } = step;
   const writer = writerOf(data) ?? "";
   const names = namesIn(data);
   const { shown = [], keys = 0 } = after.nodes.find(({ name }) => name === writer) ?? {};
   const valueOf = (name: string) => shown.find(({ key }) => key === name)?.values[0];
-  // Of many keys a node shows the first ones: what is not among them may have been written or deleted.
-  const fateOf = (name: string): "takes" | "deletes" | "changes" => {
-    if (data.deletes !== undefined) return data.deletes.includes(name) ? "deletes" : "takes";
-    return valueOf(name) !== undefined ? "takes" : shown.length >= keys ? "deletes" : "changes";
+  // A large store reports only its first keys, so a key that is not listed may have been written or deleted.
+  const verbFor = (name: string): "writes" | "deletes" | "changes" => {
+    if (data.deletes !== undefined) return data.deletes.includes(name) ? "deletes" : "writes";
+    return valueOf(name) !== undefined ? "writes" : shown.length >= keys ? "deletes" : "changes";
   };
-  const nameIt = (name: string): string => {
+  const labelOf = (name: string): string => {
     const value = valueOf(name);
-    return `${brief(name)}${value === undefined || fateOf(name) === "deletes" ? "" : ` = ${brief(value.text ?? "a value")}`}`;
+    return `${brief(name)}${value === undefined || verbFor(name) === "deletes" ? "" : ` = ${brief(value.text ?? "a value")}`}`;
   };
-  const deeds = (["takes", "changes", "deletes"] as const).flatMap((fate) => {
-    const some = names.filter((name) => fateOf(name) === fate).map(nameIt);
-    return some.length === 0 ? [] : [`${fate} ${someOf(some)}`];
+  const phrases = (["writes", "changes", "deletes"] as const).flatMap((verb) => {
+    const some = names.filter((name) => verbFor(name) === verb).map(labelOf);
+    return some.length === 0 ? [] : [`${verb} ${someOf(some)}`];
   });
   const first = names.map(valueOf).find((value) => value !== undefined);
-  const called = first === undefined ? "" : `The write is called ${first.dot}. `;
-  return { what: `${writer} ${deeds.length === 0 ? "takes a write" : listed(deeds)}.`, why: called + whomItReaches(step, writer) };
+  const idText = first === undefined ? "" : `The write's ID is ${first.dot}. `;
+  return { what: `${writer} ${phrases.length === 0 ? "accepts a write" : listed(phrases)}.`, why: idText + describeDelivery(step, writer) };
 }
 
-function whomItReaches({ after: { nodes, wires }, messages }: Step, writer: string): string {
+function describeDelivery({ after: { nodes, wires }, messages }: Step, writer: string): string {
   const others = nodes.filter(({ name }) => name !== writer);
-  const isReached = ({ name, state }: SeenNode): boolean =>
+  const isReached = ({ name, state }: NodeSnapshot): boolean =>
     state === "up" && Object.entries(wires).every(([wire, { cut }]) => !cut || !isBetween(wire, writer, name));
-  if (others.length > 0 && !others.some(isReached)) return "Nobody can be reached, and it is taken all the same.";
-  // While many write, one message may bring what several steps tell of.
-  if (!messages.some(({ kind, arrives }) => kind === "data" && arrives)) return "It is on the disk.";
+  if (others.length > 0 && !others.some(isReached)) return "No peer is reachable, but the write is still accepted.";
+  // Under load, one message may carry the writes of several steps.
+  if (!messages.some(({ kind, arrives }) => kind === "data" && arrives)) return "It is saved to disk.";
   const all = others.length === 1 ? others[0]!.name : "the others";
-  return `It is on the disk, and goes to ${others.every(isReached) ? all : "those that can be reached"} in the same moment.`;
+  return `It is saved to disk and sent to ${others.every(isReached) ? all : "the reachable nodes"} at once.`;
 }
 
 function isBetween(wire: string, one: string, other: string): boolean {
@@ -115,8 +115,8 @@ function someOf(names: readonly string[]): string {
   return names.length <= NAMED_MAX ? listed(names) : `${names.slice(0, NAMED_MAX).join(", ")} and more`;
 }
 
-function severalIn({ nodes }: SeenCluster): string | undefined {
+function describeSiblings({ nodes }: ClusterSnapshot): string | undefined {
   const key = nodes.flatMap(({ shown = [] }) => shown).find(({ values }) => values.length > 1);
   if (key === undefined) return undefined;
-  return `${brief(key.key)} has ${key.values.length} values, on all of them: their writers did not know of each other. The later one is shown, and nothing is lost until somebody decides.`;
+  return `${brief(key.key)} has ${key.values.length} values on every node, because they were written concurrently. Reads return the later one, but all are kept until a client replaces them.`;
 }

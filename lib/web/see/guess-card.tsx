@@ -1,4 +1,4 @@
-/** A question before it happens. The focus goes to it, since what one has pressed waits for the answer. */
+/** A quiz question shown before an action. It takes the focus, because the action waits for the answer. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Guess } from "./guesses.ts";
 

@@ -1,9 +1,9 @@
-/** "Guess first": a question before something is done whose outcome surprises most people. What then happens is the answer. */
+/** The "Guess first" quiz: questions asked before actions whose outcome surprises most people. */
 import { brief } from "../words.ts";
-import type { SeenCluster, SeenNode } from "./story.ts";
+import type { ClusterSnapshot, NodeSnapshot } from "./story.ts";
 
 export interface Guess {
-  /** Each is asked once. */
+  /** Identifies the question, so that it is asked only once. */
   readonly name: string;
   readonly question: string;
   readonly answers: readonly string[];
@@ -11,73 +11,73 @@ export interface Guess {
   readonly because: string;
 }
 
-export type Deed =
+export type Action =
   | { readonly node: string; readonly does: "stop" | "pause" | "wipe" | "start" }
   | { readonly wire: string; readonly does: "cut" | "join" };
 
-export function guessFor(deed: Deed, cluster: SeenCluster): Guess | undefined {
-  if ("wire" in deed) return deed.does === "cut" ? undefined : ofJoining(deed.wire, cluster);
-  const node = cluster.nodes.find(({ name }) => name === deed.node)!;
-  const others = cluster.nodes.filter(({ name, state }) => name !== deed.node && state === "up");
+export function guessFor(action: Action, cluster: ClusterSnapshot): Guess | undefined {
+  if ("wire" in action) return action.does === "cut" ? undefined : guessForJoin(action.wire, cluster);
+  const node = cluster.nodes.find(({ name }) => name === action.node)!;
+  const others = cluster.nodes.filter(({ name, state }) => name !== action.node && state === "up");
   if (others.length === 0) return undefined;
-  if (deed.does === "stop") {
+  if (action.does === "stop") {
     return {
       name: "stop",
-      question: `${node.name} stops. Where can one still write?`,
+      question: `${node.name} stops. Where can clients still write?`,
       answers: ["Nowhere, until it is back", "Only at the leader", "At every node that is up"],
       right: 2,
-      because: "No node is special: each takes writes by itself.",
+      because: "No node is special: each one accepts writes on its own.",
     };
   }
-  if (deed.does === "wipe") {
+  if (action.does === "wipe") {
     return {
       name: "wipe",
       question: `${node.name} will come back empty. What happens to the data of the others?`,
       answers: ["It is deleted there too", "It stays, and fills the empty node", "The nodes stay different"],
       right: 1,
-      because: "A node that has seen nothing cannot say that anything was deleted.",
+      because: "An empty node has seen no writes, so it cannot claim that any were deleted.",
     };
   }
-  return deed.does === "start" ? ofStarting(node, others[0]!) : undefined;
+  return action.does === "start" ? guessForStart(node, others[0]!) : undefined;
 }
 
-function ofStarting(node: SeenNode, other: SeenNode): Guess | undefined {
+function guessForStart(node: NodeSnapshot, other: NodeSnapshot): Guess | undefined {
   const deleted = (node.shown ?? []).find(({ key }) => !(other.shown ?? []).some((shown) => shown.key === key));
   if (deleted !== undefined && other.keys === other.shown?.length) {
     const gone = brief(deleted.key);
     return {
       name: "deleted",
       question: `${node.name} still has ${gone}. The others have deleted it. What happens when ${node.name} is back?`,
-      answers: [`${gone} comes back everywhere`, `${gone} goes from ${node.name} too`, "The nodes stay different"],
+      answers: [`${gone} comes back everywhere`, `${gone} is deleted on ${node.name} too`, "The nodes stay different"],
       right: 1,
-      because: "The others have seen that write and do not hold it: so they know that it was deleted, without keeping anything for it.",
+      because: "The others have seen that write but no longer have it, so it must have been deleted. No tombstone is needed.",
     };
   }
   if (node.hash === other.hash) return undefined;
   return {
     name: "missed",
-    question: `${node.name} has missed something. What has to travel when it is back?`,
-    answers: ["Everything that the others hold", "Only what it has not seen", "Nothing: it asks when somebody reads"],
+    question: `${node.name} has missed some writes. What must be sent when it is back?`,
+    answers: ["Everything that the others hold", "Only what it has not seen", "Nothing: it fetches keys on each read"],
     right: 1,
-    because: "It says how far it has seen each node's writes. That is enough to know what is missing.",
+    because: "It reports which of each node's writes it has seen. That is enough to find the missing ones.",
   };
 }
 
-function ofJoining(wire: string, { nodes }: SeenCluster): Guess | undefined {
+function guessForJoin(wire: string, { nodes }: ClusterSnapshot): Guess | undefined {
   const [one, other] = nodes.filter(({ name }) => wire.split("-").includes(name));
   for (const { key, values } of one?.shown ?? []) {
     const [here, there] = [values[0], other?.shown?.find((shown) => shown.key === key)?.values[0]];
     if (here === undefined || there === undefined || here.dot === there.dot || here.text === there.text) continue;
     return {
       name: "join",
-      question: `${brief(key)} is ${brief(here.text ?? "one value")} at ${one!.name} and ${brief(there.text ?? "another")} at ${other!.name}. What is it when they meet?`,
+      question: `${brief(key)} is ${brief(here.text ?? "one value")} at ${one!.name} and ${brief(there.text ?? "another")} at ${other!.name}. What happens when they reconnect?`,
       answers: [
-        "One of the two, and the other is lost",
+        "One value wins, and the other is lost",
         "Both are kept, and all nodes show the same one",
         "An error, until somebody repairs it",
       ],
       right: 1,
-      because: "Unless one writer had seen the other's value: then the newer one takes its place.",
+      because: "Both are kept unless one writer had seen the other's value. In that case the newer value replaces it.",
     };
   }
   return undefined;

@@ -1,29 +1,29 @@
 /**
- * Where nodes and the buttons of their wires stand, so that each of them can be seen and pressed.
+ * Positions the nodes and the buttons on their links so that nothing overlaps.
  *
- * Up to four nodes lie in rows. More of them lie on a ring: there no wire passes behind a node. Wires that cross have their middle in common, and with it the place of their
- * buttons; so a button moves along its wire until it covers nothing.
+ * Up to four nodes are laid out in rows. Five or six form a ring, so that no link passes behind a node. Crossing links can share a
+ * midpoint, so each button slides along its link to a free spot.
  */
 export interface Point {
   readonly x: number;
   readonly y: number;
 }
 
-/** A rectangle by its centre. */
+/** A rectangle, positioned by its centre. */
 export interface Place extends Point {
-  /** Half of its size. */
+  /** Half the width and half the height. */
   readonly w: number;
   readonly h: number;
 }
 
-/** Fewer lie in rows; of more nobody could follow the wires. */
+/** With fewer nodes, use rows. With more, the links are too dense to draw. */
 const [RING_FROM, RING_TO] = [5, 6];
 
 export function layoutOf(nodes: number): "rows" | "ring" | "crowd" {
   return nodes < RING_FROM ? "rows" : nodes <= RING_TO ? "ring" : "crowd";
 }
 
-/** Shares of the room, 0 to 1 each. One node is at the top, or two are. */
+/** Returns positions as fractions (0 to 1) of the available area, with one or two nodes at the top. */
 export function ringOf(nodes: number): Point[] {
   const angles = Array.from({ length: nodes }, (_, i) => 2 * Math.PI * ((i + (nodes % 2 === 0 ? 0.5 : 0)) / nodes) - Math.PI / 2);
   const [xs, ys] = [angles.map(Math.cos), angles.map(Math.sin)];
@@ -33,10 +33,10 @@ export function ringOf(nodes: number): Point[] {
 
 export type Wire = readonly [Point, Point];
 
-/** From the middle outwards. */
+/** Candidate positions along a link, from the middle outwards. */
 const SHARES = [0.5, 0.42, 0.58, 0.34, 0.66, 0.26, 0.74, 0.18, 0.82, 0.12, 0.88];
 
-/** The centre of each wire's button. `size`: half of that of a button. */
+/** Returns the centre of each link's button. `size` is half a button's width and height. */
 export function placeButtons(wires: readonly Wire[], cards: readonly Place[], size: Pick<Place, "w" | "h">): Point[] {
   const placed: Place[] = [];
   for (const [i, wire] of wires.entries()) {
@@ -52,14 +52,14 @@ function along([from, to]: Wire, share: number): Point {
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }
 
-/** A corner may touch. */
+/** This much overlap is tolerated. */
 const TOUCH_PX = 4;
 
 export function overlap(one: Place, other: Place): boolean {
   return Math.abs(one.x - other.x) < one.w + other.w - TOUCH_PX && Math.abs(one.y - other.y) < one.h + other.h - TOUCH_PX;
 }
 
-/** Whether the line has a part inside of the rectangle: what is left of it between its sides. */
+/** Whether the line segment passes through the rectangle (Liang-Barsky clipping). */
 function crosses([from, to]: Wire, { x, y, w, h }: Place): boolean {
   let [begin, end] = [0, 1];
   for (const [start, delta, middle, half] of [
@@ -74,7 +74,7 @@ function crosses([from, to]: Wire, { x, y, w, h }: Place): boolean {
   return begin < end;
 }
 
-/** Where the line from one centre to the other leaves the card. */
+/** The point where the line between the two centres leaves the card. */
 export function edgeTowards(from: Place, to: Point): Point {
   const [dx, dy] = [to.x - from.x, to.y - from.y];
   const share = Math.min(from.w / Math.max(Math.abs(dx), 1), from.h / Math.max(Math.abs(dy), 1), 0.5);

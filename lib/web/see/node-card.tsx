@@ -1,35 +1,35 @@
-/** One node: the sign of what it holds, its keys, how far it has seen the writes of each node, and what one may do to it. */
-import { CarefulButton, HashSign } from "../parts.tsx";
-import type { Print } from "../print.ts";
+/** The card for one node: its hash, keys, version vector and action buttons. */
+import { ConfirmButton, HashBadge } from "../parts.tsx";
+import type { Fingerprint } from "../print.ts";
 import { count, visible } from "../words.ts";
-import type { Deed } from "./guesses.ts";
+import type { Action } from "./guesses.ts";
 import type { Point } from "./layout.ts";
-import { dotsOf, type SeenNode, type ShownKey } from "./story.ts";
+import { dotsOf, type NodeSnapshot, type ShownKey } from "./story.ts";
 
 export interface NodeCardProps {
-  readonly node: SeenNode;
+  readonly node: NodeSnapshot;
   /** The same node one step ago. */
-  readonly before: SeenNode | undefined;
-  readonly print: Print | undefined;
-  /** On the ring. */
+  readonly before: NodeSnapshot | undefined;
+  readonly print: Fingerprint | undefined;
+  /** The position in the ring layout. */
   readonly spot: Point | undefined;
-  /** More do not fit beside the other nodes. */
+  /** How many keys fit on the card. */
   readonly keysMax: number;
-  /** Keys that the nodes do not hold alike. */
+  /** The keys that differ between nodes. */
   readonly odd: ReadonlySet<string>;
-  readonly onDeed: (deed: Deed) => void;
+  readonly onAction: (action: Action) => void;
 }
 
-export function NodeCard({ node, before, print, spot, keysMax, odd, onDeed }: NodeCardProps) {
+export function NodeCard({ node, before, print, spot, keysMax, odd, onAction }: NodeCardProps) {
   const { name, letter, state, ours, keys = 0, seen } = node;
   const lines = linesOf(node.shown ?? [], before?.shown ?? [], { keysMax, odd });
   return (
     <section class={`card node ${state}`} aria-label={name} style={spot && { "--x": spot.x, "--y": spot.y }}>
       <h2>
-        {name} <small title="Its writes are called so">{letter}</small>
+        {name} <small title="Prefix of its write IDs">{letter}</small>
         <span class={state === "up" ? "ok" : "bad"}>{state}</span>
       </h2>
-      <HashSign print={print} isOld={state !== "up"} />
+      <HashBadge print={print} isOld={state !== "up"} />
       <ul>
         {lines.slice(0, keys > keysMax ? keysMax - 1 : keysMax).map(({ key, values, is }) => (
           <li key={key} class={is} title={`${visible(key)} ${values.map(({ text }) => text ?? "…").join(" | ")}`}>
@@ -59,20 +59,20 @@ export function NodeCard({ node, before, print, spot, keysMax, odd, onDeed }: No
       <div class="deeds">
         {state === "up" && (
           <>
-            <button type="button" disabled={!ours} aria-label={`Stop ${name}`} onClick={() => onDeed({ node: name, does: "stop" })}>
+            <button type="button" disabled={!ours} aria-label={`Stop ${name}`} onClick={() => onAction({ node: name, does: "stop" })}>
               Stop
             </button>
-            <button type="button" disabled={!ours} aria-label={`Pause ${name}`} onClick={() => onDeed({ node: name, does: "pause" })}>
+            <button type="button" disabled={!ours} aria-label={`Pause ${name}`} onClick={() => onAction({ node: name, does: "pause" })}>
               Pause
             </button>
-            <CarefulButton question="Really?" onClick={() => onDeed({ node: name, does: "wipe" })}>
+            <ConfirmButton question="Really?" onClick={() => onAction({ node: name, does: "wipe" })}>
               Wipe disk
-            </CarefulButton>
+            </ConfirmButton>
           </>
         )}
         {(state === "stopped" || state === "paused") && (
-          <button type="button" class="do" aria-label={`Start ${name}`} onClick={() => onDeed({ node: name, does: "start" })}>
-            {state === "paused" ? "Wake" : "Start"}
+          <button type="button" class="do" aria-label={`Start ${name}`} onClick={() => onAction({ node: name, does: "start" })}>
+            {state === "paused" ? "Resume" : "Start"}
           </button>
         )}
       </div>
@@ -84,7 +84,7 @@ interface Line extends ShownKey {
   readonly is: "" | "new" | "gone";
 }
 
-/** Where there is no room for all, what has changed comes first, and then what differs from the other nodes. */
+/** If not all keys fit, changed keys come first, then keys that differ between nodes. */
 function linesOf(now: readonly ShownKey[], before: readonly ShownKey[], { keysMax, odd }: Pick<NodeCardProps, "keysMax" | "odd">): Line[] {
   const old = new Map(before.map((shown) => [shown.key, dotsOf(shown)]));
   const held = now.map((shown): Line => ({ ...shown, is: old.get(shown.key) === dotsOf(shown) ? "" : "new" }));

@@ -1,16 +1,16 @@
-/** Which step is shown: it follows what happens, as slowly as people do, or stands where somebody has put it. */
+/** Playback state: advances through the steps at a readable pace, or stays at the step that the user selected. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Step, Story } from "./story.ts";
 
-/** For one step, and when many wait. */
+/** The time per step, and a shorter time for when many steps are queued. */
 const STEP_MS = 2_400;
-const HURRIED_MS = 900;
+const FAST_STEP_MS = 900;
 const MANY = 8;
 
-/** What belongs to a step comes with its beginning, but not quite at once. */
+/** A step's events arrive shortly after its first one, so always wait a little. */
 const PAUSE_MS_MIN = 150;
 
-/** Nobody follows a load test step by step: so many are passed in the time of one. */
+/** With a longer backlog, as in a load test, steps are skipped. */
 const TOO_MANY = 40;
 
 export interface Player {
@@ -21,7 +21,7 @@ export interface Player {
   readonly go: (at: number) => void;
   readonly play: () => void;
   readonly pause: () => void;
-  /** To the end, and on with what comes. */
+  /** Jumps to the latest step and keeps playing. */
   readonly toNow: () => void;
 }
 
@@ -33,12 +33,12 @@ function nextOf(steps: readonly Step[], id: string | undefined): string | undefi
 
 export function usePlayer(story: Story | undefined): Player {
   const steps = story?.steps ?? [];
-  // Old steps are forgotten, so a step is known by its name.
+  // Old steps are dropped, so track the current step by ID instead of by index.
   const [id, setId] = useState<string>();
   const [isPlaying, setPlaying] = useState(true);
   const found = steps.findIndex((step) => step.id === id);
-  const isForgotten = found < 0 && steps.length > 0;
-  // Who follows goes on from the last one then, and who has stopped sees the oldest that is left.
+  const isDropped = found < 0 && steps.length > 0;
+  // If the current step was dropped, continue from the newest one when playing, or show the oldest when paused.
   const at = found >= 0 ? found : id === undefined || isPlaying ? Math.max(0, steps.length - 1) : 0;
   const left = steps.length - 1 - at;
   const go = (to: number): void => {
@@ -50,14 +50,14 @@ export function usePlayer(story: Story | undefined): Player {
   const sinceMs = useRef(0);
   useEffect(() => void (sinceMs.current = performance.now()), [id]);
   useEffect(() => {
-    if (isForgotten) setId(steps[at]?.id);
+    if (isDropped) setId(steps[at]?.id);
     if (!isPlaying || left === 0) return undefined;
-    // What has been seen for long enough gives way at once.
-    const untilMs = sinceMs.current + (left > MANY ? HURRIED_MS : STEP_MS);
+    // A step that has already been shown long enough advances at once.
+    const untilMs = sinceMs.current + (left > MANY ? FAST_STEP_MS : STEP_MS);
     const timer = setTimeout(() => setId(nextOf(latest.current, id)), Math.max(PAUSE_MS_MIN, untilMs - performance.now()));
     return () => clearTimeout(timer);
-    // Not `at`: while many steps come, old ones are forgotten all the time, and the same step has another place.
-  }, [isPlaying, left > 0, isForgotten, id]);
+    // `at` is not a dependency: it changes whenever old steps are dropped, and would keep resetting the timer.
+  }, [isPlaying, left > 0, isDropped, id]);
   return {
     at,
     step: steps[at],

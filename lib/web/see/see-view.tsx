@@ -1,15 +1,15 @@
 /**
- * See, for a class: real nodes, what they hold, and each message between them.
+ * The "See" view, for teaching: real nodes, their data, and every message between them.
  *
- * What takes the nodes some milliseconds is shown step by step, as slowly as people follow. So the view may be behind what has happened already; it catches up by itself, and
- * the slider leads back to any step.
+ * Events that take milliseconds are replayed at a readable pace, so the view can lag behind the cluster. It catches up automatically, and
+ * the slider goes back to any step.
  */
 import { useState } from "preact/hooks";
-import type { Asker, Refused } from "../request.ts";
-import { Problem } from "../parts.tsx";
-import { guessFor, type Deed, type Guess } from "./guesses.ts";
+import type { ApiClient, ApiFailure } from "../request.ts";
+import { ErrorMessage } from "../parts.tsx";
+import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
-import { said } from "./describe.ts";
+import { describeStep } from "./describe.ts";
 import { Stage } from "./stage.tsx";
 import { usePlayer, type Player } from "./player.tsx";
 import { Timeline } from "./timeline.tsx";
@@ -17,34 +17,34 @@ import { useStory } from "./use-story.tsx";
 import { WriteCard } from "./write-card.tsx";
 
 export interface SeeViewProps {
-  /** Of `concord up`. */
-  readonly asker: Asker;
-  /** Of each node. */
-  readonly askers: readonly Asker[];
+  /** The client for `concord up`. */
+  readonly client: ApiClient;
+  /** One client per node. */
+  readonly clients: readonly ApiClient[];
 }
 
-export function SeeView({ asker, askers }: SeeViewProps) {
-  const { story, isHeard } = useStory(asker);
+export function SeeView({ client, clients }: SeeViewProps) {
+  const { story, isConnected } = useStory(client);
   const player = usePlayer(story);
-  const { guess, problem, act, answer } = useDeeds(asker, player);
-  if (story === undefined || player.step === undefined) return isHeard ? null : <Problem of={ENDED} />;
+  const { guess, error, act, answer } = useActions(client, player);
+  if (story === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
   const { step, at, isLast } = player;
-  const { what, why } = said(step);
+  const { what, why } = describeStep(step);
   return (
     <div class="see">
-      {!isHeard && <Problem of={ENDED} />}
+      {!isConnected && <ErrorMessage of={ENDED} />}
       <div class="say" role="status">
         <p>{what}</p>
         <p>{why}</p>
       </div>
-      <Stage step={step} before={story.steps[at - 1]} quiet={story.quiet} isNow={isLast} onDeed={act} />
+      <Stage step={step} before={story.steps[at - 1]} quiet={story.quiet} isNow={isLast} onAction={act} />
       <div class="aside">
         {guess !== undefined && <GuessCard key={guess.name} guess={guess} onDone={answer} />}
-        <Problem of={problem} />
-        <WriteCard nodes={story.steps.at(-1)!.after.nodes} askers={askers} onWrite={player.toNow} />
+        <ErrorMessage of={error} />
+        <WriteCard nodes={story.steps.at(-1)!.after.nodes} clients={clients} onWrite={player.toNow} />
         <p class="soft small">
-          Equal signs, equal data. Stop a node, cut a wire, write on both sides: they will agree again. Each node is a real process, and
-          each message is one that it has sent.
+          Equal hashes mean equal data. Stop a node, cut a link or write on both sides: the nodes will converge reload. The processes and
+          messages are real.
         </p>
       </div>
       <Timeline steps={story.steps} player={player} />
@@ -52,31 +52,31 @@ export function SeeView({ asker, askers }: SeeViewProps) {
   );
 }
 
-const ENDED: Refused = { ok: false, code: "away", status: 0, message: "concord up does not answer any more. Is it still running?" };
+const ENDED: ApiFailure = { ok: false, code: "away", status: 0, message: "concord up is not responding. Is it still running?" };
 
-/** Does what is asked for; where the outcome surprises most people it asks them first. */
-function useDeeds(asker: Asker, player: Player) {
-  const [asked, setAsked] = useState<{ readonly guess: Guess; readonly deed: Deed }>();
-  const [known, setKnown] = useState<readonly string[]>([]);
-  const [problem, setProblem] = useState<Refused>();
-  const carryOut = (deed: Deed): void => {
+/** Runs the user's actions. If there is a quiz question for an action, the question comes first. */
+function useActions(client: ApiClient, player: Player) {
+  const [pending, setPending] = useState<{ readonly guess: Guess; readonly action: Action }>();
+  const [alreadyAsked, setAlreadyAsked] = useState<readonly string[]>([]);
+  const [error, setError] = useState<ApiFailure>();
+  const execute = (action: Action): void => {
     player.toNow();
-    const path = "wire" in deed ? `up/wires/${deed.wire}/${deed.does}` : `up/nodes/${deed.node}/${deed.does}`;
-    void asker.ask({ method: "POST", path }).then((reply) => setProblem(reply.ok ? undefined : reply));
+    const path = "wire" in action ? `up/wires/${action.wire}/${action.does}` : `up/nodes/${action.node}/${action.does}`;
+    void client.send({ method: "POST", path }).then((reply) => setError(reply.ok ? undefined : reply));
   };
   return {
-    guess: asked?.guess,
-    problem,
-    act: (deed: Deed): void => {
-      const guess = player.step && guessFor(deed, player.step.after);
-      if (guess === undefined || known.includes(guess.name)) return carryOut(deed);
-      setAsked({ guess, deed });
-      setKnown([...known, guess.name]);
+    guess: pending?.guess,
+    error,
+    act: (action: Action): void => {
+      const guess = player.step && guessFor(action, player.step.after);
+      if (guess === undefined || alreadyAsked.includes(guess.name)) return execute(action);
+      setPending({ guess, action });
+      setAlreadyAsked([...alreadyAsked, guess.name]);
     },
-    /** Somebody has guessed, or does not want to. */
+    /** Called when the user has answered or skipped the question. */
     answer: (): void => {
-      if (asked !== undefined) carryOut(asked.deed);
-      setAsked(undefined);
+      if (pending !== undefined) execute(pending.action);
+      setPending(undefined);
     },
   };
 }

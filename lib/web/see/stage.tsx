@@ -1,43 +1,43 @@
 /**
- * The nodes with the wires between them, and messages on their way.
+ * Draws the nodes, the links between them and the messages in flight.
  *
- * The cards lie where the page's layout puts them, whatever the screen; the wires are drawn between them afterwards. A message flies by CSS alone. What it brings is shown when
- * it has arrived. Who wants no motion sees it standing on its wire.
+ * CSS positions the cards, and the links are drawn from their measured positions. Messages are animated in CSS, and their effect is shown
+ * when they arrive. With reduced motion, a message stays still on its link.
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { remPx } from "../hooks.tsx";
-import { printsOf } from "../print.ts";
-import type { Deed } from "./guesses.ts";
+import { fingerprintsOf } from "../print.ts";
+import type { Action } from "./guesses.ts";
 import { edgeTowards, layoutOf, placeButtons, ringOf, type Place, type Wire } from "./layout.ts";
 import { NodeCard } from "./node-card.tsx";
 import { WireList } from "./wire-list.tsx";
-import { oddKeys, type Message, type Step } from "./story.ts";
+import { differingKeys, type Message, type Step } from "./story.ts";
 
-/** As long as a message flies: style.css has the same. */
+/** The duration of a message's animation. It must match style.css. */
 const FLIGHT_MS = 1_100;
 
-/** With fewer rem from top to bottom the nodes are drawn lower, so that all are seen at once. */
+/** In a window shorter than this, the cards are more compact so that all of them fit. */
 const LOW_REM = 44;
 
-/** Both directions at once would lie on each other. */
-const ASIDE_PX = 15;
+/** A sideways offset that keeps messages in opposite directions apart. */
+const OFFSET_PX = 15;
 
 export interface StageProps {
   readonly step: Step;
   readonly before: Step | undefined;
   readonly quiet: readonly Message[];
-  /** It is the last step: what is heard now belongs to it. */
+  /** Whether this is the latest step. Only then are live pings shown. */
   readonly isNow: boolean;
-  readonly onDeed: (deed: Deed) => void;
+  readonly onAction: (action: Action) => void;
 }
 
-export function Stage({ step, before, quiet, isNow, onDeed }: StageProps) {
+export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
   const stage = useRef<HTMLDivElement>(null);
   const places = usePlaces(stage, step);
   const shown = useArrived(step) ? step.after : step.before;
-  const prints = printsOf(shown.nodes.map(({ hash }) => hash));
+  const prints = fingerprintsOf(shown.nodes.map(({ hash }) => hash));
   const names = shown.nodes.map(({ name }) => name);
-  const odd = oddKeys(shown);
+  const odd = differingKeys(shown);
   const fresh = useFresh(quiet);
   const wireOf = (one: string, other: string): Wire | undefined => {
     const [a, b] = [places[names.indexOf(one)], places[names.indexOf(other)]];
@@ -68,7 +68,7 @@ export function Stage({ step, before, quiet, isNow, onDeed }: StageProps) {
           spot={spots[at]}
           keysMax={layout !== "rows" ? 3 : isLow ? 4 : 5}
           odd={odd}
-          onDeed={onDeed}
+          onAction={onAction}
         />
       ))}
       {wires.map(({ name, isCut, between: [one, other] }, at) => (
@@ -77,8 +77,8 @@ export function Stage({ step, before, quiet, isNow, onDeed }: StageProps) {
           type="button"
           class="wire"
           style={{ left: `${buttons[at]!.x}px`, top: `${buttons[at]!.y}px` }}
-          aria-label={`${isCut ? "Join" : "Cut"} the wire between ${one} and ${other}`}
-          onClick={() => onDeed({ wire: name, does: isCut ? "join" : "cut" })}
+          aria-label={`${isCut ? "Join" : "Cut"} the link between ${one} and ${other}`}
+          onClick={() => onAction({ wire: name, does: isCut ? "join" : "cut" })}
         >
           {isCut ? "Join" : "Cut"}
           <span>
@@ -87,13 +87,13 @@ export function Stage({ step, before, quiet, isNow, onDeed }: StageProps) {
           </span>
         </button>
       ))}
-      {layout === "crowd" && <WireList cluster={shown} onDeed={onDeed} />}
+      {layout === "crowd" && <WireList cluster={shown} onAction={onAction} />}
       {[...step.messages, ...(isNow ? fresh : [])].map((message) => (
         <Flight
-          // Who comes back to a step sees its messages fly again.
+          // The key includes the step, so that returning to a step replays its animation.
           key={message.label === "=" ? message.id : `${step.id} ${message.id}`}
           message={message}
-          // An answer waits for its question, where that is in the same step.
+          // Delay a response if its request is in the same step.
           waits={message.isAnswer && step.kind !== "answer"}
           ends={wireOf(message.from, message.to)}
         />
@@ -110,7 +110,7 @@ interface DrawnWire {
   readonly state: "off" | "equal" | "unequal";
 }
 
-/** Those whose ends have been measured. */
+/** Returns the links whose ends have been measured. */
 function wiresOf({ nodes, wires }: Step["after"], wireOf: (one: string, other: string) => Wire | undefined): DrawnWire[] {
   return Object.entries(wires).flatMap(([name, { cut }]) => {
     const [one, other] = nodes.filter((node) => name.split("-").includes(node.name));
@@ -133,8 +133,8 @@ function Flight({ message, waits, ends }: FlightProps) {
   const { kind, label, arrives } = message;
   const [{ x, y }, to] = ends;
   const [dx, dy] = [to.x - x, to.y - y];
-  const aside = ASIDE_PX / (Math.hypot(dx, dy) || 1);
-  const style = { left: `${x - dy * aside}px`, top: `${y + dx * aside}px`, "--dx": `${dx}px`, "--dy": `${dy}px` };
+  const offset = OFFSET_PX / (Math.hypot(dx, dy) || 1);
+  const style = { left: `${x - dy * offset}px`, top: `${y + dx * offset}px`, "--dx": `${dx}px`, "--dy": `${dy}px` };
   return (
     <span class={`message ${kind} ${arrives ? "" : "lost"} ${waits ? "answer" : ""}`} style={style} aria-hidden="true">
       {label}
@@ -143,15 +143,15 @@ function Flight({ message, waits, ends }: FlightProps) {
   );
 }
 
-/** Those that were heard just now: what has flown does not fly again when something else is drawn anew. */
+/** Returns the messages that have just arrived, so that a re-render does not replay old ones. */
 function useFresh(messages: readonly Message[]): readonly Message[] {
-  const heard = useRef<ReadonlyMap<string, number>>(new Map(messages.map(({ id }) => [id, -Infinity])));
+  const receivedAt = useRef<ReadonlyMap<string, number>>(new Map(messages.map(({ id }) => [id, -Infinity])));
   const nowMs = performance.now();
-  heard.current = new Map(messages.map(({ id }) => [id, heard.current.get(id) ?? nowMs]));
-  return messages.filter(({ id }) => nowMs - heard.current.get(id)! < FLIGHT_MS);
+  receivedAt.current = new Map(messages.map(({ id }) => [id, receivedAt.current.get(id) ?? nowMs]));
+  return messages.filter(({ id }) => nowMs - receivedAt.current.get(id)! < FLIGHT_MS);
 }
 
-/** Whether the messages of the step have had their time to fly. */
+/** Whether the step's message animation has finished. */
 function useArrived(step: Step): boolean {
   const [arrived, setArrived] = useState("");
   const flies = step.messages.length > 0 && !matchMedia("(prefers-reduced-motion: reduce)").matches;
@@ -162,11 +162,11 @@ function useArrived(step: Step): boolean {
   return !flies || arrived === step.id;
 }
 
-/** Where the cards are, measured after each change of the layout. */
+/** Measures the cards after each layout change. */
 function usePlaces(stage: { readonly current: HTMLDivElement | null }, step: Step): readonly Place[] {
   const [places, setPlaces] = useState<readonly Place[]>([]);
   const measure = (): void => {
-    // An observer may call once more when the view is closed already.
+    // The observer may fire once more after the view is unmounted.
     if (stage.current === null) return;
     const origin = stage.current.getBoundingClientRect();
     const next = [...stage.current.querySelectorAll(".node")].map((card): Place => {

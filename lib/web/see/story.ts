@@ -1,44 +1,45 @@
 /**
- * What happens between the nodes, as steps that a person can follow.
+ * Groups cluster events into steps that a person can follow.
  *
- * `concord up` tells every message and every change as an event. Some twenty belong to one thing: a write, its pushes, their receipts, and what the other nodes
- * hold afterwards. A step is such a thing. It begins with the event that shows it, and takes in all that follows until the next one begins.
+ * `concord up` reports every message and state change as an event. One action causes about twenty: a write, its pushes, their
+ * acknowledgements and the resulting states. A step starts with the first event of an action, and collects events until the next step
+ * starts.
  */
 export interface ShownKey {
   readonly key: string;
-  /** The one that is shown stands first. */
+  /** The value that reads return comes first. */
   readonly values: readonly { readonly text?: string; readonly dot: string; readonly node: string }[];
 }
 
-export interface SeenNode {
+export interface NodeSnapshot {
   readonly name: string;
-  /** In front of the paths of this node. */
+  /** The path prefix of this node's API. */
   readonly api: string;
   readonly url: string;
   readonly state: "starting" | "up" | "paused" | "stopping" | "stopped";
-  /** It can be stopped here. */
+  /** Whether `concord up` can stop this node. */
   readonly ours: boolean;
-  /** Its writes are called a1, a2, … */
+  /** The prefix of its write IDs: a1, a2, … */
   readonly letter: string;
   readonly hash?: string;
   readonly keys?: number;
-  /** "a1–3 b1" */
+  /** Its version vector, such as "a1–3 b1". */
   readonly seen?: string;
   readonly shown?: readonly ShownKey[];
 }
 
-export interface SeenCluster {
-  readonly nodes: readonly SeenNode[];
+export interface ClusterSnapshot {
+  readonly nodes: readonly NodeSnapshot[];
   readonly wires: Readonly<Record<string, { readonly cut: boolean }>>;
 }
 
-export interface Happening {
+export interface ClusterEvent {
   readonly id: string;
   readonly event: string;
-  readonly data: HappeningData;
+  readonly data: ClusterEventData;
 }
 
-interface HappeningData {
+interface ClusterEventData {
   readonly from?: string;
   readonly to?: string;
   readonly node?: string;
@@ -54,7 +55,7 @@ interface HappeningData {
   readonly changed?: readonly string[];
   readonly between?: readonly [string, string];
   readonly cut?: boolean;
-  readonly change?: { readonly nodes?: Readonly<Record<string, Partial<SeenNode>>>; readonly wires?: SeenCluster["wires"] };
+  readonly change?: { readonly nodes?: Readonly<Record<string, Partial<NodeSnapshot>>>; readonly wires?: ClusterSnapshot["wires"] };
 }
 
 export interface Message {
@@ -62,10 +63,10 @@ export interface Message {
   readonly from: string;
   readonly to: string;
   readonly label: string;
-  /** `differs`: it tells that the two hold something else. */
+  /** `differs`: the message reveals that the two nodes have different data. */
   readonly kind: "data" | "asks" | "differs" | "same";
   readonly arrives: boolean;
-  /** It flies when the question has arrived. */
+  /** A response, which is animated after its request has arrived. */
   readonly isAnswer: boolean;
 }
 
@@ -74,17 +75,17 @@ export type StepKind = "begin" | "node" | "wire" | "write" | "differ" | "ask" | 
 export interface Step {
   readonly id: string;
   readonly kind: StepKind;
-  /** What it began with. */
-  readonly data: HappeningData;
+  /** The data of the step's first event. */
+  readonly data: ClusterEventData;
   readonly messages: readonly Message[];
-  /** Before the messages have arrived, and after. */
-  readonly before: SeenCluster;
-  readonly after: SeenCluster;
+  /** The state before and after the messages arrive. */
+  readonly before: ClusterSnapshot;
+  readonly after: ClusterSnapshot;
 }
 
 export interface Story {
   readonly steps: readonly Step[];
-  /** Pings between nodes that agree, the last ones: they are shown as they come, and are no steps. */
+  /** Recent pings between nodes that are in sync. They are shown live, and are not steps. */
   readonly quiet: readonly Message[];
 }
 
@@ -92,45 +93,45 @@ const STEPS_MAX = 500;
 const MESSAGES_MAX = 12;
 const QUIET_MAX = 12;
 
-export function beginStory(state: SeenCluster): Story {
+export function beginStory(state: ClusterSnapshot): Story {
   return { steps: [{ id: "begin", kind: "begin", data: {}, messages: [], before: state, after: state }], quiet: [] };
 }
 
-export function told(story: Story, happening: Happening): Story {
+export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
   const { steps, quiet } = story;
   const last = steps.at(-1)!;
-  const after = changed(last.after, happening.data.change);
-  const message = messageOf(happening);
-  if (happening.data.quiet === true) {
-    const isPing = happening.event === "ping" && message !== undefined;
+  const after = changed(last.after, clusterEvent.data.change);
+  const message = messageOf(clusterEvent);
+  if (clusterEvent.data.quiet === true) {
+    const isPing = clusterEvent.event === "ping" && message !== undefined;
     return isPing ? { steps, quiet: [...quiet, message].slice(-QUIET_MAX) } : story;
   }
-  const kind = kindOf(happening, last, after);
-  if (kind !== undefined && !belongsTo(last, kind, happening.data)) {
+  const kind = kindOf(clusterEvent, last, after);
+  if (kind !== undefined && !belongsTo(last, kind, clusterEvent.data)) {
     const messages = message === undefined ? [] : [message];
     const step: Step = {
-      id: happening.id,
+      id: clusterEvent.id,
       kind,
-      data: happening.data,
+      data: clusterEvent.data,
       messages,
-      before: beforeArrival(last.after, after, happening.data),
+      before: beforeArrival(last.after, after, clusterEvent.data),
       after,
     };
-    // What makes the nodes equal again has arrived from the step before.
+    // The change that brought the nodes into sync belongs to the previous step.
     const ended = kind === "same" ? { ...last, after } : last;
     return { steps: [...steps.slice(0, -1), ended, step].slice(-STEPS_MAX), quiet };
   }
   const isNew =
     message !== undefined &&
     !last.messages.some(({ from, to, label }) => from === message.from && to === message.to && label === message.label);
-  const messages = isNew && isPartOf(last, happening) ? [...last.messages, message].slice(0, MESSAGES_MAX) : last.messages;
-  const isWriters = last.kind === "write" && happening.event === "store" && happening.data.node === writerOf(last.data);
-  const before = isWriters ? beforeArrival(last.before, after, happening.data) : last.before;
+  const messages = isNew && isPartOf(last, clusterEvent) ? [...last.messages, message].slice(0, MESSAGES_MAX) : last.messages;
+  const isWriterUpdate = last.kind === "write" && clusterEvent.event === "store" && clusterEvent.data.node === writerOf(last.data);
+  const before = isWriterUpdate ? beforeArrival(last.before, after, clusterEvent.data) : last.before;
   return { steps: [...steps.slice(0, -1), { ...last, messages, before, after }], quiet };
 }
 
-/** Undefined when it is a part of what goes on already. */
-function kindOf({ event, data }: Happening, last: Step, after: SeenCluster): StepKind | undefined {
+/** The kind of step that an event starts, or undefined if it continues the current step. */
+function kindOf({ event, data }: ClusterEvent, last: Step, after: ClusterSnapshot): StepKind | undefined {
   switch (event) {
     case "node":
       return data.is === "stopping" ? undefined : "node";
@@ -153,40 +154,40 @@ function kindOf({ event, data }: Happening, last: Step, after: SeenCluster): Ste
   }
 }
 
-/** Several messages, or both sides at once, say the same thing. */
-function belongsTo(last: Step, kind: StepKind, data: HappeningData): boolean {
+/** Whether an event repeats the last step, as when several messages or both sides report the same action. */
+function belongsTo(last: Step, kind: StepKind, data: ClusterEventData): boolean {
   if (last.kind !== kind) return kind === "differ" && last.kind === "ask";
   if (kind === "differ" || kind === "ask" || kind === "answer") return true;
   return kind === "write" && writerOf(last.data) === writerOf(data) && String(namesIn(last.data)) === String(namesIn(data));
 }
 
-/** Of what a write is told by: its push, or what its node holds. */
-export function writerOf({ from, node }: HappeningData): string | undefined {
+/** The node that accepted a write, from its push event or its store event. */
+export function writerOf({ from, node }: ClusterEventData): string | undefined {
   return from ?? node;
 }
 
-export function namesIn({ puts = [], deletes = [], changed: names }: HappeningData): readonly string[] {
+export function namesIn({ puts = [], deletes = [], changed: names }: ClusterEventData): readonly string[] {
   return names ?? [...puts, ...deletes].sort();
 }
 
-/** A ping that nobody hears goes on and on beside whatever else happens. */
-function isPartOf({ kind }: Step, { event, data }: Happening): boolean {
+/** Whether a message is shown in this step. Lost pings recur constantly, so they appear only in node and link steps. */
+function isPartOf({ kind }: Step, { event, data }: ClusterEvent): boolean {
   if (event.startsWith("push")) return kind === "write";
   if (event.startsWith("repair")) return kind === "ask" || kind === "answer";
   return data.arrives === false ? kind === "node" || kind === "wire" : kind === "differ";
 }
 
-/** A node that writes itself counts on under its own letter. */
-function hasWritten(before: SeenCluster, after: SeenCluster, name: string): boolean {
-  const writesOf = ({ nodes }: SeenCluster): number => {
+/** A local write increases the counter for the node's own letter. */
+function hasWritten(before: ClusterSnapshot, after: ClusterSnapshot, name: string): boolean {
+  const writesOf = ({ nodes }: ClusterSnapshot): number => {
     const { letter = "", seen = "" } = nodes.find((node) => node.name === name) ?? {};
     return Number(new RegExp(`(?:^| )${letter}(?:\\d+–)?(\\d+)`).exec(seen)?.[1] ?? 0);
   };
   return writesOf(after) > writesOf(before) && before.nodes.some((node) => node.name === name && node.seen !== undefined);
 }
 
-/** All nodes that are up hold the same. */
-export function agree({ nodes }: SeenCluster): boolean {
+/** Whether all running nodes have the same data. */
+export function agree({ nodes }: ClusterSnapshot): boolean {
   return new Set(nodes.filter(({ state }) => state === "up").map(({ hash }) => hash)).size < 2;
 }
 
@@ -194,25 +195,25 @@ export function dotsOf({ values }: ShownKey): string {
   return values.map(({ dot }) => dot).join();
 }
 
-/** Keys that the nodes do not hold alike, as far as they show them. */
-export function oddKeys({ nodes }: SeenCluster): ReadonlySet<string> {
+/** The reported keys that differ between nodes. */
+export function differingKeys({ nodes }: ClusterSnapshot): ReadonlySet<string> {
   const held = nodes.map(({ shown = [] }) => new Map(shown.map((one) => [one.key, dotsOf(one)])));
   const keys = held.flatMap((one) => [...one.keys()]);
   return new Set(keys.filter((key) => held.some((one) => one.get(key) !== held[0]!.get(key))));
 }
 
-/** Only the node at which it happened has changed yet. */
-function beforeArrival(before: SeenCluster, after: SeenCluster, data: HappeningData): SeenCluster {
+/** The state in which only the originating node has changed. */
+function beforeArrival(before: ClusterSnapshot, after: ClusterSnapshot, data: ClusterEventData): ClusterSnapshot {
   if (data.is !== undefined || data.between !== undefined) return after;
   const name = data.node;
   return { ...before, nodes: before.nodes.map((node, at) => (node.name === name ? after.nodes[at]! : node)) };
 }
 
-function changed(state: SeenCluster, { nodes = {}, wires = {} }: NonNullable<HappeningData["change"]> = {}): SeenCluster {
+function changed(state: ClusterSnapshot, { nodes = {}, wires = {} }: NonNullable<ClusterEventData["change"]> = {}): ClusterSnapshot {
   return { nodes: state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), wires: { ...state.wires, ...wires } };
 }
 
-/** It flies over wires and nodes, and has to be read on the way. */
+/** A label must be short enough to read while it moves. */
 const LABEL_MAX = 18;
 
 function labelOf(names: string, count: number): string {
@@ -220,14 +221,14 @@ function labelOf(names: string, count: number): string {
   return count === 1 ? `${names.slice(0, LABEL_MAX)}…` : `${count} keys`;
 }
 
-function messageOf({ id, event, data }: Happening): Message | undefined {
+function messageOf({ id, event, data }: ClusterEvent): Message | undefined {
   const { from, to, arrives = true, same, seen, puts = [], deletes = [], quiet } = data;
   if (from === undefined || to === undefined) return undefined;
   const names = [...puts.map((key) => `+${key}`), ...deletes.map((key) => `−${key}`)].join(" ");
-  const about = { id, from, to, arrives, isAnswer: event === "pong" || event === "push-ack" || event === "repair-answer" };
-  if (event === "repair-request") return { ...about, kind: "asks", label: `seen ${seen || "nothing"}` };
-  if (names !== "") return { ...about, kind: "data", label: labelOf(names, puts.length + deletes.length) };
+  const common = { id, from, to, arrives, isAnswer: event === "pong" || event === "push-ack" || event === "repair-answer" };
+  if (event === "repair-request") return { ...common, kind: "asks", label: `seen ${seen || "nothing"}` };
+  if (names !== "") return { ...common, kind: "data", label: labelOf(names, puts.length + deletes.length) };
   if (event === "ping" || event === "pong")
-    return { ...about, kind: same === false ? "differs" : "same", label: same === false ? "≠" : quiet === true ? "=" : "?" };
-  return event === "push-ack" ? { ...about, kind: "same", label: "✓" } : undefined;
+    return { ...common, kind: same === false ? "differs" : "same", label: same === false ? "≠" : quiet === true ? "=" : "?" };
+  return event === "push-ack" ? { ...common, kind: "same", label: "✓" } : undefined;
 }

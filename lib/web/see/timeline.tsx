@@ -1,9 +1,9 @@
-/** The slider over what has happened, with marks where somebody did something, and steps back and forth. */
+/** The timeline: a slider over the steps, markers for user actions, and playback buttons. */
 import type { Player } from "./player.tsx";
-import { said } from "./describe.ts";
+import { describeStep } from "./describe.ts";
 import type { Step } from "./story.ts";
 
-/** Of the slider: what is nearer to the mark before has no room. */
+/** The minimum distance between markers, as a fraction of the slider. */
 const MARK_SHARE = 0.07;
 
 export function Timeline({ steps, player }: { readonly steps: readonly Step[]; readonly player: Player }) {
@@ -16,12 +16,12 @@ export function Timeline({ steps, player }: { readonly steps: readonly Step[]; r
   }
   const play = (): void => {
     if (isPlaying && !isLast) return player.pause();
-    // From the end it begins anew with what somebody did last.
+    // At the end, replay from the user's last action.
     if (isLast) go(marks.findLast(({ i }) => i < last - 1)?.i ?? 0);
     player.play();
   };
   return (
-    <section class="timeline" aria-label="What has happened">
+    <section class="timeline" aria-label="Timeline">
       <div class="group">
         <button type="button" aria-label="One step back" disabled={at === 0} onClick={() => go(at - 1)}>
           ◀
@@ -29,7 +29,7 @@ export function Timeline({ steps, player }: { readonly steps: readonly Step[]; r
         <button type="button" class="do" disabled={last === 0} onClick={play}>
           {isPlaying && !isLast ? "Pause" : isLast ? "Replay" : "Play"}
         </button>
-        <button type="button" aria-label="One step on" disabled={isLast} onClick={() => go(at + 1)}>
+        <button type="button" aria-label="One step forward" disabled={isLast} onClick={() => go(at + 1)}>
           ▶
         </button>
         <button type="button" disabled={isLast} onClick={player.toNow}>
@@ -47,7 +47,7 @@ export function Timeline({ steps, player }: { readonly steps: readonly Step[]; r
         <input
           type="range"
           aria-label="Step"
-          aria-valuetext={`${at + 1} of ${last + 1}: ${said(steps[at]!).what}`}
+          aria-valuetext={`${at + 1} of ${last + 1}: ${describeStep(steps[at]!).what}`}
           min="0"
           max={last}
           value={at}

@@ -1,48 +1,48 @@
-/** Hears what happens from `concord up`, for as long as the view is open, and goes on where it was when the line breaks. */
+/** Subscribes to the events of `concord up` while the view is open, and resumes after a lost connection. */
 import { useEffect, useState } from "preact/hooks";
 import { readEvents, type StreamEvent } from "../../client/sdk/watch.ts";
-import type { Asker } from "../request.ts";
-import { beginStory, told, type Happening, type SeenCluster, type Story } from "./story.ts";
+import type { ApiClient } from "../request.ts";
+import { beginStory, addEvent, type ClusterEvent, type ClusterSnapshot, type Story } from "./story.ts";
 
-const PAUSE_MS = 1_000;
-const TOGETHER_MS = 60;
+const RECONNECT_MS = 1_000;
+const BATCH_MS = 60;
 
-export function useStory(asker: Asker): { readonly story: Story | undefined; readonly isHeard: boolean } {
+export function useStory(client: ApiClient): { readonly story: Story | undefined; readonly isConnected: boolean } {
   const [story, setStory] = useState<Story>();
-  const [isHeard, setHeard] = useState(true);
+  const [isConnected, setConnected] = useState(true);
   useEffect(() => {
-    const over = new AbortController();
-    let [heard, timer]: [Story | undefined, ReturnType<typeof setTimeout> | undefined] = [undefined, undefined];
-    const hear = ({ id, event, data }: StreamEvent): void => {
+    const controller = new AbortController();
+    let [current, timer]: [Story | undefined, ReturnType<typeof setTimeout> | undefined] = [undefined, undefined];
+    const onEvent = ({ id, event, data }: StreamEvent): void => {
       if (data === "") return;
-      const said = JSON.parse(data) as Happening["data"] & { readonly state: SeenCluster };
-      if (event === "begin") heard = beginStory(said.state);
-      else if (heard !== undefined) heard = told(heard, { id, event, data: said });
-      // What comes together is drawn together: at first all that is remembered.
+      const payload = JSON.parse(data) as ClusterEvent["data"] & { readonly state: ClusterSnapshot };
+      if (event === "begin") current = beginStory(payload.state);
+      else if (current !== undefined) current = addEvent(current, { id, event, data: payload });
+      // Batch renders, especially for the backlog that arrives on connecting.
       timer ??= setTimeout(() => {
         timer = undefined;
-        setStory(heard);
-      }, TOGETHER_MS);
+        setStory(current);
+      }, BATCH_MS);
     };
     const listen = async (): Promise<void> => {
       let lastId = "";
-      while (!over.signal.aborted) {
-        const chunks = await asker.stream("up/events", over.signal, lastId);
-        const isAnswered = !("ok" in chunks);
-        setHeard(isAnswered);
+      while (!controller.signal.aborted) {
+        const chunks = await client.stream("up/events", controller.signal, lastId);
+        const isOpen = !("ok" in chunks);
+        setConnected(isOpen);
         try {
-          if (isAnswered) for await (const event of readEvents(chunks)) hear({ ...event, id: (lastId = event.id) });
+          if (isOpen) for await (const event of readEvents(chunks)) onEvent({ ...event, id: (lastId = event.id) });
         } catch {
-          // The line has broken. It is opened again.
+          // The connection was lost. The loop reconnects.
         }
-        if (!over.signal.aborted) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+        if (!controller.signal.aborted) await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
       }
     };
     void listen();
     return () => {
-      over.abort();
+      controller.abort();
       clearTimeout(timer);
     };
-  }, [asker]);
-  return { story, isHeard };
+  }, [client]);
+  return { story, isConnected };
 }

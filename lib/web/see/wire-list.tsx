@@ -1,15 +1,15 @@
-/** The wires of one node as buttons, where there are too many of them to be drawn. */
+/** Lists one node's links as buttons, for clusters with too many links to draw. */
 import { useState } from "preact/hooks";
-import type { Deed } from "./guesses.ts";
-import type { SeenCluster } from "./story.ts";
+import type { Action } from "./guesses.ts";
+import type { ClusterSnapshot } from "./story.ts";
 
-export function WireList({ cluster: { nodes, wires }, onDeed }: { readonly cluster: SeenCluster; readonly onDeed: (deed: Deed) => void }) {
+export function WireList({ cluster: { nodes, wires }, onAction }: { readonly cluster: ClusterSnapshot; readonly onAction: (action: Action) => void }) {
   const [name, setName] = useState(nodes[0]!.name);
   const own = Object.entries(wires).filter(([wire]) => wire.split("-").includes(name));
   return (
-    <section class="wires" aria-label="Wires">
+    <section class="wires" aria-label="Links">
       <label>
-        The wires of{" "}
+        Links of{" "}
         <select value={name} onChange={({ currentTarget }) => setName(currentTarget.value)}>
           {nodes.map((node) => (
             <option key={node.name}>{node.name}</option>
@@ -19,7 +19,7 @@ export function WireList({ cluster: { nodes, wires }, onDeed }: { readonly clust
       {own.map(([wire, { cut }]) => {
         const other = wire.split("-").find((end) => end !== name);
         return (
-          <button key={wire} type="button" onClick={() => onDeed({ wire, does: cut ? "join" : "cut" })}>
+          <button key={wire} type="button" onClick={() => onAction({ wire, does: cut ? "join" : "cut" })}>
             {cut ? "Join" : "Cut"} {other}
           </button>
         );

@@ -1,29 +1,29 @@
-/** Writes at one of the nodes, as any client does. */
+/** A form that writes to one of the nodes, as any client would. */
 import { useState } from "preact/hooks";
-import type { Ask, Asker, Refused } from "../request.ts";
-import { problemIn } from "../keys/json-form.ts";
-import { Curl, Problem } from "../parts.tsx";
-import type { SeenNode } from "./story.ts";
+import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
+import { jsonErrorIn } from "../keys/json-form.ts";
+import { Curl, ErrorMessage } from "../parts.tsx";
+import type { NodeSnapshot } from "./story.ts";
 
 export interface WriteCardProps {
-  readonly nodes: readonly SeenNode[];
-  /** In the same order. */
-  readonly askers: readonly Asker[];
+  readonly nodes: readonly NodeSnapshot[];
+  /** In the same order as `nodes`. */
+  readonly clients: readonly ApiClient[];
   readonly onWrite: () => void;
 }
 
-export function WriteCard({ nodes, askers, onWrite }: WriteCardProps) {
+export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
   const [key, setKey] = useState("apple");
   const [value, setValue] = useState("7");
   const [at, setAt] = useState(0);
-  const [problem, setProblem] = useState<Refused>();
-  // Whoever types a word means a text.
-  const json = problemIn(value) === undefined ? value : JSON.stringify(value);
-  const write: Ask = { method: "POST", path: "store", body: `{"key":${JSON.stringify(key)},"value":${json}}` };
-  const remove: Ask = { method: "DELETE", path: `store/key?key=${encodeURIComponent(key)}` };
-  const send = (ask: Ask): void => {
+  const [error, setError] = useState<ApiFailure>();
+  // Treat input that is not valid JSON as a string.
+  const json = jsonErrorIn(value) === undefined ? value : JSON.stringify(value);
+  const write: ApiRequest = { method: "POST", path: "store", body: `{"key":${JSON.stringify(key)},"value":${json}}` };
+  const remove: ApiRequest = { method: "DELETE", path: `store/key?key=${encodeURIComponent(key)}` };
+  const send = (request: ApiRequest): void => {
     onWrite();
-    void askers[at]!.ask(ask).then((reply) => setProblem(reply.ok ? undefined : reply));
+    void clients[at]!.send(request).then((reply) => setError(reply.ok ? undefined : reply));
   };
   return (
     <section class="card" aria-label="Write something">
@@ -63,8 +63,8 @@ export function WriteCard({ nodes, askers, onWrite }: WriteCardProps) {
           Delete
         </button>
       </form>
-      <Problem of={problem} />
-      <Curl asker={askers[at]!} ask={write} />
+      <ErrorMessage of={error} />
+      <Curl client={clients[at]!} request={write} />
     </section>
   );
 }

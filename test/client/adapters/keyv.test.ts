@@ -1,4 +1,4 @@
-/** What Keyv's own test suite asks of a store, with Keyv itself on a real node; the suite runs only under another runner. */
+/** The cases of Keyv's own store test suite, run with Keyv on a real node. The suite itself needs a different test runner. */
 import test, { type ExecutionContext } from "ava";
 import { Keyv, type KeyvStoreAdapter } from "keyv";
 import { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
@@ -43,7 +43,7 @@ test("values of every kind", async (t) => {
   t.is(await keyv.get("'"), "'");
 });
 
-test("many at once", async (t) => {
+test("multi-key methods", async (t) => {
   const { make } = await start(t);
   const keyv = make();
   t.deepEqual(await keyv.get(["a", "b"]), [undefined, undefined]);
@@ -57,7 +57,7 @@ test("many at once", async (t) => {
   t.deepEqual(await keyv.get(["a", "b", "c"]), [undefined, undefined, undefined]);
 });
 
-test("expiry is the node's: the value is gone for everybody", async (t) => {
+test("an expired value is gone for every client", async (t) => {
   const { node, make } = await start(t);
   const keyv = make(undefined, 60_000);
   await keyv.set("long", 1);
@@ -71,7 +71,7 @@ test("expiry is the node's: the value is gone for everybody", async (t) => {
   t.is(await keyv.get("long"), 1);
 });
 
-test("namespaces do not meet, and clear empties its own alone", async (t) => {
+test("namespaces are isolated, and clear empties only its own", async (t) => {
   const { node, make } = await start(t);
   const [first, second] = [make("keyv1"), make("keyv2")];
   await node.kv.write([{ key: "of others", value: Buffer.from("1") }]);
@@ -95,7 +95,7 @@ test("namespaces do not meet, and clear empties its own alone", async (t) => {
   t.is(node.kv.status().keys, 1);
 });
 
-test("Keyv's own iterator goes through its namespace", async (t) => {
+test("Keyv's iterator lists its namespace", async (t) => {
   const { make } = await start(t);
   const [first, second] = [make("keyv1"), make("keyv2")];
   await second.set("other", 0);
@@ -109,14 +109,14 @@ test("Keyv's own iterator goes through its namespace", async (t) => {
   ]);
 });
 
-test("clear empties more than one batch takes", async (t) => {
+test("clear removes more keys than fit in one batch", async (t) => {
   const { node, make } = await start(t);
   await node.kv.write(Array.from({ length: 2_300 }, (_, i) => ({ key: `keyv/keyv:${i}`, value: Buffer.from("1") })));
   await make().clear();
   t.is(node.kv.status().keys, 0);
 });
 
-test("a thousand keys at once, with line ends or longer than a node takes", async (t) => {
+test("a thousand keys at once, including keys with line breaks and over-long keys", async (t) => {
   const { node, make } = await start(t);
   const keyv = make("many");
   const keys = Array.from({ length: 1_000 }, (_, i) => `${i}\n${i % 100 === 0 ? "é".repeat(2_000) : ""}${i}`);
@@ -137,18 +137,18 @@ test("a thousand keys at once, with line ends or longer than a node takes", asyn
   t.is(node.kv.status().keys, 0);
 });
 
-test.serial("two namespaces on one store: one is cleared when it is named; when it cannot be known which, that is seen", async (t) => {
+test.serial("with two namespaces on one store, clear needs a name and otherwise logs an error", async (t) => {
   const { node } = await start(t);
   const store = new KeyvConcord(node.url);
   const [a, b] = ["a", "b"].map((namespace) => new Keyv({ store: store as KeyvStoreAdapter, namespace })) as [Keyv, Keyv];
   await a.set("k", 1);
   await b.set("k", 2);
   const { error } = console;
-  const said: string[] = [];
+  const logged: string[] = [];
   t.teardown(() => (console.error = error));
-  console.error = (line: string) => said.push(line);
+  console.error = (line: string) => logged.push(line);
   await a.clear();
-  t.regex(said.join(), /nothing was cleared: .* call store\.clear\(namespace\), or give each Keyv a KeyvConcord of its own/);
+  t.regex(logged.join(), /nothing was cleared: .* call store\.clear\(namespace\), or give each Keyv its own KeyvConcord/);
   t.deepEqual([await a.get("k"), await b.get("k")], [1, 2]);
   await store.clear("a");
   t.deepEqual([await a.get("k"), await b.get("k")], [undefined, 2]);

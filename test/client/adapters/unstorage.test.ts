@@ -1,4 +1,4 @@
-/** What unstorage's own tests ask of a driver, with unstorage itself on a real node; its cases are not published as a package. */
+/** The cases of unstorage's own driver tests, which are not published as a package, run with unstorage on a real node. */
 import test, { type ExecutionContext } from "ava";
 import { createStorage, restoreSnapshot, type Driver } from "unstorage";
 import { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
@@ -13,7 +13,7 @@ async function start(t: ExecutionContext) {
   return { node, storage };
 }
 
-test("empty at first, and again after clear", async (t) => {
+test("the storage is empty initially and after clear", async (t) => {
   const { node, storage } = await start(t);
   await node.kv.write([{ key: "of others", value: Buffer.from("1") }]);
   t.false(await storage.hasItem("s1:a"));
@@ -27,7 +27,7 @@ test("empty at first, and again after clear", async (t) => {
   t.is(node.kv.status().keys, 1);
 });
 
-test("items, with a query in the key or without", async (t) => {
+test("items work with and without a query in the key", async (t) => {
   const { storage } = await start(t);
   await storage.setItem("s1:a", "test_data");
   await storage.setItem("s3:a?q=1", "other");
@@ -43,7 +43,7 @@ test("items, with a query in the key or without", async (t) => {
   t.is(await storage.getItem("no"), false);
 });
 
-test("keys, below a base and down to a depth", async (t) => {
+test("getKeys respects a base and a maximum depth", async (t) => {
   const { storage } = await start(t);
   const keys = ["depth0_0", "depth0:depth1:depth2_0", "depth0:depth1:depth2_1", "depth0:depth1_0", "s1:a", "s2:a"];
   for (const key of keys) await storage.setItem(key, "x");
@@ -53,7 +53,7 @@ test("keys, below a base and down to a depth", async (t) => {
   t.deepEqual((await storage.getKeys(undefined, { maxDepth: 1 })).sort(), ["depth0:depth1_0", "depth0_0", "s1:a", "s2:a"]);
 });
 
-test("what unstorage makes texts of comes back as it was", async (t) => {
+test("values that unstorage serializes round-trip", async (t) => {
   const { storage } = await start(t);
   const cases: [value: object | boolean, back: unknown][] = [
     [{ json: "works" }, { json: "works" }],
@@ -84,7 +84,7 @@ test("raw bytes, and several items at once", async (t) => {
   ]);
 });
 
-test("JSON of other clients, expiry, and watching", async (t) => {
+test("JSON written by other clients, expiry, and watching", async (t) => {
   const { node, storage } = await start(t);
   const seen: string[] = [];
   const unwatch = await storage.watch((event, key) => seen.push(`${event} ${key}`));
@@ -94,14 +94,14 @@ test("JSON of other clients, expiry, and watching", async (t) => {
   const { ttl = 0 } = await storage.getMeta("short");
   t.true(Number(ttl) > 0 && Number(ttl) <= 60);
   await storage.removeItem("short");
-  await until(t, "all is told", () => seen.some((line) => line === "remove short"));
+  await until(t, "all events have arrived", () => seen.some((line) => line === "remove short"));
   t.true(seen.includes("update from:outside"));
   await unwatch();
 });
 
-test("hundreds of items at once, also with keys longer than a node takes", async (t) => {
+test("hundreds of items at once, including over-long keys", async (t) => {
   const { storage } = await start(t);
   const keys = Array.from({ length: 300 }, (_, i) => (i % 50 === 0 ? `${i}${"x".repeat(2_000)}` : `k${i}`));
   await Promise.all(keys.map((key) => storage.setItem(key, key.length)));
-  t.deepEqual(await storage.getItems(keys), keys.map((key) => ({ key, value: key.length }))); // prettier-ignore
+  t.deepEqual(await storage.getItems(keys), keys.map((key) => ({ key, value: key.length })));
 });

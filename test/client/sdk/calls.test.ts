@@ -1,10 +1,10 @@
-/** The client's calls against a real node, over real sockets. */
+/** Tests the client's methods against a real node, over real sockets. */
 import test from "ava";
 import { ClientError, connect } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { bodyOf, problem, startStub } from "./support.ts";
 
-test("values come back as they went in: JSON, texts, bytes", async (t) => {
+test("JSON, text and bytes round-trip", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
   t.is(await store.get("k"), undefined);
@@ -23,7 +23,7 @@ test("values come back as they went in: JSON, texts, bytes", async (t) => {
   t.is(new TextDecoder().decode(await store.get<Uint8Array>("text")), "<b>");
 });
 
-test("keys of every kind, and those that no URL can hold", async (t) => {
+test("unusual keys work, including those that cannot appear in a URL", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
   const keys = ["a/b", "a/../b", "%2F", "?x=1&y", "#", "+ ", "ключ", "touch", "a/touch", ".hidden", "a".repeat(1_000)];
@@ -34,7 +34,7 @@ test("keys of every kind, and those that no URL can hold", async (t) => {
   for (const value of [undefined, () => 1, 1n]) await t.throwsAsync(store.put("k", value), { instanceOf: ClientError, code: "invalid" });
 });
 
-test("behind a proxy that compresses, and changes the ETag for it, a condition holds all the same", async (t) => {
+test("conditions work behind a compressing proxy that rewrites ETags", async (t) => {
   const { url } = await startTestNode(t);
   for (const change of [
     (tag: string) => `W/${tag}`,
@@ -81,7 +81,7 @@ test("delete, conditions, expiry and touch", async (t) => {
   t.is(await store.get("k"), undefined);
 });
 
-test("a list has all keys of the prefix over several pages, with values or without", async (t) => {
+test("list pages through all keys with a prefix, with or without values", async (t) => {
   const { url, kv } = await startTestNode(t);
   const store = connect(url);
   await kv.write(Array.from({ length: 1_500 }, (_, i) => ({ key: `p/${String(i).padStart(4, "0")}`, value: Buffer.from(String(i)) })));
@@ -100,7 +100,7 @@ test("a list has all keys of the prefix over several pages, with values or witho
   }
 });
 
-test("a batch is taken whole or not at all", async (t) => {
+test("a batch is atomic", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
   await store.put("old", 1);
@@ -131,22 +131,22 @@ test("a batch is taken whole or not at all", async (t) => {
   t.is(await store.get("c"), undefined);
 });
 
-test("increment asks as the route is written down", async (t) => {
-  const asked: string[] = [];
+test("increment sends the documented request", async (t) => {
+  const requests: string[] = [];
   const url = await startStub(t, (incoming, outgoing) => {
     void bodyOf(incoming).then((body) => {
-      asked.push(`${incoming.method} ${incoming.url} ${incoming.headers["content-type"]} ${body}`);
+      requests.push(`${incoming.method} ${incoming.url} ${incoming.headers["content-type"]} ${body}`);
       outgoing.writeHead(200, { "content-type": "application/json", "concord-token": "abc" }).end('{"key":"n","value":7,"token":"abc"}');
     });
   });
   const store = connect(url);
   t.like(await store.increment("a/n"), { key: "n", value: 7, token: "abc" });
   await store.increment("n", -2.5);
-  t.deepEqual(asked, ['POST /v1/kv/a%2Fn/increment application/json {"by":1}', 'POST /v1/kv/n/increment application/json {"by":-2.5}']);
+  t.deepEqual(requests, ['POST /v1/kv/a%2Fn/increment application/json {"by":1}', 'POST /v1/kv/n/increment application/json {"by":-2.5}']);
   await t.throwsAsync(store.increment("n", NaN), { code: "invalid" });
 });
 
-test("increments of a real node add up, in a session too", async (t) => {
+test("increments add up on a real node, also in a session", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
   t.is((await store.increment("n")).value, 1);
@@ -159,7 +159,7 @@ test("increments of a real node add up, in a session too", async (t) => {
   await t.throwsAsync(store.increment("text"), { instanceOf: ClientError, code: "invalid" });
 });
 
-test("errors say what, where, and what to do", async (t) => {
+test("errors include a code, the node and a hint", async (t) => {
   let answer: readonly [status: number, text: string] = [400, problem("invalid", 400)];
   const url = await startStub(
     t,
@@ -190,7 +190,7 @@ test("errors say what, where, and what to do", async (t) => {
   await t.throwsAsync(store.delete("k"), { code: "not-a-node" });
 });
 
-test("the token is shown to each node, and never after a redirect", async (t) => {
+test("the token is sent to each node, but never after a redirect", async (t) => {
   const shown: (string | undefined)[] = [];
   const thief = await startStub(t, (incoming, outgoing) => {
     shown.push(incoming.headers.authorization);
@@ -206,7 +206,7 @@ test("the token is shown to each node, and never after a redirect", async (t) =>
   t.deepEqual(shown, []);
 });
 
-test("what cannot be connected to is refused at once", (t) => {
+test("connect rejects invalid options immediately", (t) => {
   for (const node of ["localhost:8001", "ftp://localhost", "http://u:p@localhost", "http://localhost?x", ""]) {
     const error = t.throws(() => connect(node), { instanceOf: ClientError, code: "invalid" }, node);
     t.notRegex(error.message, /u:p/);

@@ -15,7 +15,7 @@ async function clientOfNode(t: ExecutionContext): Promise<Client> {
   return client;
 }
 
-/** A server that answers as a test says. */
+/** A client for a stub server with this request handler. */
 async function clientOf(t: ExecutionContext, listener: RequestListener, timeoutMs = 60_000): Promise<Client> {
   const server = createServer(listener);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -34,7 +34,7 @@ const failure = (code: string, message: RegExp): { instanceOf: typeof ConcordErr
   message,
 });
 
-test("against a node: values as JavaScript has them, and their text to the digit", async (t) => {
+test("values are available parsed and as exact JSON text", async (t) => {
   const client = await clientOfNode(t);
   t.is(await client.get("k"), undefined);
   await client.put("k", { a: [1, null, "é\u{1f600}"] });
@@ -53,7 +53,7 @@ test("against a node: values as JavaScript has them, and their text to the digit
   t.is(status.hash, await client.hash());
 });
 
-test("entries: all of them, in order, more than fit into one answer of the socket", async (t) => {
+test("entries streams all keys in order, across several chunks", async (t) => {
   const client = await clientOfNode(t);
   const value = "x".repeat(2_000);
   await Promise.all(Array.from({ length: 300 }, (_, i) => client.put(`k${String(i).padStart(3, "0")}`, value)));
@@ -68,22 +68,22 @@ test("entries: all of them, in order, more than fit into one answer of the socke
     t.is(key, "k000");
     break;
   }
-  t.is((await client.status()).keys, 300, "a listing that was left in the middle hinders nothing");
+  t.is((await client.status()).keys, 300, "an abandoned listing does not block other requests");
 });
 
-test("a server that is no node is told from a node without the key", async (t) => {
+test("a server that is not a node is distinguished from a missing key", async (t) => {
   const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(404).end("<h1>Not found</h1>"));
-  const strange = failure("peer-failed", /^what answers at http:\/\/127\.0\.0\.1:\d+ is not a Concord node$/);
-  await t.throwsAsync(client.get("k"), strange);
-  await t.throwsAsync(client.delete("k"), strange);
-  await t.throwsAsync(client.status(), strange);
-  await t.throwsAsync(client.entries()[Symbol.asyncIterator]().next(), strange);
+  const notANode = failure("peer-failed", /^the server at http:\/\/127\.0\.0\.1:\d+ is not a Concord node$/);
+  await t.throwsAsync(client.get("k"), notANode);
+  await t.throwsAsync(client.delete("k"), notANode);
+  await t.throwsAsync(client.status(), notANode);
+  await t.throwsAsync(client.entries()[Symbol.asyncIterator]().next(), notANode);
   const liar = await clientOf(t, (_incoming, outgoing) => outgoing.end("[]"));
-  await t.throwsAsync(liar.get("k"), strange);
-  await t.throwsAsync(liar.hash(), strange);
+  await t.throwsAsync(liar.get("k"), notANode);
+  await t.throwsAsync(liar.hash(), notANode);
 });
 
-test("refusals keep the node's words and say of which kind they are", async (t) => {
+test("errors keep the node's message and have the right code", async (t) => {
   let status = 400;
   const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(status).end('{"error":"because"}'));
   for (const [code, expected] of [
@@ -98,27 +98,27 @@ test("refusals keep the node's words and say of which kind they are", async (t) 
   }
 });
 
-test("silence is given up after the timeout, also in the middle of an answer", async (t) => {
+test("the idle timeout applies before and during a response", async (t) => {
   const silent = await clientOf(t, () => undefined, 100);
-  await t.throwsAsync(silent.get("k"), failure("peer-failed", /^no node answers at .* \(no answer within 0\.1 s\)$/));
-  // Time enough for the first part to come, whatever the machine is busy with.
+  await t.throwsAsync(silent.get("k"), failure("peer-failed", /^no node answers at .* \(no response within 0\.1 s\)$/));
+  // Long enough for the first chunk to arrive on a busy machine.
   const halting = await clientOf(t, (_incoming, outgoing) => void outgoing.write('[{"key":"a","value":1},{"key"'), 2_000);
   const keys: string[] = [];
   await t.throwsAsync(
     async () => {
       for await (const { key } of halting.entries()) keys.push(key);
     },
-    failure("peer-failed", /no answer within/),
+    failure("peer-failed", /no response within/),
   );
   t.deepEqual(keys, ["a"]);
 });
 
-test("a kept connection that the node has closed: a read is tried again, a write is not", async (t) => {
+test("after a keep-alive connection is closed, a read is retried but a write is not", async (t) => {
   let requests = 0;
   const client = await clientOf(t, (incoming, outgoing) => {
     requests++;
     incoming.resume();
-    // The second request of a connection meets its end.
+    // Close the connection on its second request.
     const { socket } = incoming as typeof incoming & { socket: { used?: boolean } };
     if (socket.used === true) socket.destroy();
     else outgoing.writeHead(200, { "content-type": "application/json", "concord-token": "t" }).end("1");
@@ -127,17 +127,17 @@ test("a kept connection that the node has closed: a read is tried again, a write
   t.is(await client.get("k"), 1);
   t.is(await client.get("k"), 1);
   t.is(requests, 3);
-  await t.throwsAsync(client.put("k", 2), failure("peer-failed", /the connection broke|socket hang up/));
+  await t.throwsAsync(client.put("k", 2), failure("peer-failed", /connection reset|socket hang up/));
   t.is(requests, 4);
 });
 
-test("what is not the URL of a node is refused before anything is sent", (t) => {
+test("an invalid node URL is rejected before anything is sent", (t) => {
   for (const node of ["localhost:8001", "ftp://localhost:8001", "http://localhost:8001/store", "http://u:p@localhost", ""]) {
     t.throws(() => createClient({ node }), failure("invalid", /is not the URL of a node, such as/), node);
   }
 });
 
-test("a node of the base protocol alone: its keys are written, read, listed and deleted", async (t) => {
+test("put, get, list and delete work on a node that has only the base protocol", async (t) => {
   const data = new Map<string, string>([["a", "[1.0, 2]"]]);
   const client = await clientOf(t, (incoming, outgoing) => {
     const { pathname, searchParams } = new URL(incoming.url!, "http://node");

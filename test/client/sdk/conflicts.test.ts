@@ -1,10 +1,10 @@
-/** Values that were written without knowledge of each other: found, seen and settled. */
+/** Listing, reading and resolving concurrent values. */
 import test from "ava";
 import { createClient } from "../../../lib/client/sdk/client.ts";
 import { connect } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 
-test("conflicts are listed, seen and resolved, and what came since stays", async (t) => {
+test("conflicts can be listed, read and resolved, and later writes survive", async (t) => {
   const store = connect((await startTestNode(t, { name: "n1" })).url);
   const { token } = await store.put("doc/a", ["first"]);
   await store.put("doc/b", "alone");
@@ -29,13 +29,13 @@ test("conflicts are listed, seen and resolved, and what came since stays", async
   t.truthy(receipt);
   t.deepEqual(new Set((await store.siblings("doc/a")).map(({ value }) => value)), new Set([2, "meanwhile"]));
   const [settled] = (await store.siblings("doc/a")).filter(({ value }) => value === 2);
-  t.true((settled?.expiresInMs ?? 0) > 30_000, "it stays as long as the last of them");
+  t.true((settled?.expiresInMs ?? 0) > 30_000, "it inherits the longest time to live");
   await store.resolve("doc/a", () => "all");
   t.is(await store.get("doc/a"), "all");
   t.is(await store.resolve("doc/a", () => t.fail()), undefined);
 });
 
-test("a key that cannot stand in a URL is resolved like any other", async (t) => {
+test("a key that cannot appear in a URL can be resolved too", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
   for (const key of ["a\n", ".."]) {
@@ -52,7 +52,7 @@ test("a key that cannot stand in a URL is resolved like any other", async (t) =>
   }
 });
 
-test("under the policy siblings a read shows the latest of several values, and says that there are more", async (t) => {
+test("under the siblings policy, a read returns the latest value and the sibling count", async (t) => {
   const { url } = await startTestNode(t, { merge: [{ prefix: "", policy: "siblings" }] });
   const store = connect(url);
   const { token } = await store.put("a", 0);
@@ -65,24 +65,24 @@ test("under the policy siblings a read shows the latest of several values, and s
   t.like(await client.read("a"), { text: '"AQ=="', contentType: "image/png", encoding: "base64" }, "on the command line too");
   client.close();
   await store.resolve("a", ([latest]) => latest!);
-  t.like(await store.read("a"), { value: Uint8Array.of(1), contentType: "image/png", siblings: 1 }, "the chosen one keeps its type");
+  t.like(await store.read("a"), { value: Uint8Array.of(1), contentType: "image/png", siblings: 1 }, "the chosen value keeps its type");
   await store.put("a", "both seen");
   t.deepEqual([await store.get("a"), await store.siblings("a")], ["both seen", []]);
 });
 
-test("the status of the node that answers", async (t) => {
+test("status describes the responding node", async (t) => {
   const node = await startTestNode(t, { name: "n1", merge: [{ prefix: "a", policy: "max" }] });
   const status = await connect(node.url).status();
   t.like(status, { node: node.url, name: "n1", keys: 0, ready: true, peers: [], attention: [], merge: [{ prefix: "a", policy: "max" }] });
 });
 
-test("the status says whom the node hears, in the words by which a watch decides to leave it", async (t) => {
+test("status reports the peer states that a watch uses for failover", async (t) => {
   const nodes = await startCluster(t, 2);
   const [first, second] = nodes;
   const store = connect(first!.url);
-  const heard = async (): Promise<string | undefined> => (await store.status()).peers[0]?.status;
-  await until(t, "it hears the other", async () => (await heard()) === "alive", nodes);
+  const peerStatus = async (): Promise<string | undefined> => (await store.status()).peers[0]?.status;
+  await until(t, "the peer is alive", async () => (await peerStatus()) === "alive", nodes);
   t.like((await store.status()).peers, [{ name: second!.name, inSync: true }]);
   await second!.stop();
-  await until(t, "it hears nobody", async () => (await heard()) === "dead", [first!]);
+  await until(t, "the peer is dead", async () => (await peerStatus()) === "dead", [first!]);
 });

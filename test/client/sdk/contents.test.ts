@@ -1,4 +1,4 @@
-/** A mirror's contents against the store that they are of, however the list, the changes and a second list come between each other. */
+/** Checks a mirror's contents against a model store, for any interleaving of listings, changes and reloads. */
 import test from "ava";
 import fc from "fast-check";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
@@ -13,15 +13,15 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("miss what was told, and begin anew" as const) }) },
 );
 
-test("what is shown in the end is what the store holds, and it is never emptied in between", (t) => {
+test("the mirror converges to the store, and is never emptied during a reload", (t) => {
   const run = fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const store = new Map<string, number>([["a", 0]]);
-    const told: (readonly [string, number | undefined])[] = [];
+    const events: (readonly [string, number | undefined])[] = [];
     const contents = new Contents(100);
     const lists: { readonly filling: Filling; readonly left: string[] }[] = [];
     const begin = (): void => void lists.push({ filling: contents.fill(), left: [...KEYS] });
-    const hear = (): void => {
-      const [key, value] = told.shift() ?? [];
+    const deliverEvent = (): void => {
+      const [key, value] = events.shift() ?? [];
       if (key === undefined) return;
       if (value === undefined) contents.remove(key);
       else contents.put(key, value);
@@ -43,24 +43,24 @@ test("what is shown in the end is what the store holds, and it is never emptied 
         count++;
         if (one.isDeletion) store.delete(one.key);
         else store.set(one.key, count);
-        told.push([one.key, one.isDeletion ? undefined : count]);
-      } else if (one.kind === "hear") hear();
+        events.push([one.key, one.isDeletion ? undefined : count]);
+      } else if (one.kind === "hear") deliverEvent();
       else if (one.kind === "read a key of the list") readNext();
       else {
-        told.length = 0;
+        events.length = 0;
         begin();
-        t.is(contents.shown.size, before, "a new list takes nothing away until it is over");
+        t.is(contents.shown.size, before, "a reload removes nothing until it completes");
       }
     }
     while (lists.length > 0) readNext();
-    while (told.length > 0) hear();
+    while (events.length > 0) deliverEvent();
     t.false(contents.isFilling);
     t.deepEqual([...contents.shown].sort(), [...store].sort());
   });
   fc.assert(run, { numRuns: 2_000 });
 });
 
-test("more keys than it may hold are refused, from the list and from the watch", (t) => {
+test("keysMax is enforced for listed and for watched keys", (t) => {
   const tooMany = { instanceOf: ClientError, code: "too-large" };
   const contents = new Contents(2);
   const filling = contents.fill();

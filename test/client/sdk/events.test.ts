@@ -1,4 +1,4 @@
-/** Server-sent events are the same whatever chunks they come in. */
+/** Parsing of server-sent events. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -24,7 +24,7 @@ async function collect<T>(events: AsyncIterable<T>): Promise<T[]> {
 const STREAM =
   'retry: 1000\nid: a-0\n\nid: a-1\nevent: put\ndata: {"key":"ключ",\ndata: "value":1}\n\n: \nid: a-2\n\nevent:delete\r\ndata:x\r\n\r\nevent: cut\ndata: o';
 
-test("events do not depend on how they are cut into chunks; one that is cut off is not given", async (t) => {
+test("events parse the same for any chunking, and a truncated event is dropped", async (t) => {
   const expected: StreamEvent[] = [
     { id: "a-0", event: "message", data: "" },
     { id: "a-1", event: "put", data: '{"key":"ключ",\n"value":1}' },

@@ -1,4 +1,4 @@
-/** Several nodes: reads go on to the next one; writes only when the first surely did not take them. Timeouts and signals. */
+/** Failover, timeouts and cancellation. Reads move to the next node; writes do so only if they certainly were not applied. */
 import type { RequestListener } from "node:http";
 import test from "ava";
 import { ClientError, connect } from "../../../lib/client/sdk/connect.ts";
@@ -6,11 +6,11 @@ import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { NOBODY, NOBODY_EITHER, problem, startStub } from "./support.ts";
 
-/** Answers everything so, and counts. */
-const answering = (counts: { asked: number }, listener: RequestListener): RequestListener => {
+/** Wraps a request handler and counts its requests. */
+const counting = (counts: { requests: number }, listener: RequestListener): RequestListener => {
   return (incoming, outgoing) => {
     incoming.resume().on("end", () => {
-      counts.asked++;
+      counts.requests++;
       listener(incoming, outgoing);
     });
   };
@@ -21,7 +21,7 @@ const fine: RequestListener = (incoming, outgoing) => {
   outgoing.end(incoming.method === "GET" ? "1" : '{"key":"k","copies":1,"token":"abc","etag":"x","results":[]}');
 };
 
-test("a node that is not there: reads and writes go to the next one, and stay there", async (t) => {
+test("when a node is down, reads and writes move to the next node and stay there", async (t) => {
   const second = await startTestNode(t);
   const store = connect({ nodes: [NOBODY, second.url] });
   await store.put("k", 1);
@@ -32,7 +32,7 @@ test("a node that is not there: reads and writes go to the next one, and stay th
   t.like(error, { node: NOBODY, mayBeStored: false });
   const none = connect({ nodes: [NOBODY, NOBODY_EITHER] });
   const all = await t.throwsAsync(none.put("k", 1), { instanceOf: ClientError, code: "unreachable" });
-  t.regex(all.message, /^none of 2 nodes could answer; the last one: no node answers at/);
+  t.regex(all.message, /^the request failed on all 2 nodes; last error: no node answers at/);
   t.is((all.cause as AggregateError).errors.length, 2);
 });
 
@@ -50,86 +50,86 @@ const failures: [name: string, listener: RequestListener, isWriteRepeated: boole
 ];
 
 for (const [name, listener, isWriteRepeated] of failures) {
-  test(`a node that ${name}: a read is answered by the next, a write ${isWriteRepeated ? "too" : "is not sent again"}`, async (t) => {
-    const [first, second] = [{ asked: 0 }, { asked: 0 }];
-    const nodes = [await startStub(t, answering(first, listener)), await startStub(t, answering(second, fine))];
+  test(`a node that ${name}: a read fails over, and a write ${isWriteRepeated ? "does too" : "does not"}`, async (t) => {
+    const [first, second] = [{ requests: 0 }, { requests: 0 }];
+    const nodes = [await startStub(t, counting(first, listener)), await startStub(t, counting(second, fine))];
     const connected = () => connect({ nodes, timeoutMs: name === "says nothing" ? 2_000 : 20_000 });
     if (name !== "is no node") t.is(await connected().get("k"), 1);
-    const asked = { ...second };
+    const earlier = { ...second };
     if (isWriteRepeated) {
       await connected().put("k", 1);
       await connected().batch([{ op: "put", key: "k", value: 1 }]);
-      t.is(second.asked, asked.asked + 2);
+      t.is(second.requests, earlier.requests + 2);
     } else {
       const store = connected();
       const error = await t.throwsAsync(store.batch([{ op: "put", key: "k", value: 1 }]), { instanceOf: ClientError });
       if (name !== "is no node") t.true(error.mayBeStored);
-      t.is(second.asked, asked.asked, "the second node was not asked");
+      t.is(second.requests, earlier.requests, "the second node received no request");
     }
     const waiting = await t.throwsAsync(connected().put("k", 1, { copies: 2 }), { instanceOf: ClientError }).catch(() => undefined);
-    if (isWriteRepeated) t.true(waiting?.mayBeStored, "a write that waits for copies may be stored all the same");
+    if (isWriteRepeated) t.true(waiting?.mayBeStored, "a write that waits for copies may have been stored");
   });
 }
 
-test("a deletion by token is repeated, since done twice it deletes the same", async (t) => {
-  const [first, second] = [{ asked: 0 }, { asked: 0 }];
+test("a delete with a token is retried, because it is idempotent", async (t) => {
+  const [first, second] = [{ requests: 0 }, { requests: 0 }];
   const nodes = [
     await startStub(
       t,
-      answering(first, (incoming) => incoming.socket.destroy()),
+      counting(first, (incoming) => incoming.socket.destroy()),
     ),
-    await startStub(t, answering(second, fine)),
+    await startStub(t, counting(second, fine)),
   ];
   t.true(await connect({ nodes }).delete("k", { token: "abc" }));
-  t.deepEqual([first.asked, second.asked], [1, 1]);
+  t.deepEqual([first.requests, second.requests], [1, 1]);
   await t.throwsAsync(connect({ nodes }).delete("k"), { code: "unreachable" });
   await t.throwsAsync(connect({ nodes }).delete("k", { token: "abc", ifMatch: '"x"' }), { code: "unreachable" });
-  t.is(second.asked, 1);
+  t.is(second.requests, 1);
 });
 
-test("refusals that every node would give are not taken to the next", async (t) => {
-  const [first, second] = [{ asked: 0 }, { asked: 0 }];
+test("errors that every node would return do not cause a failover", async (t) => {
+  const [first, second] = [{ requests: 0 }, { requests: 0 }];
   const refuse: RequestListener = (_, outgoing) => void outgoing.writeHead(412).end(problem("condition-failed", 412));
-  const nodes = [await startStub(t, answering(first, refuse)), await startStub(t, answering(second, fine))];
+  const nodes = [await startStub(t, counting(first, refuse)), await startStub(t, counting(second, fine))];
   await t.throwsAsync(connect({ nodes }).get("k"), { code: "condition-failed" });
-  t.deepEqual([first.asked, second.asked], [1, 0]);
+  t.deepEqual([first.requests, second.requests], [1, 0]);
 });
 
-test("after a failed write the next call begins at another node", async (t) => {
-  const [first, second] = [{ asked: 0 }, { asked: 0 }];
+test("after a failed write, the next call starts on another node", async (t) => {
+  const [first, second] = [{ requests: 0 }, { requests: 0 }];
   const nodes = [
     await startStub(
       t,
-      answering(first, (incoming) => incoming.socket.destroy()),
+      counting(first, (incoming) => incoming.socket.destroy()),
     ),
-    await startStub(t, answering(second, fine)),
+    await startStub(t, counting(second, fine)),
   ];
   const store = connect({ nodes });
   await t.throwsAsync(store.put("k", 1), { code: "unreachable" });
   await store.put("k", 1);
-  t.deepEqual([first.asked, second.asked], [1, 1]);
+  t.deepEqual([first.requests, second.requests], [1, 1]);
 });
 
-test("a kept connection that the node has closed: with one node a read is sent again, a write is not", async (t) => {
-  const counts = { asked: 0 };
+test("after a keep-alive connection to the only node is closed, a read is retried but a write is not", async (t) => {
+  const counts = { requests: 0 };
   const used = new WeakSet<object>();
   const listener: RequestListener = (incoming, outgoing) => {
-    // The second request of a connection meets its end.
+    // Close the connection on its second request.
     if (used.has(incoming.socket)) incoming.socket.destroy();
     else fine(incoming, outgoing);
     used.add(incoming.socket);
   };
-  const store = connect(await startStub(t, answering(counts, listener)));
+  const store = connect(await startStub(t, counting(counts, listener)));
   t.is(await store.get("k"), 1);
   await pause(100);
   t.is(await store.get("k"), 1);
-  t.is(counts.asked, 3);
+  t.is(counts.requests, 3);
   await pause(100);
   const error = await t.throwsAsync(store.put("k", 2), { instanceOf: ClientError, code: "unreachable" });
   t.true(error.mayBeStored);
 });
 
-test("a signal ends a call, with its own reason, whatever node is being asked", async (t) => {
+test("a signal cancels a call with its reason, on any node", async (t) => {
   const silent = await startStub(t, () => undefined);
   const store = connect({ nodes: [silent, silent] });
   const controller = new AbortController();
@@ -146,7 +146,7 @@ test("a signal ends a call, with its own reason, whatever node is being asked", 
   t.is(await store.get("k", { signal: AbortSignal.timeout(20) }).catch(({ name }: Error) => name), "TimeoutError");
 });
 
-test("when the nearest node is well again the calls go back to it, and not before", async (t) => {
+test("calls return to the nearest node once it is healthy, and not before", async (t) => {
   let [isUp, isReady] = [false, false];
   const near = await startStub(t, (incoming, outgoing) => {
     if (!isUp) incoming.socket.destroy();
@@ -156,14 +156,14 @@ test("when the nearest node is well again the calls go back to it, and not befor
   const far = await startStub(t, (_, outgoing) => void outgoing.end("far"));
   const transport = { fetch: (input: string, init: RequestInit) => fetch(input, init), token: undefined, timeoutMs: 60_000 };
   const nodes = createNodes([near, far], transport, undefined, 0);
-  const ask = async (): Promise<string> => {
-    const { bytes } = await nodes.ask({ kind: "read", ask: { method: "GET", path: "/", accepted: [200] } });
+  const request = async (): Promise<string> => {
+    const { bytes } = await nodes.request({ kind: "read", request: { method: "GET", path: "/", accepted: [200] } });
     return new TextDecoder().decode(bytes);
   };
-  t.is(await ask(), "far");
+  t.is(await request(), "far");
   isUp = true;
-  for (let i = 0; i < 5; i++) t.is(await ask(), "far", "it has not met its peers yet");
+  for (let i = 0; i < 5; i++) t.is(await request(), "far", "the nearest node is not ready yet");
   isReady = true;
-  await until(t, "it is asked again", async () => (await ask()) === "near");
-  t.is(await ask(), "near");
+  await until(t, "the nearest node is used again", async () => (await request()) === "near");
+  t.is(await request(), "near");
 });

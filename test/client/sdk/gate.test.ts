@@ -1,4 +1,4 @@
-/** How many requests go to one node at once, and what becomes of those that wait. */
+/** The per-node limit on concurrent requests, and its queue. */
 import { getEventListeners } from "node:events";
 import test from "ava";
 import { onAbort } from "../../../lib/client/sdk/signals.ts";
@@ -8,7 +8,7 @@ import { createGate } from "../../../lib/client/sdk/gate.ts";
 
 const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-test("eight side by side, the others in their order; an aborted one leaves the line", async (t) => {
+test("eight requests run concurrently, the rest queue in order, and an aborted one leaves the queue", async (t) => {
   const gate = createGate("n");
   const ends: (() => void)[] = [];
   const begun: number[] = [];
@@ -32,7 +32,7 @@ test("eight side by side, the others in their order; an aborted one leaves the l
   t.deepEqual(await Promise.all(calls.filter((_, i) => i !== 9)), begun);
 });
 
-test("when the node is silent for a whole deadline, those that wait are let go as not sent; when it answers others, they stay", async (t) => {
+test("a timeout fails queued requests as not sent, unless the node responded to others", async (t) => {
   for (const answersOthers of [false, true]) {
     const gate = createGate("n");
     const timeout = new ClientError("timeout", "late", { mayBeStored: true });
@@ -41,7 +41,7 @@ test("when the node is silent for a whole deadline, those that wait are let go a
     const running = Array.from({ length: 8 }, () =>
       gate.pass(undefined, () => new Promise<void>((resolve, reject) => void (answering.push(resolve), failing.push(reject)))),
     );
-    const [first, second] = [gate.pass(undefined, async () => "first"), gate.pass(undefined, () => new Promise<string>(() => undefined))]; // prettier-ignore
+    const [first, second] = [gate.pass(undefined, async () => "first"), gate.pass(undefined, () => new Promise<string>(() => undefined))];
     second.catch(() => undefined);
     if (answersOthers) {
       answering[0]!();
@@ -55,7 +55,7 @@ test("when the node is silent for a whole deadline, those that wait are let go a
   }
 });
 
-test("a hundred requests with one signal give it one listener, and all end with it", async (t) => {
+test("a hundred requests share one listener on their signal, and all are aborted by it", async (t) => {
   const { signal } = new AbortController();
   const transport: Transport = { fetch: async () => new Response("{}"), token: undefined, timeoutMs: 1_000 };
   await Promise.all(
@@ -63,9 +63,9 @@ test("a hundred requests with one signal give it one listener, and all end with 
   );
   t.is(getEventListeners(signal, "abort").length, 1);
   const controller = new AbortController();
-  let told = 0;
-  const stops = Array.from({ length: 100 }, () => onAbort(controller.signal, () => told++));
+  let notified = 0;
+  const stops = Array.from({ length: 100 }, () => onAbort(controller.signal, () => notified++));
   stops[0]!();
   controller.abort();
-  t.is(told, 99);
+  t.is(notified, 99);
 });

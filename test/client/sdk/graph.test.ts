@@ -1,10 +1,10 @@
-/** The client runs in browsers: nothing that it imports, however deep, is a module of Node or a package, and no global is Node's own. */
+/** The client must run in browsers, so its import graph may contain no Node.js module, package or Node.js global. */
 import test from "ava";
 import ts from "typescript";
 import { createSource, importsOf, visit, type Source } from "../../tidy/source.ts";
 import { readText } from "../../tidy/tree.ts";
 
-/** Names that Node has and browsers do not. */
+/** Globals that exist in Node.js but not in browsers. */
 const OF_NODE = new Set(["Buffer", "process", "global", "require", "setImmediate", "clearImmediate", "__dirname", "__filename"]);
 
 function graphOf(root: string): Source[] {
@@ -30,7 +30,7 @@ function globalsIn(source: Source): string[] {
   return names;
 }
 
-test("the client's modules import only each other, and use no global of Node's", (t) => {
+test("the client's modules import only each other, and use no Node.js globals", (t) => {
   const graph = graphOf("lib/client/sdk/connect.ts");
   t.true(graph.length > 8);
   const foreign = graph.flatMap((source) =>
@@ -45,7 +45,7 @@ test("the client's modules import only each other, and use no global of Node's",
   );
 });
 
-test("the walk finds what it looks for", (t) => {
+test("the check detects Node.js imports and globals", (t) => {
   const server = graphOf("lib/client/sdk/client.ts");
   t.true(server.some((source) => importsOf(source).some(({ specifier }) => specifier === "node:http")));
   t.deepEqual(globalsIn(createSource("a.ts", 'const a = Buffer.from("a"); x.process; // require\n')), ["Buffer"]);

@@ -1,4 +1,4 @@
-/** JSON by its parts, and values as their text: whatever they hold, it comes out as it went in. */
+/** Slicing JSON text, and passing values as text, must preserve every value exactly. */
 import test from "ava";
 import fc from "fast-check";
 import { connect } from "../../../lib/client/sdk/connect.ts";
@@ -7,7 +7,7 @@ import { startTestNode } from "../../support/nodes.ts";
 
 const json = fc.tuple(fc.jsonValue(), fc.constantFrom(undefined, 1)).map(([value, indent]) => JSON.stringify(value, undefined, indent));
 
-test("arrays and objects are taken apart, and put together again", (t) => {
+test("arrays and objects can be split and rejoined", (t) => {
   fc.assert(
     fc.property(fc.array(json), fc.array(fc.string()), (texts, names) => {
       const space = [" ", ""][texts.length % 2];
@@ -19,11 +19,11 @@ test("arrays and objects are taken apart, and put together again", (t) => {
   );
 });
 
-test("a property named value becomes its text, and nothing else is changed", (t) => {
+test("valuesAsTexts changes only properties named value", (t) => {
   fc.assert(
     fc.property(json, fc.string(), (text, other) => {
-      const told = valuesAsTexts(`{"entries": [{"key":${JSON.stringify(other)}, "value" : ${text}, "a":["value"]}],"n":1.0}`);
-      t.deepEqual(JSON.parse(told), { entries: [{ key: other, value: ` ${text}`, a: ["value"] }], n: 1 });
+      const received = valuesAsTexts(`{"entries": [{"key":${JSON.stringify(other)}, "value" : ${text}, "a":["value"]}],"n":1.0}`);
+      t.deepEqual(JSON.parse(received), { entries: [{ key: other, value: ` ${text}`, a: ["value"] }], n: 1 });
     }),
   );
 });
@@ -38,7 +38,7 @@ async function elementsOf(text: string, sizes: readonly number[] = [1]): Promise
   return elements;
 }
 
-test("the elements of an array are the same whatever chunks it comes in; one that is cut off is an error", async (t) => {
+test("a streamed array parses the same for any chunking, and truncation is an error", async (t) => {
   const chunkSizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 });
   await fc.assert(
     fc.asyncProperty(fc.array(json, { maxLength: 6 }), chunkSizes, fc.constantFrom("", "\n", "  "), async (texts, sizes, space) => {
@@ -48,11 +48,11 @@ test("the elements of an array are the same whatever chunks it comes in; one tha
   const text = '[{"key":"a]","value":[1,{"b":"\\"]"}]},\n{"key":"b","value":2}]';
   t.is((await elementsOf(text)).length, 2);
   for (let end = 0; end < text.length; end++)
-    await t.throwsAsync(elementsOf(text.slice(0, end)), { message: "the list ends in the middle" });
-  await t.throwsAsync(elementsOf('{"error":"x"}'), { message: "the list is no array" });
+    await t.throwsAsync(elementsOf(text.slice(0, end)), { message: "the list is truncated" });
+  await t.throwsAsync(elementsOf('{"error":"x"}'), { message: "the list is not an array" });
 });
 
-test("a client that takes JSON as text: to the digit, by every call", async (t) => {
+test("with json: text, every method preserves numbers exactly", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect({ nodes: [url], json: "text" });
   const text = '{"value":[9007199254740993,1.0,"\\"]}"]}';
@@ -72,12 +72,12 @@ test("a client that takes JSON as text: to the digit, by every call", async (t) 
     ["a", text],
     ["b\n", text],
   ]);
-  const told: unknown[] = [];
-  for await (const change of watch) if (change.kind === "put" && told.push(change.value) === 3) break;
-  t.deepEqual(told, [text, text, png]);
+  const received: unknown[] = [];
+  for await (const change of watch) if (change.kind === "put" && received.push(change.value) === 3) break;
+  t.deepEqual(received, [text, text, png]);
   const mirror = store.mirror({ prefix: "a" });
   await mirror.ready;
   t.is(mirror.get("a"), text);
   mirror.close();
-  await t.throwsAsync(store.put("a", 1 as unknown as string), { code: "invalid", message: /takes JSON as its text/ });
+  await t.throwsAsync(store.put("a", 1 as unknown as string), { code: "invalid", message: /must be JSON text or bytes/ });
 });

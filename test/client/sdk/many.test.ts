@@ -1,9 +1,9 @@
-/** Thousands of calls at once are few requests on few connections, and answer what each alone would. */
+/** Thousands of concurrent calls use few requests and connections, and return the same results as separate calls. */
 import test, { type ExecutionContext } from "ava";
 import { connect } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
-/** A client that counts its requests, and how many are under way. */
+/** A client that counts its total and concurrent requests. */
 async function start(t: ExecutionContext) {
   const node = await startTestNode(t);
   const seen = { requests: [] as string[], together: 0, most: 0 };
@@ -24,7 +24,7 @@ async function start(t: ExecutionContext) {
   return { node, store, seen };
 }
 
-test("a thousand reads of one key each: all answers, few requests", async (t) => {
+test("a thousand concurrent reads are coalesced into a few requests", async (t) => {
   const { node, store, seen } = await start(t);
   const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`);
   await node.kv.write(
@@ -34,12 +34,12 @@ test("a thousand reads of one key each: all answers, few requests", async (t) =>
   const all = await Promise.all([...keys, "none"].map((key) => store.read(key)));
   t.true(seen.requests.length <= 20, `${seen.requests.length} requests`);
   t.true(seen.most <= 8);
-  for (const i of [0, 7, 555, 990, 999]) t.deepEqual(all[i], await store.read(keys[i]!), "as when it is read alone");
+  for (const i of [0, 7, 555, 990, 999]) t.deepEqual(all[i], await store.read(keys[i]!), "the same as a separate read");
   t.is(all[1_000], undefined);
-  t.deepEqual(all.slice(0, 1_000).map((found, i) => (i % 10 === 0 ? Buffer.from(found!.value as Uint8Array).toString() : String(found!.value))), keys.map((_, i) => (i === 7 ? "8" : String(i)))); // prettier-ignore
+  t.deepEqual(all.slice(0, 1_000).map((found, i) => (i % 10 === 0 ? Buffer.from(found!.value as Uint8Array).toString() : String(found!.value))), keys.map((_, i) => (i === 7 ? "8" : String(i))));
 });
 
-test("hundreds of writes at once go over few connections; one that is aborted does not hold up the others", async (t) => {
+test("hundreds of concurrent writes use few connections, and an aborted call does not block the others", async (t) => {
   const { node, store, seen } = await start(t);
   const { signal } = new AbortController();
   const aborting = new AbortController();
@@ -52,7 +52,7 @@ test("hundreds of writes at once go over few connections; one that is aborted do
   t.is(node.kv.status().keys, 300);
 });
 
-test("getMany, putMany and deleteMany, also of more than one request takes, and by prefix", async (t) => {
+test("getMany, putMany and deleteMany work across several requests, and deleteMany by prefix", async (t) => {
   const { node, store, seen } = await start(t);
   const entries = Array.from({ length: 2_500 }, (_, i) => ({ key: `a/${i}`, value: { i }, ttlMs: 60_000 }));
   const results = await store.putMany([...entries, { key: ".", value: new Uint8Array([1, 2]) }]);
@@ -72,7 +72,7 @@ test("getMany, putMany and deleteMany, also of more than one request takes, and 
   t.true(back.every((bytes, i) => Buffer.compare(bytes!, large[i]!.value) === 0));
 });
 
-test("keys that no URL can hold are read, written and deleted: what list() shows can be used", async (t) => {
+test("keys that cannot appear in a URL can be read, written and deleted", async (t) => {
   const { store } = await start(t);
   for (const key of [".", "..", "a\nb", "\u0000"]) {
     const { etag = "" } = await store.put(key, 1);
@@ -87,7 +87,7 @@ test("keys that no URL can hold are read, written and deleted: what list() shows
   }
 });
 
-test("an increment takes a time and a condition, a touch too, and a batch increments", async (t) => {
+test("increment and touch accept a time to live and a condition, and a batch can increment", async (t) => {
   const { node, store } = await start(t);
   await store.increment("n", 1, { ttlMs: 60_000 });
   await store.increment("n");
@@ -100,7 +100,7 @@ test("an increment takes a time and a condition, a touch too, and a batch increm
   t.is(await store.get("n"), 7);
 });
 
-test("in a session many keys are what its other calls have seen", async (t) => {
+test("multi-key methods share the session with single-key methods", async (t) => {
   const { store } = await start(t);
   const session = store.session();
   await session.put("a", 1);
@@ -109,7 +109,7 @@ test("in a session many keys are what its other calls have seen", async (t) => {
   t.deepEqual(Object.keys(session.save()).sort(), ["a", "b"]);
 });
 
-test("a list has the part and the order that was asked for, page by page, and folders", async (t) => {
+test("list supports ranges, reverse order, paging and folders", async (t) => {
   const { node, store } = await start(t);
   const keys = Array.from({ length: 1_200 }, (_, i) => `n/${String(i).padStart(4, "0")}`);
   await node.kv.write([...keys, "a", "a/1", "a/b/1", "a/b/2", "c/1"].map((key) => ({ key, value: Buffer.from("1") })));

@@ -1,4 +1,4 @@
-/** Mirrors of real nodes: filled, kept up to date, moved to another node, and ended. */
+/** Mirrors on real nodes: loading, updating, failover and closing. */
 import test from "ava";
 import { ClientError, connect, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
@@ -8,7 +8,7 @@ function shown(mirror: Mirror<unknown>): Record<string, unknown> {
   return Object.fromEntries([...mirror].sort());
 }
 
-test("it holds what is there, and follows what changes", async (t) => {
+test("a mirror loads the existing keys and follows changes", async (t) => {
   const node = await startTestNode(t, { valueBytesMax: 2_000_000 });
   const store = connect(node.url);
   await store.put("flag/a", true);
@@ -43,7 +43,7 @@ test("it holds what is there, and follows what changes", async (t) => {
   t.deepEqual([mirror.state, mirror.failure, mirror.get("flag/b")], ["closed", undefined, 2]);
 });
 
-test("when its node is gone it goes on at another, shows all the while what it had, and says how it is", async (t) => {
+test("a mirror keeps its contents and reports its state during a failover", async (t) => {
   const [first, second] = await startCluster(t, 2);
   const nodes = [first!, second!];
   await connect(first!.url).put("k1", 1);
@@ -64,7 +64,7 @@ test("when its node is gone it goes on at another, shows all the while what it h
   mirror.close();
 });
 
-test("what keeps it from being filled ends it, and is said", async (t) => {
+test("a permanent load error closes the mirror and is reported", async (t) => {
   const nowhere = connect(NOBODY).mirror();
   await t.throwsAsync(nowhere.ready, { instanceOf: ClientError, code: "unreachable" });
   t.deepEqual([nowhere.state, (nowhere.failure as ClientError).code], ["closed", "unreachable"]);

@@ -1,4 +1,4 @@
-/** Changes to parts of a value by several writers at once, at one node and at two. */
+/** Concurrent updates to parts of a value, on one node and on two. */
 import test from "ava";
 import { ClientError, connect, type Connection } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
@@ -10,7 +10,7 @@ const MERGE = [
   { prefix: "user/", policy: "fields" },
 ] as const;
 
-test("many writers at one node: nothing of any is undone, also where the key is new", async (t) => {
+test("concurrent updates on one node all survive, even for a new key", async (t) => {
   const node = await startTestNode(t, { merge: MERGE });
   const store = connect(node.url);
   const names = Array.from({ length: 20 }, (_, i) => `item ${i}`);
@@ -22,7 +22,7 @@ test("many writers at one node: nothing of any is undone, also where the key is 
   t.deepEqual(await store.get("user/a"), Object.fromEntries(names.map((name, i) => [name, i])));
 });
 
-test("two nodes, at the same time: both changes are there on both", async (t) => {
+test("concurrent updates on two nodes both survive", async (t) => {
   const nodes = await startCluster(t, 2, { merge: MERGE });
   const [a, b] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
   const same = (key: string, value: unknown) => async (): Promise<boolean> => {
@@ -39,7 +39,7 @@ test("two nodes, at the same time: both changes are there on both", async (t) =>
   t.deepEqual([await a.get("user/a"), await b.get("user/a")], [{ name: "Ada L." }, { name: "Ada L." }]);
 });
 
-test("what changes nothing is not written; elements are equal as JSON is; the expiry stays", async (t) => {
+test("no-op updates are not written, elements compare as JSON, and the expiry is kept", async (t) => {
   const store = connect((await startTestNode(t, { merge: MERGE })).url);
   await store.put("list/a", [{ x: 1, y: 2 }], { ttlMs: 60_000 });
   t.false(await store.add("list/a", [{ y: 2, x: 1 }]));
@@ -59,7 +59,7 @@ test("what changes nothing is not written; elements are equal as JSON is; the ex
   t.deepEqual(await session.get("list/a"), [1, 2]);
 });
 
-test("what is not changed is given back to the letter", async (t) => {
+test("untouched parts are written back exactly as they were", async (t) => {
   const { url } = await startTestNode(t, { merge: MERGE });
   const store = connect(url);
   const write = async (key: string, body: string) => fetch(`${url}/v1/kv/${key}`, { method: "PUT", body, headers: JSON_HEADERS });
@@ -75,7 +75,7 @@ test("what is not changed is given back to the letter", async (t) => {
   t.is(await textOf("user%2Fa"), '{"id":9007199254740993,"a\\"b":1.50,"on":{"x":[]}}');
 });
 
-test("where it could undo what others did it is refused, with the way out", async (t) => {
+test("an update that could lose concurrent changes is rejected with a hint", async (t) => {
   const store = connect((await startTestNode(t, { merge: MERGE })).url);
   const refused = async (work: Promise<unknown>): Promise<readonly unknown[]> => {
     const error = await t.throwsAsync<ClientError>(work, { instanceOf: ClientError });

@@ -1,4 +1,4 @@
-/** Servers that answer as a test says, and ports at which nobody listens. */
+/** Stub servers, and ports on which nothing listens. */
 import { createServer, type IncomingMessage, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
@@ -13,7 +13,7 @@ export async function startStub(t: ExecutionContext, listener: RequestListener):
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-/** Below those that are given out as free, so that no other test listens here; of those that fetch does not refuse by itself. */
+/** Below the range that tests allocate from, and not on fetch's list of blocked ports. */
 export const NOBODY = "http://127.0.0.1:2";
 export const NOBODY_EITHER = "http://127.0.0.1:3";
 
@@ -23,7 +23,7 @@ export async function bodyOf(incoming: IncomingMessage): Promise<string> {
   return text;
 }
 
-/** A problem as a node writes it. */
+/** An error body in the node's format (RFC 9457). */
 export function problem(kind: string, status: number): string {
   return JSON.stringify({ type: `/docs#${kind}`, title: kind, status, detail: `because of ${kind}`, hint: "do this", field: "key" });
 }

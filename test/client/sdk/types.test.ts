@@ -1,4 +1,4 @@
-/** Types, by assignment: what does not hold keeps this file from compiling, which the types step of `npm test` looks at. */
+/** Compile-time tests of the client's types. A failure shows up in the type-check step of `npm test`. */
 import test from "ava";
 import {
   ClientError,
@@ -10,9 +10,9 @@ import {
   type Session,
 } from "../../../lib/client/sdk/connect.ts";
 
-/** The same type, both ways. */
+/** True if both types are identical. */
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
-/** Of a value: its type is just T. */
+/** Asserts that a value has exactly the type T. */
 const is =
   <T>() =>
   <V>(_value: V, holds: Same<V, T>): boolean =>
@@ -35,7 +35,7 @@ interface Patterns {
   readonly [log: `${string}.log`]: 4;
 }
 
-/** Never called: it is there to be compiled. */
+/** Never called, only compiled. */
 export async function compiled(): Promise<void> {
   const store = connect("http://localhost:8001");
   const unknown = await store.get("k");
@@ -54,15 +54,15 @@ export async function compiled(): Promise<void> {
   const other = await typed.get<number>("config");
   is<number | undefined>()(other, true);
   await typed.put("user/ada", { name: "Ada" });
-  // @ts-expect-error -- not what the schema says of the key
+  // @ts-expect-error -- wrong value type for this key
   await typed.put("user/ada", { dark: true });
-  // @ts-expect-error -- no key of the schema
+  // @ts-expect-error -- the key is not in the schema
   await typed.get("nothing");
   await typed.batch([
     { op: "put", key: "config", value: { dark: true } },
     { op: "delete", key: "user/ada" },
   ]);
-  // @ts-expect-error -- a value of the other key
+  // @ts-expect-error -- the value type of a different key
   await typed.batch([{ op: "put", key: "config", value: { name: "Ada" } }]);
   const session: Session<Schema> = typed.session();
   is<boolean>()(await session.touch("config", 1), true);
@@ -102,17 +102,17 @@ export async function compiled(): Promise<void> {
   for await (const change of store.watch<User>()) {
     is<Change<User>>()(change, true);
     if (change.kind === "put") is<User | undefined>()(change.value, true);
-    // @ts-expect-error -- a deletion has no value
+    // @ts-expect-error -- a delete has no value
     if (change.kind === "delete") is<never>()(change.value, true);
   }
-  // @ts-expect-error -- no option of that name
+  // @ts-expect-error -- unknown option
   await store.get("k", { ttl: 1 });
 }
 
-test("an error's code is of a closed list", (t) => {
+test("error codes are a closed union", (t) => {
   const code: ClientErrorCode = new ClientError("behind", "text").code;
   const status: number | undefined = new ClientError("behind", "text", { status: 503 }).status;
-  // @ts-expect-error -- no code of the list
+  // @ts-expect-error -- unknown code
   const wrong = new ClientError("nonsense", "text");
   t.deepEqual([code, status, wrong.mayBeStored], ["behind", 503, false]);
 });

@@ -1,10 +1,10 @@
-/** Values as JSON answers carry them: what is no JSON comes as bytes, whether it travelled as text or as base64. */
+/** Values embedded in JSON responses. A non-JSON value is returned as bytes, whether it was sent as text or as base64. */
 import { runInNewContext } from "node:vm";
 import test from "ava";
 import { ClientError } from "../../../lib/client/sdk/error.ts";
 import { carry, encodeValue, jsonOf, typeOf, valueOf } from "../../../lib/client/sdk/value.ts";
 
-test("a text of a media type is bytes, as get gives them; JSON is what it says", (t) => {
+test("non-JSON text is decoded to bytes, as in get, and JSON is parsed", (t) => {
   const bytes = new TextEncoder().encode("hé");
   t.deepEqual(valueOf({ value: "hé", contentType: "text/plain" }), bytes);
   t.deepEqual(valueOf({ value: btoa("h\xc3\xa9"), contentType: "text/plain", encoding: "base64" }), bytes);
@@ -12,20 +12,20 @@ test("a text of a media type is bytes, as get gives them; JSON is what it says",
   t.deepEqual(valueOf({ value: { a: 1 } }), { a: 1 });
 });
 
-test("what is carried into a batch comes out of an answer", (t) => {
+test("a value encoded for a batch decodes to the same value", (t) => {
   for (const [value, type] of [
     ["a", undefined],
     [{ a: 1 }, undefined],
     [new Uint8Array([0, 255]), "image/png"],
   ] as const) {
-    // prettier-ignore
+   
     const carried = carry(value, type);
     t.deepEqual(valueOf(carried), value);
     t.is(typeOf(carried), type ?? "application/json");
   }
 });
 
-test("bytes are bytes in whatever class they come; what JavaScript would write as {} is refused by its name", (t) => {
+test("any buffer or view is stored as bytes, and objects that would serialize as {} are rejected by name", (t) => {
   const bytes = Uint8Array.of(0, 0, 192, 63);
   const { buffer } = Uint8Array.of(9, ...bytes, 9);
   const foreign: unknown = runInNewContext("Uint8Array.of(0, 0, 192, 63)");

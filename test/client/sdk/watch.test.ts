@@ -1,9 +1,9 @@
-/** Watching through breaks, and the end of it. */
+/** Watches: reconnecting, failover and closing. */
 import { getEventListeners } from "node:events";
 import type { ServerResponse } from "node:http";
 import test from "ava";
 import { ClientError, connect, type Change, type Watch } from "../../../lib/client/sdk/connect.ts";
-import { openStream, type Ask, type Fetch } from "../../../lib/client/sdk/exchange.ts";
+import { openStream, type NodeRequest, type Fetch } from "../../../lib/client/sdk/exchange.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { NOBODY, problem, startStub } from "./support.ts";
 
@@ -20,7 +20,7 @@ function collect(watch: Watch<unknown>): Seen {
   return { changes, ended: run().catch((error: unknown) => error) };
 }
 
-test("puts, deletions and expiries of the prefix, with values", async (t) => {
+test("a watch reports puts, deletes and expiries under its prefix, with values", async (t) => {
   const node = await startTestNode(t);
   const store = connect(node.url);
   const watch = store.watch({ prefix: "a/" });
@@ -30,7 +30,7 @@ test("puts, deletions and expiries of the prefix, with values", async (t) => {
   await store.put("b/1", 1);
   await store.put("a/2", Uint8Array.of(0, 255), { ttlMs: 1_200 });
   await store.delete("a/1");
-  await until(t, "all is told", () => seen.changes.length === 4, [node]);
+  await until(t, "all changes have arrived", () => seen.changes.length === 4, [node]);
   t.like(seen.changes, [
     { kind: "put", key: "a/1", value: { x: 1 }, contentType: "application/json" },
     { kind: "put", key: "a/2", value: Uint8Array.of(0, 255), contentType: "application/octet-stream" },
@@ -38,10 +38,10 @@ test("puts, deletions and expiries of the prefix, with values", async (t) => {
     { kind: "expire", key: "a/2" },
   ]);
   watch.close();
-  t.is(await seen.ended, undefined, "a watch that is closed ends without an error");
+  t.is(await seen.ended, undefined, "a closed watch ends without an error");
 });
 
-test("the end of the loop, or of the signal, lets go of the connection", async (t) => {
+test("leaving the loop or aborting the signal closes the connection", async (t) => {
   const open = new Set<ServerResponse>();
   const url = await startStub(t, (_, outgoing) => {
     open.add(outgoing.on("close", () => open.delete(outgoing)));
@@ -55,7 +55,7 @@ test("the end of the loop, or of the signal, lets go of the connection", async (
   const controller = new AbortController();
   const reason = new Error("enough");
   const seen = collect(connect(url).watch({ signal: controller.signal }));
-  await until(t, "the second is told", () => seen.changes.length === 1);
+  await until(t, "the second change has arrived", () => seen.changes.length === 1);
   controller.abort(reason);
   t.is(await seen.ended, reason);
   await until(t, "the second is let go", () => open.size === 0);
@@ -65,10 +65,10 @@ test("the end of the loop, or of the signal, lets go of the connection", async (
   await until(t, "one that nobody iterates over is let go", () => open.size === 0);
 });
 
-test("after a break it goes on where it was, with the last id", async (t) => {
+test("after a lost connection, a watch resumes from the last event ID", async (t) => {
   const node = await startTestNode(t);
   const store = connect(node.url);
-  // Between the two, a server that breaks the line when it is told to.
+  // A proxy that drops the connection on demand.
   const lines: (string | undefined)[] = [];
   let cut: () => void = () => undefined;
   const proxy = await startStub(t, (incoming, outgoing) => {
@@ -89,11 +89,11 @@ test("after a break it goes on where it was, with the last id", async (t) => {
   const seen = collect(watch);
   await watch.opened;
   await store.put("k1", 1);
-  await until(t, "the first is told", () => seen.changes.length === 1);
+  await until(t, "the first change has arrived", () => seen.changes.length === 1);
   cut();
   await store.put("k2", 2);
   await store.put("k3", 3);
-  await until(t, "what came in between is told", () => seen.changes.length === 3);
+  await until(t, "the missed changes have arrived", () => seen.changes.length === 3);
   t.deepEqual(
     seen.changes.map((change) => "key" in change && change.key),
     ["k1", "k2", "k3"],
@@ -103,15 +103,15 @@ test("after a break it goes on where it was, with the last id", async (t) => {
   await seen.ended;
 });
 
-test("when the node is gone another one goes on, and says that something may be missing", async (t) => {
+test("when its node is down, a watch fails over and emits a reset", async (t) => {
   const [first, second] = [await startTestNode(t), await startTestNode(t)];
   const watch = connect({ nodes: [first.url, second.url] }).watch();
   const seen = collect(watch);
   await watch.opened;
   await connect(first.url).put("k1", 1);
-  await until(t, "the first is told", () => seen.changes.length === 1);
+  await until(t, "the first change has arrived", () => seen.changes.length === 1);
   await first.stop();
-  await until(t, "the reset is told", () => seen.changes.length === 2);
+  await until(t, "the reset has arrived", () => seen.changes.length === 2);
   t.deepEqual(seen.changes[1], { kind: "reset" });
   await connect(second.url).put("k2", 2);
   await until(t, "the second node is watched", () => seen.changes.length === 3);
@@ -119,7 +119,7 @@ test("when the node is gone another one goes on, and says that something may be 
   await seen.ended;
 });
 
-test("what keeps the first connection from being opened is thrown", async (t) => {
+test("a failure of the first connection is thrown", async (t) => {
   const nowhere = connect(NOBODY).watch();
   await t.throwsAsync(nowhere.opened, { instanceOf: ClientError, code: "unreachable" });
   t.is(((await collect(nowhere).ended) as ClientError).code, "unreachable");
@@ -127,11 +127,11 @@ test("what keeps the first connection from being opened is thrown", async (t) =>
   t.is(((await collect(connect(refusing).watch()).ended) as ClientError).code, "invalid");
 });
 
-const WATCH: Ask = { method: "GET", path: "/v1/watch", accepted: [200] };
+const WATCH: NodeRequest = { method: "GET", path: "/v1/watch", accepted: [200] };
 
-/** Opens it, and returns what was read and the error with which it ended. */
-async function readToEnd(fetch: Fetch, url: string, silenceMsMax: number): Promise<readonly [texts: readonly string[], error: unknown]> {
-  const { chunks } = await openStream({ fetch, token: undefined, timeoutMs: 10_000 }, url, WATCH, silenceMsMax);
+/** Opens a stream, and returns its chunks and the error that ended it. */
+async function readToEnd(fetch: Fetch, url: string, idleTimeoutMs: number): Promise<readonly [texts: readonly string[], error: unknown]> {
+  const { chunks } = await openStream({ fetch, token: undefined, timeoutMs: 10_000 }, url, WATCH, idleTimeoutMs);
   const texts: string[] = [];
   try {
     for await (const chunk of chunks) texts.push(new TextDecoder().decode(chunk));
@@ -141,14 +141,14 @@ async function readToEnd(fetch: Fetch, url: string, silenceMsMax: number): Promi
   return [texts, undefined];
 }
 
-test("a stream that falls silent is given up", async (t) => {
+test("an idle stream times out", async (t) => {
   const url = await startStub(t, (_, outgoing) => void outgoing.writeHead(200).write("id: a-1\n\n"));
   const [texts, error] = await readToEnd((input, init) => fetch(input, init), url, 500);
-  t.is((error as Error).message, "nothing came for 0.5 s");
+  t.is((error as Error).message, "no data received for 0.5 s");
   t.deepEqual(texts, ["id: a-1\n\n"]);
 });
 
-/** A fetch whose body says one line and then nothing more, and, once it is aborted, does what is told. */
+/** A fetch whose body sends one line and then stalls. Calls `onAbort` when it is aborted. */
 function fetchWith(onAbort: (body: ReadableStreamDefaultController<Uint8Array>) => void): Fetch {
   return (_, { signal }) => {
     const body = new ReadableStream<Uint8Array>({
@@ -168,9 +168,9 @@ const AFTER_ABORT: Record<string, (body: ReadableStreamDefaultController<Uint8Ar
 };
 
 for (const [what, onAbort] of Object.entries(AFTER_ABORT)) {
-  test(`a body that ${what} when it is aborted: the reason is thrown all the same`, async (t) => {
+  test(`a body that ${what} when aborted still throws the abort reason`, async (t) => {
     const [texts, error] = await readToEnd(fetchWith(onAbort), NOBODY, 20);
-    t.is((error as Error).message, "nothing came for 0.02 s");
+    t.is((error as Error).message, "no data received for 0.02 s");
     t.deepEqual(texts, ["id: a-1\n\n"]);
 
     const stopped = new AbortController();
@@ -183,13 +183,13 @@ for (const [what, onAbort] of Object.entries(AFTER_ABORT)) {
   });
 }
 
-test("a refusal whose text does not end is given up in time", async (t) => {
+test("an error response with an endless body times out", async (t) => {
   const url = await startStub(t, (_, outgoing) => void outgoing.writeHead(503).write("not yet"));
   const transport = { fetch: (input: string, init: RequestInit) => fetch(input, init), token: undefined, timeoutMs: 500 };
   await t.throwsAsync(openStream(transport, url, WATCH, 10_000), { instanceOf: ClientError, code: "timeout" });
 });
 
-test("one signal for many reads, watches and mirrors has one listener", async (t) => {
+test("many reads, watches and mirrors share one listener on their signal", async (t) => {
   const node = await startTestNode(t);
   const store = connect(node.url);
   const { signal } = new AbortController();

@@ -1,4 +1,4 @@
-/** A node that hears nobody looks like one where nothing happens: it is noticed, and left for a better one. */
+/** A watch detects that its node is cut off from its peers, and moves to a better connected one. */
 import test, { type ExecutionContext } from "ava";
 import { connect, type WatchState } from "../../../lib/client/sdk/connect.ts";
 import { watchConnectivity } from "../../../lib/client/sdk/watch.ts";
@@ -8,8 +8,8 @@ import { NOBODY, problem, startStub } from "./support.ts";
 
 type PeerStatus = "alive" | "dead" | "unknown";
 
-/** What says this of its peers, or refuses to. */
-function startSaying(t: ExecutionContext, ...peers: readonly PeerStatus[]): Promise<string> {
+/** Starts a stub node that reports these peer states, or rejects the status request. */
+function startNodeWithPeers(t: ExecutionContext, ...peers: readonly PeerStatus[]): Promise<string> {
   return startStub(t, (incoming, outgoing) => {
     if (incoming.url === "/status") return void outgoing.end(JSON.stringify({ ready: true, peers: peers.map((status) => ({ status })) }));
     outgoing.writeHead(200, { "content-type": "text/event-stream" }).write("id: a-1\n\n");
@@ -17,12 +17,12 @@ function startSaying(t: ExecutionContext, ...peers: readonly PeerStatus[]): Prom
 }
 
 interface Outcome {
-  /** Where the next request goes, if the stream was closed. */
+  /** The node that gets the next request, if the stream was closed. */
   readonly left: string | undefined;
   readonly state: string | undefined;
 }
 
-async function lookFrom(t: ExecutionContext, addresses: readonly string[]): Promise<Outcome> {
+async function pollConnectivity(t: ExecutionContext, addresses: readonly string[]): Promise<Outcome> {
   const nodes = createNodes(addresses, { fetch: (input, init) => fetch(input, init), token: undefined, timeoutMs: 10_000 });
   let preferred: string | undefined;
   let isClosed = false;
@@ -35,27 +35,27 @@ async function lookFrom(t: ExecutionContext, addresses: readonly string[]): Prom
   return { left: isClosed ? preferred : undefined, state };
 }
 
-test("a node that hears enough is stayed with", async (t) => {
-  const full = await startSaying(t, "alive", "alive");
-  const most = await startSaying(t, "alive", "dead");
-  const fresh = await startSaying(t, "unknown", "unknown");
-  const alone = await startSaying(t);
-  for (const watched of [full, most, fresh, alone]) t.deepEqual(await lookFrom(t, [watched, full]), { left: undefined, state: "live" });
+test("a watch stays with a well connected node", async (t) => {
+  const full = await startNodeWithPeers(t, "alive", "alive");
+  const most = await startNodeWithPeers(t, "alive", "dead");
+  const fresh = await startNodeWithPeers(t, "unknown", "unknown");
+  const alone = await startNodeWithPeers(t);
+  for (const watched of [full, most, fresh, alone]) t.deepEqual(await pollConnectivity(t, [watched, full]), { left: undefined, state: "live" });
   const silent = await startStub(t, (_, outgoing) => void outgoing.writeHead(401).end(problem("no-token", 401)));
-  t.deepEqual(await lookFrom(t, [silent, full]), { left: undefined, state: "live" });
+  t.deepEqual(await pollConnectivity(t, [silent, full]), { left: undefined, state: "live" });
 });
 
-test("one that is cut off, or gone, is left for one that hears more; without one the watch is behind", async (t) => {
-  const cut = await startSaying(t, "dead", "dead");
-  const good = await startSaying(t, "dead", "alive");
-  t.deepEqual(await lookFrom(t, [cut, NOBODY, good]), { left: good, state: undefined });
-  t.deepEqual(await lookFrom(t, [NOBODY, cut]), { left: cut, state: undefined });
-  t.deepEqual(await lookFrom(t, [cut, cut, NOBODY]), { left: undefined, state: "behind" });
-  t.deepEqual(await lookFrom(t, [cut]), { left: undefined, state: "behind" });
+test("a watch leaves an isolated or dead node for a better one, or else reports behind", async (t) => {
+  const cut = await startNodeWithPeers(t, "dead", "dead");
+  const good = await startNodeWithPeers(t, "dead", "alive");
+  t.deepEqual(await pollConnectivity(t, [cut, NOBODY, good]), { left: good, state: undefined });
+  t.deepEqual(await pollConnectivity(t, [NOBODY, cut]), { left: cut, state: undefined });
+  t.deepEqual(await pollConnectivity(t, [cut, cut, NOBODY]), { left: undefined, state: "behind" });
+  t.deepEqual(await pollConnectivity(t, [cut]), { left: undefined, state: "behind" });
 });
 
-test("a watch moves on by itself, and tells its states", async (t) => {
-  const cut = await startSaying(t, "dead", "dead");
+test("a watch fails over automatically and reports its states", async (t) => {
+  const cut = await startNodeWithPeers(t, "dead", "dead");
   const node = await startTestNode(t);
   const states: WatchState[] = [];
   const watch = connect({ nodes: [cut, node.url] }).watch({ onState: (state) => states.push(state) });
