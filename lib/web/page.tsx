@@ -68,7 +68,9 @@ function Frame({ client, choice, see }: FrameProps) {
           Concord {!isSeeView && (choice ?? <span>{value?.name}</span>)}
           {isSeeView && <span>live</span>}
         </h1>
-        {value !== undefined && !isSeeView && <HashBadge print={fingerprintsOf([value.hash]).get(value.hash)} isOld={error !== undefined} />}
+        {value !== undefined && !isSeeView && (
+          <HashBadge print={fingerprintsOf([value.hash]).get(value.hash)} isOld={error !== undefined} />
+        )}
         <nav aria-label="Views">
           {views.map(([name, title]) => (
             <a key={name} href={hrefOf({ view: name, item: undefined })} aria-current={name === view ? "page" : undefined}>
@@ -132,8 +134,7 @@ function OfflineBanner({ status: { error, updatedMs } }: { readonly status: Poll
   return (
     <div class={error === undefined ? "" : "away"}>
       <strong role="status">{error !== undefined && "The node is not responding."}</strong>
-      {error !== undefined &&
-        (updatedMs === 0 ? ` ${error.message}` : ` Last updated ${duration(nowMs - updatedMs)} ago. Retrying.`)}
+      {error !== undefined && (updatedMs === 0 ? ` ${error.message}` : ` Last updated ${duration(nowMs - updatedMs)} ago. Retrying.`)}
     </div>
   );
 }

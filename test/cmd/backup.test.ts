@@ -64,7 +64,7 @@ test("a backup that does not come whole leaves no file, and says why", async (t)
     [(outgoing) => outgoing.end(begin), /no whole backup: it ends too soon; \S+file was not written$/],
     [
       (outgoing) => outgoing.write(begin, () => setTimeout(() => outgoing.destroy(), 50)),
-      /broke before all was there; \S+file was not written$/,
+      /was lost before the backup was complete; \S+file was not written$/,
     ],
     [(outgoing) => outgoing.end("<html>a page of a proxy</html>"), /no whole backup: it is no backup of Concord; /],
     [

@@ -71,7 +71,7 @@ test("doctor: tries the doors, and says what to mend", async (t) => {
   t.like(json.nodes[0], { name: "lonely", state: "up", reads: "open", writes: "open" });
   const looks = json.looks.map(({ what }) => what);
   t.true(
-    looks.some((what) => /^http:\/\/localhost:1 is down since/.test(what)),
+    looks.some((what) => /^http:\/\/localhost:1 has been down since/.test(what)),
     looks.join(),
   );
   t.true(looks.includes("The nodes were told different merge policies"), looks.join());

@@ -70,7 +70,7 @@ async function expectReported(t: ExecutionContext, node: TestNode, pattern: RegE
   const { exitCode, stdout } = await runCommand(doctor, [`--node=${node.url}`, "--json"]);
   t.is(exitCode, 1);
   t.regex(stdout, pattern);
-  t.notRegex(stdout, /gets through|comes by itself/);
+  t.notRegex(stdout, /gets through|catch up automatically/);
 }
 
 test.serial("a copy of a folder under a new name stays apart from the original's cluster", async (t) => {

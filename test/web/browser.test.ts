@@ -283,7 +283,7 @@ test("the Run view shows cluster health, findings and repairs", async (t) => {
   const peersAre = (is: string): Promise<void> => until(t, `a peer is ${is}`, async () => (await peersOf(node1)).includes(is), nodes);
   await until(t, "they agree", async () => (await peersOf(node1)).every((is) => is === "alive, same"), nodes);
   await verdict.getByText("All three nodes are up. They hold the same data.").waitFor();
-  await page.getByText("✓ Nothing.").waitFor();
+  await page.getByText("✓ No problems found.").waitFor();
   t.deepEqual(await faultsOfLook(page), []);
 
   await node3.stop();

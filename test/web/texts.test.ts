@@ -14,7 +14,15 @@ import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { guessFor } from "../../lib/web/see/guesses.ts";
 import { edgeTowards, overlap, placeButtons, ringOf, type Place } from "../../lib/web/see/layout.ts";
 import { describeStep } from "../../lib/web/see/describe.ts";
-import { beginStory, differingKeys, addEvent, type ClusterEvent, type ClusterSnapshot, type NodeSnapshot, type Story } from "../../lib/web/see/story.ts";
+import {
+  beginStory,
+  differingKeys,
+  addEvent,
+  type ClusterEvent,
+  type ClusterSnapshot,
+  type NodeSnapshot,
+  type Story,
+} from "../../lib/web/see/story.ts";
 import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/words.ts";
 import { holds } from "../support/property.ts";
@@ -217,7 +225,12 @@ test("findings include their cause, and serious ones come first", (t) => {
   const findings = findingsIn({ nowMs: NOW_MS, nodes });
   t.deepEqual(
     findings.map(({ what, isBad }) => `${isBad ? "bad: " : ""}${what}`),
-    ["bad: The disk of a is nearly full", "bad: c has been down since 11:59:59", "b has been out of sync for 5 s", "Some keys hold several values"],
+    [
+      "bad: The disk of a is nearly full",
+      "bad: c has been down since 11:59:59",
+      "b has been out of sync for 5 s",
+      "Some keys hold several values",
+    ],
   );
   t.regex(findings[0]!.text, /^1\.0 GB are free\. At the rate of the last 3 d, it will be full in 3 d\./);
   t.regex(findings[1]!.text, /^Connection refused\. Start it reload/);
@@ -372,7 +385,8 @@ test("quiz questions appear for surprising outcomes and use the nodes' own keys"
     return { ...held, name: at === 0 ? "na" : "nb", state: at === 0 ? "stopped" : "up" } as NodeSnapshot;
   });
   const cluster = { nodes, wires: { "na-nb": { cut: false } } };
-  const questionFor = (does: "start" | "wipe" | "stop", its = "na", of: ClusterSnapshot = cluster) => guessFor({ node: its, does }, of)?.question;
+  const questionFor = (does: "start" | "wipe" | "stop", its = "na", of: ClusterSnapshot = cluster) =>
+    guessFor({ node: its, does }, of)?.question;
   t.is(questionFor("start"), "na has missed some writes. What must be sent when it is back?");
   const without = { ...cluster, nodes: [nodes[0]!, { ...nodes[1]!, ...holding("nb", {}, "") }] };
   t.is(questionFor("start", "na", without), "na still has a. The others have deleted it. What happens when na is back?");

@@ -72,12 +72,15 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
       const repeatable = attempt.request.method === "DELETE" && "concord-token" in headers && !isConditional(options);
       const before =
         "concord-token" in (attempt.request.headers ?? {}) || token === undefined ? undefined : catchUpRequest(key, token, options.signal);
-      const send = (request: NodeRequest): Promise<Reply> => nodes.request({ ...attempt, request, kind: repeatable ? "repeatable write" : "write", before });
+      const send = (request: NodeRequest): Promise<Reply> =>
+        nodes.request({ ...attempt, request, kind: repeatable ? "repeatable write" : "write", before });
       const tracksRetries = isConditional(options) && options.token === undefined;
-      const reply = await (tracksRetries ? unconfirmed.confirm(key, attempt.request, send) : send(attempt.request)).catch((error: unknown) => {
-        if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);
-        throw error;
-      });
+      const reply = await (tracksRetries ? unconfirmed.confirm(key, attempt.request, send) : send(attempt.request)).catch(
+        (error: unknown) => {
+          if (error instanceof ClientError && error.token !== undefined) memory?.saw(key, error.token);
+          throw error;
+        },
+      );
       if (isMissing(reply)) {
         memory?.sawMissing(key);
         return undefined;
@@ -111,7 +114,13 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
     async delete(key, options = {}) {
       if (needsKeyInBody(key)) return (await batch([{ ...options, op: "delete", key }], options))[0]!.changed;
       const path = pathOf(key, "", { w: options.copies });
-      const request = (headers: Headers): NodeRequest => ({ method: "DELETE", path, headers, signal: options.signal, accepted: [200, 404] });
+      const request = (headers: Headers): NodeRequest => ({
+        method: "DELETE",
+        path,
+        headers,
+        signal: options.signal,
+        accepted: [200, 404],
+      });
       return (await write(key, options, (headers) => ({ request: request(headers), waitsForCopies: needsCopies(options) }))) !== undefined;
     },
     async touch(key, ttlMs, options: ConditionOptions = {}) {
@@ -177,8 +186,7 @@ function tokenHeader(token: string | undefined): Headers {
 }
 
 function conditionHeaders({ ifMatch, ifAbsent }: WriteOptions): Headers {
-  if (ifMatch !== undefined && ifAbsent === true)
-    throw new ClientError("invalid", "ifMatch and ifAbsent cannot be used together");
+  if (ifMatch !== undefined && ifAbsent === true) throw new ClientError("invalid", "ifMatch and ifAbsent cannot be used together");
   return ifMatch !== undefined ? { "if-match": ifMatch } : ifAbsent === true ? { "if-none-match": "*" } : {};
 }
 

@@ -187,7 +187,8 @@ export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT
       for await (const entry of iterateWithConcordErrors(listEntries(nodes, store, range))) yield { ...entry, text: onOneLine(entry.text) };
     },
     watch({ prefix = "", onBreak }) {
-      const reportBreak = (why: unknown): void => onBreak?.(asConcordError(why ?? new ClientError("unreachable", "the node ended the stream")));
+      const reportBreak = (why: unknown): void =>
+        onBreak?.(asConcordError(why ?? new ClientError("unreachable", "the node ended the stream")));
       return iterateWithConcordErrors(followEvents(nodes, { prefix, onBreak: reportBreak }, eventOf));
     },
     async request(method, path, body, headers = {}) {
@@ -204,7 +205,8 @@ export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT
       );
       return (await result) as unknown as RepairReceipt | RepairUnderWay;
     },
-    compare: (peer) => withConcordErrors(send("POST", `/repair?peer=${encodeText(peer)}&dryRun=true`).then(parseJsonReply)) as Promise<Comparison>,
+    compare: (peer) =>
+      withConcordErrors(send("POST", `/repair?peer=${encodeText(peer)}&dryRun=true`).then(parseJsonReply)) as Promise<Comparison>,
     async scrub() {
       const { scrub } = await withConcordErrors(send("POST", "/scrub", { accepted: [202] }).then((reply) => objectWith(reply, "scrub")));
       return scrub as number;
@@ -249,7 +251,12 @@ function parseBaseUrl(node: string): string {
 /** The statuses for which `request()` resolves. */
 const ACCEPTED_STATUSES = [200, 201, 202, 204, 300, 304, 404];
 
-function sendRequest(nodes: Nodes, method: string, path: string, { headers, body, accepted = [200] }: Partial<NodeRequest>): Promise<Reply> {
+function sendRequest(
+  nodes: Nodes,
+  method: string,
+  path: string,
+  { headers, body, accepted = [200] }: Partial<NodeRequest>,
+): Promise<Reply> {
   const typed = { ...(body === undefined ? {} : { "content-type": "application/json" }), ...lowerCaseNames(headers) };
   const request = { method: method as NodeRequest["method"], path, headers: typed, ...(body === undefined ? {} : { body }), accepted };
   return nodes.request({ kind: method === "GET" || method === "HEAD" ? "read" : "write", request });
@@ -349,7 +356,10 @@ async function* readBackup(nodes: Nodes, signal: AbortSignal): AsyncGenerator<Ui
     yield* stream.chunks;
   } catch (cause) {
     signal.throwIfAborted();
-    throw new ClientError("unreachable", `the connection to ${stream.node} was lost before the backup was complete`, { node: stream.node, cause });
+    throw new ClientError("unreachable", `the connection to ${stream.node} was lost before the backup was complete`, {
+      node: stream.node,
+      cause,
+    });
   } finally {
     stop();
     stream.close();

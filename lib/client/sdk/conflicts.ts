@@ -43,7 +43,9 @@ export function createConflictCalls(
         signal,
         accepted: [200],
       } as const;
-      const { entries } = parseJsonReply(await nodes.request({ kind: "read", request }), nodes.codec) as { readonly entries: readonly Entry[] };
+      const { entries } = parseJsonReply(await nodes.request({ kind: "read", request }), nodes.codec) as {
+        readonly entries: readonly Entry[];
+      };
       const { token = "", values } = entries[0] ?? {};
       return values === undefined ? undefined : { token, siblings: values.map((listed) => siblingOf(listed, nodes.codec)) };
     }
@@ -58,7 +60,9 @@ export function createConflictCalls(
       let cursor: string | undefined;
       do {
         const path = cursor === undefined ? base : `${base}&cursor=${encodeText(cursor)}`;
-        const page = parseJsonReply(await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200] } })) as Page;
+        const page = parseJsonReply(
+          await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200] } }),
+        ) as Page;
         yield* page.conflicts as readonly Conflict<never>[];
         cursor = page.cursor;
       } while (cursor !== undefined);

@@ -80,7 +80,8 @@ export function connect(target: string | ConnectOptions): unknown {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
   }
   if (!(timeoutMs > 0)) throw new ClientError("invalid", `timeoutMs must be greater than 0, got ${timeoutMs}`);
-  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new ClientError("invalid", "the token may only contain printable ASCII characters, without spaces");
+  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
+    throw new ClientError("invalid", "the token may only contain printable ASCII characters, without spaces");
   // Look up the global on each call, because the application may replace it.
   const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, init));
   const codec = json === "text" ? AS_TEXT : AS_JAVASCRIPT;

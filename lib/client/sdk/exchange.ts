@@ -95,7 +95,12 @@ export async function openStream(transport: Transport, node: string, request: No
   return { node, chunks: chunksOf(response, idleTimeoutMs, controller), close: () => controller.abort() };
 }
 
-function send({ fetch, token }: Transport, node: string, { method, path, headers, body }: NodeRequest, signal: AbortSignal): Promise<Response> {
+function send(
+  { fetch, token }: Transport,
+  node: string,
+  { method, path, headers, body }: NodeRequest,
+  signal: AbortSignal,
+): Promise<Response> {
   const bearer = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return fetch(`${node}${path}`, {
     method,
@@ -130,7 +135,8 @@ async function withDeadline<T>(
   } catch (error) {
     outer?.throwIfAborted();
     if (error instanceof ClientError) throw error;
-    if (timedOut) throw new ClientError("timeout", `no response from ${node} withDeadline ${timeoutMs / 1000} s`, { node, mayBeStored: true });
+    if (timedOut)
+      throw new ClientError("timeout", `no response from ${node} withDeadline ${timeoutMs / 1000} s`, { node, mayBeStored: true });
     throw unreachable(node, error);
   } finally {
     clearTimeout(timer);
@@ -143,7 +149,8 @@ async function readAll(response: Response, node: string): Promise<Uint8Array<Arr
   let size = 0;
   for await (const chunk of readBody(response)) {
     size += chunk.length;
-    if (size > RESPONSE_BYTES_MAX) throw new ClientError("not-a-node", `the response from ${node} exceeds ${RESPONSE_BYTES_MAX} bytes`, { node });
+    if (size > RESPONSE_BYTES_MAX)
+      throw new ClientError("not-a-node", `the response from ${node} exceeds ${RESPONSE_BYTES_MAX} bytes`, { node });
     chunks.push(chunk);
   }
   const bytes = new Uint8Array(size);
@@ -201,7 +208,8 @@ async function* readBody({ body }: Response, signal?: AbortSignal): AsyncGenerat
 
 function unreachable(node: string, error: unknown): ClientError {
   const cause = error instanceof Error ? (error.cause ?? error) : error;
-  const reason = cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
+  const reason =
+    cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
   const mayBeStored = !neverConnected(cause);
   return new ClientError("unreachable", `no node answers at ${node} (${reason})`, { node, mayBeStored, cause: error });
 }

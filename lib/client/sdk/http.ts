@@ -99,7 +99,9 @@ function idleTimeoutError(origin: string, ms: number): ClientError {
 }
 
 /** Makes the message readable, and keeps the properties that exchange.ts uses to detect that nothing was sent. */
-function toReadableError(error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] }): Error {
+function toReadableError(
+  error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] },
+): Error {
   if (error instanceof ClientError) return error;
   const { code = "", errors } = error;
   const tlsReason = TLS_REASONS[code];

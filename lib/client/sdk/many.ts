@@ -56,7 +56,11 @@ export function createReadMany(nodes: Nodes): ReadMany {
       const part = keys.slice(from, from + KEYS_MAX);
       const request = { ...readRequest(part, seen), path: copies === 1 ? "/v1/read" : `/v1/read?r=${copies}`, signal };
       const gone = part.flatMap((key) => (seen.get(key)?.gone === true ? [seen.get(key)!.token] : []));
-      const reply = await nodes.request({ kind: "read", request, check: (response) => (containsToken(response, gone) ? staleError(response) : undefined) });
+      const reply = await nodes.request({
+        kind: "read",
+        request,
+        check: (response) => (containsToken(response, gone) ? staleError(response) : undefined),
+      });
       const { entries, next = part.length } = parseJsonReply(reply, nodes.codec) as ReadResponse;
       for (const entry of entries) {
         const { key, siblings = 1, expiresIn, etag, token } = entry;
@@ -193,7 +197,11 @@ export function createBatch(nodes: Nodes, memory: SessionMemory | undefined): Ba
  * Conditional writes, touches and increments cannot carry a token. This read is sent first, and makes the node catch up with the session.
  * Nodes of 0.1.0 lack the route, so the write then proceeds without it.
  */
-function catchUpRequest(keys: readonly string[], memory: SessionMemory | undefined, signal: AbortSignal | undefined): NodeRequest | undefined {
+function catchUpRequest(
+  keys: readonly string[],
+  memory: SessionMemory | undefined,
+  signal: AbortSignal | undefined,
+): NodeRequest | undefined {
   const seen = new Map(
     keys.flatMap((key) => [[key, memory?.seenOf(key)] as const]).filter((item): item is [string, SeenOfKey] => item[1] !== undefined),
   );

@@ -171,6 +171,6 @@ export function encodeText(text: string): string {
   try {
     return encodeURIComponent(text);
   } catch {
-    throw new ClientError("the text contains an unpaired surrogate", "the text holds half of a surrogate pair");
+    throw new ClientError("invalid", "the text contains an unpaired surrogate");
   }
 }

@@ -128,7 +128,9 @@ function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unkno
   if (event !== "put" && event !== "delete" && event !== "expire") return undefined;
   const payload = codec.parse(data) as Carried & { readonly key: string; readonly token: string };
   const { key, token } = payload;
-  return event === "put" ? { kind: "put", key, value: codec.valueOf(payload), contentType: typeOf(payload), token } : { kind: event, key, token };
+  return event === "put"
+    ? { kind: "put", key, value: codec.valueOf(payload), contentType: typeOf(payload), token }
+    : { kind: event, key, token };
 }
 
 async function reopen(

@@ -36,8 +36,7 @@ export function jsonErrorIn(text: string): string | undefined {
     return undefined;
   } catch (error) {
     if (text.trim() === "") return 'Enter a value. For an empty string, write "".';
-    if (/^[\p{L}][^"{}[\]]*$/u.test(text.trim()))
-      return `Invalid JSON. Put strings in quotes: ${JSON.stringify(text.trim().slice(0, 40))}`;
+    if (/^[\p{L}][^"{}[\]]*$/u.test(text.trim())) return `Invalid JSON. Put strings in quotes: ${JSON.stringify(text.trim().slice(0, 40))}`;
     return `Invalid JSON: ${(error as Error).message.replace(/^JSON\.parse: /, "")}`;
   }
 }

@@ -12,7 +12,7 @@ export function FindingsCard({ client, cluster }: { readonly client: ApiClient; 
   return (
     <section class="card" aria-label="Needs attention">
       <h2>Needs attention</h2>
-      {findings.length === 0 && <p class="ok">✓ Nothing. No problems found.</p>}
+      {findings.length === 0 && <p class="ok">✓ No problems found.</p>}
       <ul class="findings">
         {findings.map(({ what, isBad, text, button }) => (
           <li key={what.replace(/\d.*/, "")}>

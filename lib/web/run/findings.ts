@@ -38,7 +38,8 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
     return [{ what: `${name} has not responded yet`, isBad: false, text: "Check that it is running and that its address is correct." }];
   if (status === undefined) return [{ what: `${name} did not report its status`, isBad: false, text: sentence(why ?? "no response") }];
   const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
-  if (status.stopped !== undefined) findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
+  if (status.stopped !== undefined)
+    findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
   return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clockFindings(name, status)];
 }
 

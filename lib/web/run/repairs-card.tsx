@@ -74,7 +74,17 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
     if (repairing === undefined) return [];
     const { peer, sinceMs, entriesIn: received, bytesIn: bytes } = repairing;
     return [
-      { id: to, when: "now", to, from: nameAt(peer), received, removed: undefined, bytes, took: `${duration(nowMs - sinceMs)} …`, why: "in progress" },
+      {
+        id: to,
+        when: "now",
+        to,
+        from: nameAt(peer),
+        received,
+        removed: undefined,
+        bytes,
+        took: `${duration(nowMs - sinceMs)} …`,
+        why: "in progress",
+      },
     ];
   });
   const ended = nodes

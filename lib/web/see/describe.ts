@@ -24,7 +24,10 @@ export function describeStep(step: Step): StepDescription {
     case "write":
       return describeWrite(step);
     case "differ":
-      return { what: `${from} and ${to} ping each other: their hashes differ.`, why: "A ping shows that the data differs, but not which keys." };
+      return {
+        what: `${from} and ${to} ping each other: their hashes differ.`,
+        why: "A ping shows that the data differs, but not which keys.",
+      };
     case "ask":
       return {
         what: `${from} asks ${to}: I have seen ${data.seen || "nothing"}. What is new?`,
@@ -50,9 +53,7 @@ export function describeStep(step: Step): StepDescription {
 function describeNode({ data: { node = "", is, why }, after }: Step): StepDescription {
   const others = after.nodes.filter(({ name, state }) => name !== node && state === "up");
   const consequence =
-    others.length === 0
-      ? "No node is left to serve requests."
-      : "The others still serve reads and writes. There is no leader to lose.";
+    others.length === 0 ? "No node is left to serve requests." : "The others still serve reads and writes. There is no leader to lose.";
   if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: consequence };
   if (is === "paused")
     return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
@@ -63,7 +64,7 @@ function describeNode({ data: { node = "", is, why }, after }: Step): StepDescri
 }
 
 function describeWire({ data: { between: [one, other] = ["", ""], cut } }: Step): StepDescription {
-  if (cut !== true) return { what: `${one} and ${other} are connected reload.`, why: "They will ping each other now." };
+  if (cut !== true) return { what: `${one} and ${other} are connected again.`, why: "They will ping each other now." };
   return {
     what: `The link between ${one} and ${other} is cut.`,
     why: "Both are running. Neither can tell whether the other has crashed or is only unreachable.",

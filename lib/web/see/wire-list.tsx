@@ -3,7 +3,13 @@ import { useState } from "preact/hooks";
 import type { Action } from "./guesses.ts";
 import type { ClusterSnapshot } from "./story.ts";
 
-export function WireList({ cluster: { nodes, wires }, onAction }: { readonly cluster: ClusterSnapshot; readonly onAction: (action: Action) => void }) {
+export function WireList({
+  cluster: { nodes, wires },
+  onAction,
+}: {
+  readonly cluster: ClusterSnapshot;
+  readonly onAction: (action: Action) => void;
+}) {
   const [name, setName] = useState(nodes[0]!.name);
   const own = Object.entries(wires).filter(([wire]) => wire.split("-").includes(name));
   return (

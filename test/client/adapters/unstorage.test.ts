@@ -103,5 +103,8 @@ test("hundreds of items at once, including over-long keys", async (t) => {
   const { storage } = await start(t);
   const keys = Array.from({ length: 300 }, (_, i) => (i % 50 === 0 ? `${i}${"x".repeat(2_000)}` : `k${i}`));
   await Promise.all(keys.map((key) => storage.setItem(key, key.length)));
-  t.deepEqual(await storage.getItems(keys), keys.map((key) => ({ key, value: key.length })));
+  t.deepEqual(
+    await storage.getItems(keys),
+    keys.map((key) => ({ key, value: key.length })),
+  );
 });

@@ -47,8 +47,7 @@ test("a streamed array parses the same for any chunking, and truncation is an er
   );
   const text = '[{"key":"a]","value":[1,{"b":"\\"]"}]},\n{"key":"b","value":2}]';
   t.is((await elementsOf(text)).length, 2);
-  for (let end = 0; end < text.length; end++)
-    await t.throwsAsync(elementsOf(text.slice(0, end)), { message: "the list is truncated" });
+  for (let end = 0; end < text.length; end++) await t.throwsAsync(elementsOf(text.slice(0, end)), { message: "the list is truncated" });
   await t.throwsAsync(elementsOf('{"error":"x"}'), { message: "the list is not an array" });
 });
 

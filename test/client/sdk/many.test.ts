@@ -36,7 +36,10 @@ test("a thousand concurrent reads are coalesced into a few requests", async (t) 
   t.true(seen.most <= 8);
   for (const i of [0, 7, 555, 990, 999]) t.deepEqual(all[i], await store.read(keys[i]!), "the same as a separate read");
   t.is(all[1_000], undefined);
-  t.deepEqual(all.slice(0, 1_000).map((found, i) => (i % 10 === 0 ? Buffer.from(found!.value as Uint8Array).toString() : String(found!.value))), keys.map((_, i) => (i === 7 ? "8" : String(i))));
+  t.deepEqual(
+    all.slice(0, 1_000).map((found, i) => (i % 10 === 0 ? Buffer.from(found!.value as Uint8Array).toString() : String(found!.value))),
+    keys.map((_, i) => (i === 7 ? "8" : String(i))),
+  );
 });
 
 test("hundreds of concurrent writes use few connections, and an aborted call does not block the others", async (t) => {

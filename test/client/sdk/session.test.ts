@@ -106,7 +106,9 @@ test("a session serializes calls for one key, but not for different keys", async
     void bodyOf(incoming).then(() => {
       requests.push(`${incoming.method} ${incoming.url} ${String(incoming.headers["concord-token"])}`);
       const answer = () =>
-        outgoing.writeHead(200, { "content-type": "application/json", "concord-token": `t${requests.length}` }).end(`{"key":"k","copies":1}`);
+        outgoing
+          .writeHead(200, { "content-type": "application/json", "concord-token": `t${requests.length}` })
+          .end(`{"key":"k","copies":1}`);
       if (incoming.url === "/v1/kv/slow") held.push(answer);
       else answer();
     });

@@ -18,7 +18,6 @@ test("a value encoded for a batch decodes to the same value", (t) => {
     [{ a: 1 }, undefined],
     [new Uint8Array([0, 255]), "image/png"],
   ] as const) {
-   
     const carried = carry(value, type);
     t.deepEqual(valueOf(carried), value);
     t.is(typeOf(carried), type ?? "application/json");

@@ -40,7 +40,8 @@ test("a watch stays with a well connected node", async (t) => {
   const most = await startNodeWithPeers(t, "alive", "dead");
   const fresh = await startNodeWithPeers(t, "unknown", "unknown");
   const alone = await startNodeWithPeers(t);
-  for (const watched of [full, most, fresh, alone]) t.deepEqual(await pollConnectivity(t, [watched, full]), { left: undefined, state: "live" });
+  for (const watched of [full, most, fresh, alone])
+    t.deepEqual(await pollConnectivity(t, [watched, full]), { left: undefined, state: "live" });
   const silent = await startStub(t, (_, outgoing) => void outgoing.writeHead(401).end(problem("no-token", 401)));
   t.deepEqual(await pollConnectivity(t, [silent, full]), { left: undefined, state: "live" });
 });
