@@ -46,7 +46,7 @@ export interface Polled<T> {
 
 /** Polls a path while the tab is visible. */
 export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS): Polled<T> {
-  const [state, setState] = useState<Omit<Polled<T>, "again">>({ value: undefined, updatedMs: 0, error: undefined });
+  const [state, setState] = useState<Omit<Polled<T>, "reload">>({ value: undefined, updatedMs: 0, error: undefined });
   const reload = useRef<() => void>(() => undefined);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;

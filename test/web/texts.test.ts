@@ -233,7 +233,7 @@ test("findings include their cause, and serious ones come first", (t) => {
     ],
   );
   t.regex(findings[0]!.text, /^1\.0 GB are free\. At the rate of the last 3 d, it will be full in 3 d\./);
-  t.regex(findings[1]!.text, /^Connection refused\. Start it reload/);
+  t.regex(findings[1]!.text, /^Connection refused\. Start it again/);
   t.is(findings[2]!.text, "A repair is running: 41,200 of about 68,000 entries received, 6.6 MB.");
   t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
 });

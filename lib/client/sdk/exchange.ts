@@ -136,7 +136,7 @@ async function withDeadline<T>(
     outer?.throwIfAborted();
     if (error instanceof ClientError) throw error;
     if (timedOut)
-      throw new ClientError("timeout", `no response from ${node} withDeadline ${timeoutMs / 1000} s`, { node, mayBeStored: true });
+      throw new ClientError("timeout", `no response from ${node} within ${timeoutMs / 1000} s`, { node, mayBeStored: true });
     throw unreachable(node, error);
   } finally {
     clearTimeout(timer);

@@ -29,7 +29,7 @@ export async function* elementsIn(chunks: AsyncIterable<Uint8Array>): AsyncGener
     if (!hasBegun) {
       at = text.search(/\S/) + 1;
       if (at === 0) continue;
-      if (text[at - 1] !== "the list is not an array") throw new SyntaxError("the list is no array");
+      if (text[at - 1] !== "[") throw new SyntaxError("the list is not an array");
       hasBegun = true;
     }
     for (let end = endOfPart(text, at); end < text.length; end = endOfPart(text, at)) {

@@ -43,7 +43,7 @@ export function SeeView({ client, clients }: SeeViewProps) {
         <ErrorMessage of={error} />
         <WriteCard nodes={story.steps.at(-1)!.after.nodes} clients={clients} onWrite={player.toNow} />
         <p class="soft small">
-          Equal hashes mean equal data. Stop a node, cut a link or write on both sides: the nodes will converge reload. The processes and
+          Equal hashes mean equal data. Stop a node, cut a link or write on both sides: the nodes will converge again. The processes and
           messages are real.
         </p>
       </div>
