@@ -14,7 +14,7 @@ import { openPage } from "../support/browser.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../support/secrets.ts";
-import { faultsOfLook } from "./look.ts";
+import { findVisualFaults } from "./visual-faults.ts";
 
 const BOLD = "<b>bold<img src=x onerror=alert(3)>";
 const HTML = "<img src=x onerror=alert(1)><script>alert(2)</script>";
@@ -284,7 +284,7 @@ test("the Run view shows cluster health, findings and repairs", async (t) => {
   await until(t, "they agree", async () => (await peersOf(node1)).every((is) => is === "alive, same"), nodes);
   await verdict.getByText("All three nodes are up. They hold the same data.").waitFor();
   await page.getByText("✓ No problems found.").waitFor();
-  t.deepEqual(await faultsOfLook(page), []);
+  t.deepEqual(await findVisualFaults(page), []);
 
   await node3.stop();
   await write(node1, { a: 1 });
@@ -404,7 +404,7 @@ test("the See view shows a partition, concurrent writes and the repair", async (
   await advanceTo('node1 writes apple = "<b>1</b>".');
   await shows("sent to node2 at once");
   await card("node2").getByText("<b>1</b>").waitFor();
-  t.deepEqual(await faultsOfLook(page), []);
+  t.deepEqual(await findVisualFaults(page), []);
 
   await button(page, "Cut the link between node1 and node2").click();
   await advanceTo("is cut");
@@ -529,6 +529,6 @@ test("the page works under a mount path, at every width, in light and dark mode"
   const { port } = server.address() as { readonly port: number };
   const { page, faults } = await openPage(t, `http://localhost:${port}/kv#keys/meeting`);
   await page.locator("pre", { hasText: "nine" }).waitFor();
-  t.deepEqual(await faultsOfLook(page), []);
+  t.deepEqual(await findVisualFaults(page), []);
   t.deepEqual(faults, []);
 });

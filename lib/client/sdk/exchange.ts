@@ -135,8 +135,7 @@ async function withDeadline<T>(
   } catch (error) {
     outer?.throwIfAborted();
     if (error instanceof ClientError) throw error;
-    if (timedOut)
-      throw new ClientError("timeout", `no response from ${node} within ${timeoutMs / 1000} s`, { node, mayBeStored: true });
+    if (timedOut) throw new ClientError("timeout", `no response from ${node} within ${timeoutMs / 1000} s`, { node, mayBeStored: true });
     throw unreachable(node, error);
   } finally {
     clearTimeout(timer);

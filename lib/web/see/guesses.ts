@@ -74,7 +74,7 @@ function guessForJoin(wire: string, { nodes }: ClusterSnapshot): Guess | undefin
       answers: [
         "One value wins, and the other is lost",
         "Both are kept, and all nodes show the same one",
-        "An error, until somebody repairs it",
+        "An error, until an operator fixes it",
       ],
       right: 1,
       because: "Both are kept unless one writer had seen the other's value. In that case the newer value replaces it.",

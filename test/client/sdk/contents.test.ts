@@ -10,7 +10,7 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ kind: fc.constant("write" as const), key: fc.constantFrom(...KEYS), isDeletion: fc.boolean() }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant("hear" as const) }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant("read a key of the list" as const) }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("miss what was told, and begin anew" as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("drop events and reload" as const) }) },
 );
 
 test("the mirror converges to the store, and is never emptied during a reload", (t) => {

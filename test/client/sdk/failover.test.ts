@@ -4,7 +4,7 @@ import test from "ava";
 import { ClientError, connect } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
-import { NOBODY, NOBODY_EITHER, problem, startStub } from "./support.ts";
+import { CLOSED_URL, OTHER_CLOSED_URL, problem, startStub } from "./support.ts";
 
 /** Wraps a request handler and counts its requests. */
 const counting = (counts: { requests: number }, listener: RequestListener): RequestListener => {
@@ -23,14 +23,14 @@ const fine: RequestListener = (incoming, outgoing) => {
 
 test("when a node is down, reads and writes move to the next node and stay there", async (t) => {
   const second = await startTestNode(t);
-  const store = connect({ nodes: [NOBODY, second.url] });
+  const store = connect({ nodes: [CLOSED_URL, second.url] });
   await store.put("k", 1);
   t.is(await store.get("k"), 1);
   t.true(await store.delete("k"));
-  const alone = connect(NOBODY);
+  const alone = connect(CLOSED_URL);
   const error = await t.throwsAsync(alone.put("k", 1), { instanceOf: ClientError, code: "unreachable" });
-  t.like(error, { node: NOBODY, mayBeStored: false });
-  const none = connect({ nodes: [NOBODY, NOBODY_EITHER] });
+  t.like(error, { node: CLOSED_URL, mayBeStored: false });
+  const none = connect({ nodes: [CLOSED_URL, OTHER_CLOSED_URL] });
   const all = await t.throwsAsync(none.put("k", 1), { instanceOf: ClientError, code: "unreachable" });
   t.regex(all.message, /^the request failed on all 2 nodes; last error: no node answers at/);
   t.is((all.cause as AggregateError).errors.length, 2);

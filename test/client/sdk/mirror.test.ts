@@ -2,7 +2,7 @@
 import test from "ava";
 import { ClientError, connect, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
-import { NOBODY } from "./support.ts";
+import { CLOSED_URL } from "./support.ts";
 
 function shown(mirror: Mirror<unknown>): Record<string, unknown> {
   return Object.fromEntries([...mirror].sort());
@@ -65,7 +65,7 @@ test("a mirror keeps its contents and reports its state during a failover", asyn
 });
 
 test("a permanent load error closes the mirror and is reported", async (t) => {
-  const nowhere = connect(NOBODY).mirror();
+  const nowhere = connect(CLOSED_URL).mirror();
   await t.throwsAsync(nowhere.ready, { instanceOf: ClientError, code: "unreachable" });
   t.deepEqual([nowhere.state, (nowhere.failure as ClientError).code], ["closed", "unreachable"]);
 

@@ -89,12 +89,12 @@ test("a session's writes replace the values it has seen, and keep the others as 
   const node = await startTestNode(t);
   const session = connect(node.url).session();
   await session.put("k", 1);
-  await connect(node.url).put("k", "of somebody else");
+  await connect(node.url).put("k", "from another client");
   await session.put("k", 2);
   t.like(await session.read("k"), { value: 2, siblings: 2 });
   await session.put("k", 3);
   t.like(await session.read("k"), { value: 3, siblings: 1 });
-  await connect(node.url).put("k", "of somebody else");
+  await connect(node.url).put("k", "from another client");
   await session.batch([{ op: "put", key: "k", value: 4 }]);
   t.like(await session.read("k"), { value: 4, siblings: 2 });
 });

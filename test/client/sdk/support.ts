@@ -14,8 +14,8 @@ export async function startStub(t: ExecutionContext, listener: RequestListener):
 }
 
 /** Below the range that tests allocate from, and not on fetch's list of blocked ports. */
-export const NOBODY = "http://127.0.0.1:2";
-export const NOBODY_EITHER = "http://127.0.0.1:3";
+export const CLOSED_URL = "http://127.0.0.1:2";
+export const OTHER_CLOSED_URL = "http://127.0.0.1:3";
 
 export async function bodyOf(incoming: IncomingMessage): Promise<string> {
   let text = "";

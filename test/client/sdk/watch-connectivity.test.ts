@@ -4,7 +4,7 @@ import { connect, type WatchState } from "../../../lib/client/sdk/connect.ts";
 import { watchConnectivity } from "../../../lib/client/sdk/watch.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
-import { NOBODY, problem, startStub } from "./support.ts";
+import { CLOSED_URL, problem, startStub } from "./support.ts";
 
 type PeerStatus = "alive" | "dead" | "unknown";
 
@@ -49,9 +49,9 @@ test("a watch stays with a well connected node", async (t) => {
 test("a watch leaves an isolated or dead node for a better one, or else reports behind", async (t) => {
   const cut = await startNodeWithPeers(t, "dead", "dead");
   const good = await startNodeWithPeers(t, "dead", "alive");
-  t.deepEqual(await pollConnectivity(t, [cut, NOBODY, good]), { left: good, state: undefined });
-  t.deepEqual(await pollConnectivity(t, [NOBODY, cut]), { left: cut, state: undefined });
-  t.deepEqual(await pollConnectivity(t, [cut, cut, NOBODY]), { left: undefined, state: "behind" });
+  t.deepEqual(await pollConnectivity(t, [cut, CLOSED_URL, good]), { left: good, state: undefined });
+  t.deepEqual(await pollConnectivity(t, [CLOSED_URL, cut]), { left: cut, state: undefined });
+  t.deepEqual(await pollConnectivity(t, [cut, cut, CLOSED_URL]), { left: undefined, state: "behind" });
   t.deepEqual(await pollConnectivity(t, [cut]), { left: undefined, state: "behind" });
 });
 

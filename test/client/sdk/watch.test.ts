@@ -5,7 +5,7 @@ import test from "ava";
 import { ClientError, connect, type Change, type Watch } from "../../../lib/client/sdk/connect.ts";
 import { openStream, type NodeRequest, type Fetch } from "../../../lib/client/sdk/exchange.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
-import { NOBODY, problem, startStub } from "./support.ts";
+import { CLOSED_URL, problem, startStub } from "./support.ts";
 
 interface Seen {
   readonly changes: Change<unknown>[];
@@ -62,7 +62,7 @@ test("leaving the loop or aborting the signal closes the connection", async (t) 
   const unused = connect(url).watch();
   await unused.opened;
   unused.close();
-  await until(t, "one that nobody iterates over is let go", () => open.size === 0);
+  await until(t, "a watch that was never iterated is closed too", () => open.size === 0);
 });
 
 test("after a lost connection, a watch resumes from the last event ID", async (t) => {
@@ -120,7 +120,7 @@ test("when its node is down, a watch fails over and emits a reset", async (t) =>
 });
 
 test("a failure of the first connection is thrown", async (t) => {
-  const nowhere = connect(NOBODY).watch();
+  const nowhere = connect(CLOSED_URL).watch();
   await t.throwsAsync(nowhere.opened, { instanceOf: ClientError, code: "unreachable" });
   t.is(((await collect(nowhere).ended) as ClientError).code, "unreachable");
   const refusing = await startStub(t, (_, outgoing) => void outgoing.writeHead(400).end(problem("invalid", 400)));
@@ -169,13 +169,13 @@ const AFTER_ABORT: Record<string, (body: ReadableStreamDefaultController<Uint8Ar
 
 for (const [what, onAbort] of Object.entries(AFTER_ABORT)) {
   test(`a body that ${what} when aborted still throws the abort reason`, async (t) => {
-    const [texts, error] = await readToEnd(fetchWith(onAbort), NOBODY, 20);
+    const [texts, error] = await readToEnd(fetchWith(onAbort), CLOSED_URL, 20);
     t.is((error as Error).message, "no data received for 0.02 s");
     t.deepEqual(texts, ["id: a-1\n\n"]);
 
     const stopped = new AbortController();
     const reason = new Error("enough");
-    const watch = connect({ nodes: [NOBODY], fetch: fetchWith(onAbort) }).watch({ signal: stopped.signal });
+    const watch = connect({ nodes: [CLOSED_URL], fetch: fetchWith(onAbort) }).watch({ signal: stopped.signal });
     await watch.opened;
     const { ended } = collect(watch);
     stopped.abort(reason);

@@ -3,7 +3,7 @@ import type { Page } from "playwright-core";
 
 const WIDTHS = [390, 1280, 1920];
 
-export async function faultsOfLook(page: Page): Promise<string[]> {
+export async function findVisualFaults(page: Page): Promise<string[]> {
   const faults: string[] = [];
   for (const colorScheme of ["light", "dark"] as const) {
     await page.emulateMedia({ colorScheme });
