@@ -11,7 +11,6 @@ async function startPair(t: Parameters<typeof startedCluster>[0]) {
   /** Waits until both nodes give this answer: a merge may be followed by a write that aligns deadlines. */
   const expect = async (what: string, holds: (client: Redis) => Promise<boolean>): Promise<void> => {
     await waitFor(what, async () => (await Promise.all(redis.map(holds))).every(Boolean), { nodes: cluster.nodes });
-    t.pass();
   };
   return { cluster, nodes: cluster.nodes, redis, expect };
 }
