@@ -1,4 +1,4 @@
-/** Nodes inside a program: mounted under a path of its server, called without any, and with peers of both kinds. */
+/** Embedded nodes: mounted in a program's server, used without a server, and clustered with standalone nodes. */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -27,7 +27,7 @@ async function embed(t: ExecutionContext, options: EmbedOptions = {}): Promise<E
   return node;
 }
 
-/** A program's server, with the node under /kv and something of its own. */
+/** A program's server, with the node under /kv and a route of its own. */
 async function serve(t: ExecutionContext, port: number, node: EmbeddedNode): Promise<void> {
   const app = new Hono();
   app.get("/", (call) => call.text("the program's own"));
@@ -40,7 +40,7 @@ async function serve(t: ExecutionContext, port: number, node: EmbeddedNode): Pro
   });
 }
 
-test("mounted under a path: the program's routes and the node's, each at its place", async (t) => {
+test("a mounted node and the program each serve their own routes", async (t) => {
   const [port = 0] = await freePorts(1);
   const node = await embed(t, { address: `http://localhost:${port}/kv` });
   await serve(t, port, node);
@@ -53,7 +53,7 @@ test("mounted under a path: the program's routes and the node's, each at its pla
   t.is((await send(url, "GET", "/kv/store/key", { body: '{"key":"a"}' })).json.value.length, 50_000, "a body with GET is read as well");
   t.is((await send(url, "HEAD", "/kv/v1/kv/a")).status, 200);
   t.is((await send(url, "PUT", "/kv/v1/kv/..%2F%61", { body: "x" })).status, 200);
-  t.truthy(node.kv.get("../a"), "the key is read as it stood on the wire");
+  t.truthy(node.kv.get("../a"), "the key comes from the raw path");
   for (const path of ["/kv", "/kv/", "/kv?x"]) t.regex((await send(url, "GET", path)).text, /curl/, path);
   t.is((await send(url, "GET", "/kv/none")).status, 404);
   t.is((await send(url, "PUT", "/kv/ping")).status, 405);
@@ -71,10 +71,10 @@ test("mounted under a path: the program's routes and the node's, each at its pla
   await node.stop();
   watch.close();
   t.is((await send(url, "GET", "/kv/ping")).status, 503);
-  t.is((await send(url, "GET", "/")).status, 200, "the program goes on without it");
+  t.is((await send(url, "GET", "/")).status, 200, "the program keeps running after the node stops");
 });
 
-/** What Express does with `app.use(parser); app.use("/kv", node.listener)`: the body is read, the path of the mount taken off. */
+/** Imitates Express with `app.use(parser); app.use("/kv", node.listener)`: it reads the body and strips the mount path. */
 async function serveParsed(
   t: ExecutionContext,
   node: EmbeddedNode,
@@ -92,7 +92,7 @@ async function serveParsed(
     incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
     incoming.on("end", () => {
       Object.assign(incoming, { body: parse(Buffer.concat(chunks)) });
-      // Parsers go on a little later, when the stream has been closed as well.
+      // Parsers continue a little later, after the stream has closed.
       setImmediate(mount);
     });
   });
@@ -104,7 +104,7 @@ async function serveParsed(
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("mounted as Express mounts, behind a parser that has read the body", async (t) => {
+test("a node mounted in Express works behind a JSON parser", async (t) => {
   const json = (bytes: Buffer): unknown => (bytes.length === 0 ? {} : JSON.parse(bytes.toString()));
   for (const address of [undefined, "http://localhost:3000/kv"]) {
     const node = await embed(t, { address });
@@ -132,7 +132,7 @@ test("mounted as Express mounts, behind a parser that has read the body", async 
   }
 });
 
-test("behind parsers of bytes and texts the body is what was sent; without a trace of it, that is said", async (t) => {
+test("raw and text parsers preserve the body; a body that was consumed and not kept is an error", async (t) => {
   const node = await embed(t);
   const sent = Buffer.from([0, 255, 10, 13]);
   const raw = connect(`${await serveParsed(t, node, (bytes) => bytes)}/kv`);
@@ -145,7 +145,7 @@ test("behind parsers of bytes and texts the body is what was sent; without a tra
   t.deepEqual([gone.status, /has read this request's body before the node/.test(gone.text)], [500, true]);
 });
 
-test("health and metrics under the path of the mount: each node counts what came to it", async (t) => {
+test("health and metrics work under the mount path, and each node counts its own requests", async (t) => {
   const [port = 0] = await freePorts(1);
   const node = await embed(t, { address: `http://localhost:${port}/kv` });
   await serve(t, port, node);
@@ -171,7 +171,7 @@ test("health and metrics under the path of the mount: each node counts what came
   }
 });
 
-test("without a server: the Kv, and a client whose fetch is the node's", async (t) => {
+test("without a server, the Kv and a client that uses node.fetch both work", async (t) => {
   const node = await embed(t);
   await node.ready;
   await node.kv.write([{ key: "k", value: Buffer.from("1") }]);
@@ -190,7 +190,7 @@ test("without a server: the Kv, and a client whose fetch is the node's", async (
   watch.close();
 });
 
-test("with its own folder: what was written is there after the next start, and nobody else may open it meanwhile", async (t) => {
+test("data in a folder survives a restart, and the folder is locked while in use", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "concord-"));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const first = await embed(t, { folder });
@@ -202,7 +202,7 @@ test("with its own folder: what was written is there after the next start, and n
   t.is(Buffer.from(second.kv.get("k")!.value).toString(), "1");
 });
 
-test("two programs and a node with a port of its own are one cluster", async (t) => {
+test("two embedded nodes and a standalone node form a cluster", async (t) => {
   const [first = 0, second = 0] = await freePorts(2);
   const addresses = [first, second].map((port) => `http://localhost:${port}/kv`);
   const alone = await startTestNode(t, { peers: addresses });
@@ -219,14 +219,14 @@ test("two programs and a node with a port of its own are one cluster", async (t)
   );
   await nodes[0]!.kv.write([{ key: "k", value: Buffer.from("1") }]);
   await connect(alone.url).put("from outside", 1);
-  await until(t, "all hold the same", () => all.every(({ kv }) => kv.status().keys === 2 && kv.hash() === alone.kv.hash()), ticked);
+  await until(t, "all have converged", () => all.every(({ kv }) => kv.status().keys === 2 && kv.hash() === alone.kv.hash()), ticked);
   t.deepEqual(
     all.map(({ kv }) => kv.status().keys),
     [2, 2, 2],
   );
 });
 
-test("with a cluster key the peers sign what they say, through the program's server too", async (t) => {
+test("with a cluster key, peers sign their requests through the program's server too", async (t) => {
   const [port = 0] = await freePorts(1);
   const address = `http://localhost:${port}/kv`;
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
@@ -234,16 +234,16 @@ test("with a cluster key the peers sign what they say, through the program's ser
   const node = await embed(t, { ...options, address, peers: [alone.address] });
   await serve(t, port, node);
   const all = [node, alone] as unknown as Parameters<typeof until>[3];
-  await until(t, "the two have met", () => [node, alone].every(({ kv }) => kv.status().peers[0]?.status === "alive"), all);
+  await until(t, "the two are connected", () => [node, alone].every(({ kv }) => kv.status().peers[0]?.status === "alive"), all);
   await alone.kv.write([{ key: "k", value: Buffer.from("1") }]);
-  await until(t, "it has come", () => node.kv.get("k") !== undefined, all);
+  await until(t, "the write has arrived", () => node.kv.get("k") !== undefined, all);
   t.is(await connect({ nodes: [address], token: READ_TOKEN }).get("k"), 1);
   await t.throwsAsync(connect({ nodes: [address], token: READ_TOKEN }).put("k", 2), { code: "not-allowed" });
   await t.throwsAsync(connect(address).get("k"), { code: "no-token" });
   t.is((await send(`http://127.0.0.1:${port}`, "POST", "/kv/replicate", { body: '{"key":"k","value":3}' })).status, 401);
 });
 
-test("what a program cannot have meant is refused", async (t) => {
+test("invalid options are rejected", async (t) => {
   await t.throwsAsync(createNode({ ...DRIVEN, peers: ["http://localhost:1"] }), {
     code: "invalid",
     message: /needs the address at which they reach it/,
@@ -253,7 +253,7 @@ test("what a program cannot have meant is refused", async (t) => {
   await t.throwsAsync(createNode({ ...DRIVEN, tokenFile: "none" }), { code: "invalid", message: /cluster key/ });
 });
 
-test("without a key the node answers its own machine only, and a server that hides where requests come from not at all", async (t) => {
+test("without a key, only local clients are served, and a server that hides the client's address is rejected", async (t) => {
   const node = await embed(t);
   const from = (remoteAddress: string) => ({
     incoming: { url: "/ping", method: "GET", headers: {}, rawHeaders: [], socket: { remoteAddress } },

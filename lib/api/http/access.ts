@@ -21,11 +21,11 @@ import { reject, respond } from "./exchange/response.ts";
 import { whoMay, type RouteMatch, type Who } from "./routes.ts";
 
 export interface Access {
-  /** Clients show a token. */
+  /** Clients must send a token. */
   readonly needsToken: boolean;
-  /** Whether the token that the request came with has been taken away since. */
+  /** Whether the request's token has been revoked since it was checked. */
   hasLostToken(incoming: IncomingMessage): boolean;
-  /** Why a client may not read, or write; undefined when it may. For calls of gRPC, which have no routes. */
+  /** The reason to deny a read or a write, or undefined to allow it. For gRPC calls, which have no routes. */
   whyNot(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
   /** The middleware for one route. */
   authorize(match: RouteMatch): MiddlewareHandler<HttpEnv>;
@@ -34,22 +34,22 @@ export interface Access {
 export interface AccessOptions {
   /** Undefined without a cluster key. */
   readonly verifier: Verifier | undefined;
-  /** As of now: the file may change. Undefined without tokens. */
+  /** The current tokens, since the file may change. Undefined without a token file. */
   readonly tokens: () => Tokens | undefined;
-  /** Which clients are answered: those with a token, those on the same machine, or any. */
+  /** Which clients are served: those with a token, those on the same machine, or all. */
   readonly clients: "token" | "this machine" | "anybody";
-  /** What shows that a client is on the same machine. */
+  /** How to recognise a client on the same machine. */
   readonly ownMachine: OwnMachineOptions;
-  /** Peers show a certificate. */
+  /** Peers must present a certificate. */
   readonly certificates: boolean;
   /** For the log and for GET /status. */
   readonly onRefused: (from: string, problem: string) => void;
 }
 
-/** As RFC 6750 has it, where `error` is for those who have shown a token. */
+/** RFC 6750: `error` is only sent to clients that presented a token. */
 const FOR_BEARERS = { "www-authenticate": 'Bearer realm="concord"' } as const;
 const BAD_TOKEN = { "www-authenticate": 'Bearer realm="concord", error="invalid_token"' } as const;
-const weakToken = (needed: Role): Readonly<Record<string, string>> => ({
+const insufficientScope = (needed: Role): Readonly<Record<string, string>> => ({
   "www-authenticate": `Bearer realm="concord", error="insufficient_scope", scope="${needed}"`,
 });
 const FOR_PEERS = { "www-authenticate": 'Concord realm="concord"' } as const;
@@ -60,7 +60,7 @@ interface Denial {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Bodies of refused requests are thrown away for this long, so that the refusal arrives. */
+/** The body of a rejected request is discarded for this long, so that the client can read the error. */
 const DISCARD = { bytesMax: 0, timeMs: 500 } as const;
 
 export function createAccess(options: AccessOptions): Access {
@@ -77,16 +77,16 @@ export function createAccess(options: AccessOptions): Access {
     const { incoming } = c.env;
     const { authorization = "", from = "" } = incoming.headers;
     const verdict = checker.check(authorization, { method: incoming.method ?? "", path: rawUrl(c.env), from });
-    if (verdict.kind === "stranger") return void (c.res = await deny(c, notOurs(authorization)));
-    const problem = verdict.kind === "full" ? FULL : certificates ? certificateProblem(incoming) : undefined;
+    if (verdict.kind === "stranger") return void (c.res = await deny(c, unknownSender(authorization)));
+    const denial = verdict.kind === "full" ? TOO_MANY_SENDERS : certificates ? checkCertificate(incoming) : undefined;
     if (verdict.kind === "again") {
       const headers = { "content-type": "application/json", ...FOR_PEERS, ...(await discardBody(incoming)) };
       c.res = respond(c, answer(verdict.challenge, headers, 401));
-    } else if (problem === undefined) {
+    } else if (denial === undefined) {
       if (verdict.kind === "peer") expectBody(incoming, verdict.digest);
       await next();
     } else {
-      c.res = await deny(c, problem);
+      c.res = await deny(c, denial);
     }
     await signResponse(c, verdict.seal);
   };
@@ -94,9 +94,9 @@ export function createAccess(options: AccessOptions): Access {
   return {
     needsToken: clients === "token",
     whyNot(incoming, effect) {
-      const problem = clientProblem(options, incoming, effect === "write" ? "rw" : "ro");
-      if (problem !== undefined) onRefused(incoming.socket.remoteAddress ?? "a closed connection", problem.problem);
-      return problem;
+      const denial = checkClient(options, incoming, effect === "write" ? "rw" : "ro");
+      if (denial !== undefined) onRefused(incoming.socket.remoteAddress ?? "a closed connection", denial.problem);
+      return denial;
     },
     authorize: (match) => async (c, next) => {
       const { incoming } = c.env;
@@ -105,13 +105,13 @@ export function createAccess(options: AccessOptions): Access {
       const isForBoth = who === "peer or writer" || who === "peer or reader";
       const signed = who === "peer" || (isForBoth && isSigned(incoming.headers.authorization ?? ""));
       if (signed && verifier !== undefined) return authorizePeer(c, next, verifier);
-      const problem =
-        who === "peer" ? (certificates ? certificateProblem(incoming) : undefined) : clientProblem(options, incoming, roleFor(match, who));
-      return problem === undefined ? next() : deny(c, problem);
+      const denial =
+        who === "peer" ? (certificates ? checkCertificate(incoming) : undefined) : checkClient(options, incoming, roleFor(match, who));
+      return denial === undefined ? next() : deny(c, denial);
     },
     hasLostToken({ headers }) {
-      const shown = tokenIn(headers);
-      return clients === "token" && shown !== undefined && options.tokens()?.roleOf(shown) === undefined;
+      const token = tokenIn(headers);
+      return clients === "token" && token !== undefined && options.tokens()?.roleOf(token) === undefined;
     },
   };
 }
@@ -126,31 +126,31 @@ async function signResponse(c: Context<HttpEnv>, seal: Seal): Promise<void> {
   c.res = respond(c, answer(body === null ? undefined : bytes, signed, status));
 }
 
-const FULL: Denial = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
+const TOO_MANY_SENDERS: Denial = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
 
-function notOurs(authorization: string): Denial {
+function unknownSender(authorization: string): Denial {
   const problem = isSigned(authorization)
     ? "it is not signed with a key of this cluster: give the peer the same --cluster-key-file"
     : "peers sign with the cluster key here: start the peer with --cluster-key-file";
   return { status: 401, problem, headers: FOR_PEERS };
 }
 
-/** When the certificates end that were shown: a connection may be older than that. */
-const ends = new WeakMap<TLSSocket, number>();
+/** The expiry time of each connection's certificate. A connection may outlive its certificate. */
+const expiries = new WeakMap<TLSSocket, number>();
 
-/** A resumed session does not show a certificate again, so it shows none. */
-function certificateProblem({ socket }: IncomingMessage): Denial | undefined {
+/** A resumed TLS session presents no certificate, so it counts as having none. */
+function checkCertificate({ socket }: IncomingMessage): Denial | undefined {
   const tls = socket as TLSSocket;
   const isGood = tls.authorized && !tls.isSessionReused();
-  if (isGood && !ends.has(tls)) ends.set(tls, Date.parse(tls.getPeerCertificate().valid_to));
-  if (isGood && Date.now() <= ends.get(tls)!) return undefined;
-  const isShown = Object.keys(tls.getPeerCertificate()).length > 0;
-  const refused = tls.authorized ? "CERT_HAS_EXPIRED" : String(tls.authorizationError);
-  const why = isShown ? `the one shown is refused: ${refused}` : "there was none: start the peer with --tls-cert";
-  return { status: 403, problem: `peers show a certificate of the cluster's CA here, and ${why}` };
+  if (isGood && !expiries.has(tls)) expiries.set(tls, Date.parse(tls.getPeerCertificate().valid_to));
+  if (isGood && Date.now() <= expiries.get(tls)!) return undefined;
+  const isPresented = Object.keys(tls.getPeerCertificate()).length > 0;
+  const code = tls.authorized ? "CERT_HAS_EXPIRED" : String(tls.authorizationError);
+  const why = isPresented ? `the one presented was rejected: ${code}` : "there was none: start the peer with --tls-cert";
+  return { status: 403, problem: `peers must present a certificate from the cluster's CA, but ${why}` };
 }
 
-/** Each may do what those before it may. */
+/** Each role includes the rights of those before it. */
 const ROLES: readonly Role[] = ["metrics", "ro", "rw"];
 
 function roleFor({ route }: RouteMatch, who: Who): Role {
@@ -162,36 +162,36 @@ function tokenIn({ authorization = "" }: IncomingMessage["headers"]): string | u
   return /^Bearer +([^ ]+) *$/i.exec(authorization)?.[1];
 }
 
-function clientProblem({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Denial | undefined {
+function checkClient({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Denial | undefined {
   if (clients === "anybody") return undefined;
   if (clients === "this machine") {
     const why = whyElsewhere(incoming, ownMachine);
     return why === undefined ? undefined : { status: 403, problem: ELSEWHERE[why] };
   }
-  const shown = tokenIn(incoming.headers);
-  if (shown === undefined) return { status: 401, problem: "a token is needed here: Authorization: Bearer TOKEN", headers: FOR_BEARERS };
-  const role = tokens()?.roleOf(shown);
+  const token = tokenIn(incoming.headers);
+  if (token === undefined) return { status: 401, problem: "a token is needed here: Authorization: Bearer TOKEN", headers: FOR_BEARERS };
+  const role = tokens()?.roleOf(token);
   if (role === undefined) return { status: 401, problem: NO_SUCH_TOKEN, headers: BAD_TOKEN };
   if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return undefined;
-  return { status: 403, problem: role === "ro" ? READS_ONLY : WATCHES_ONLY, headers: weakToken(needed) };
+  return { status: 403, problem: role === "ro" ? READS_ONLY : METRICS_ONLY, headers: insufficientScope(needed) };
 }
 
 const NO_SUCH_TOKEN = "the token is not one of this node's: each node needs it in its token file, which it reads again when it changes";
-const READS_ONLY = "this token may read and not write: take one that the token file lists with rw";
+const READS_ONLY = "this token is read-only: use one that the token file lists with rw";
 
-const WATCHES_ONLY = "this token is for metrics and reads no data: take one that the token file lists with ro or rw";
+const METRICS_ONLY = "this token can only read metrics: use one that the token file lists with ro or rw";
 
 const OWN_MACHINE_ONLY = "without tokens this node answers clients on its own machine only";
 const WITH_TOKENS = "start it with --token-file=FILE (concord keygen --tokens FILE makes one), and send Authorization: Bearer TOKEN";
 
-/** What is to be done. */
+/** The error message for each reason. */
 const ELSEWHERE: Readonly<Record<Elsewhere, string>> = {
   elsewhere: `${OWN_MACHINE_ONLY}: ${WITH_TOKENS}`,
   forwarded: `${OWN_MACHINE_ONLY}, and a proxy has forwarded this request: ${WITH_TOKENS}`,
   "strange-name": `${OWN_MACHINE_ONLY}, by a name that it knows: use localhost, an IP address, or the name that it was given with --address`,
 };
 
-/** Says with a header when what follows on the connection may be the rest of the body. */
+/** Returns `Connection: close` if the rest of the body may still follow. */
 async function discardBody(incoming: IncomingMessage): Promise<Readonly<Record<string, string>>> {
   const { headers } = incoming;
   if (headers["transfer-encoding"] === undefined && (headers["content-length"] ?? "0") === "0") return {};

@@ -40,7 +40,7 @@ function checkPort(route: Route | undefined, { port, incoming }: Bindings): stri
   if (port === undefined) return undefined;
   const isFromPeer =
     route?.who === "peer" || (route?.who.startsWith("peer or ") === true && isSigned(incoming.headers.authorization ?? ""));
-  if (port.serves === "clients") return isFromPeer ? `peers of this node are answered on port ${port.other} (--peer-port)` : undefined;
+  if (port.serves === "clients") return isFromPeer ? `peers of this node must use port ${port.other} (--peer-port)` : undefined;
   const isHealthCheck = route?.who === "anybody" && route.urgent === true;
-  return isFromPeer || isHealthCheck ? undefined : `clients of this node are answered on port ${port.other} (--port)`;
+  return isFromPeer || isHealthCheck ? undefined : `clients of this node must use port ${port.other} (--port)`;
 }

@@ -1,6 +1,6 @@
 /**
- * The node's Hono app. The same app answers HTTP/1.1 and HTTP/2 on the node's own ports (net/listener/server.ts) and inside another program
- * (mounted.ts). Its routes come from the table in routes.ts.
+ * The node's Hono app. The same app serves HTTP/1.1 and HTTP/2 on the node's own ports (lib/net/listener/server.ts) and inside another
+ * program (mounted.ts). Its routes come from the table in routes.ts.
  */
 import type { Context, Handler as HonoHandler, Hono, MiddlewareHandler } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
@@ -32,7 +32,7 @@ export interface AppDeps {
   readonly meter: Meter;
   readonly health: Health;
   readonly upkeep: Upkeep;
-  /** Bytes that a value may have which is written here. */
+  /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
   readonly kv: Kv & SeparateWrites;
   readonly policies: Policies;
@@ -42,19 +42,19 @@ export interface AppDeps {
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberDesk;
   /** Called for each rejected request about keys. */
-  readonly onRefused: (refusal: RefusedRequest) => void;
+  readonly onRefused: (request: RefusedRequest) => void;
   readonly log: Log;
   readonly gate: Gate;
   readonly browsers: BrowsersOptions;
   /** Undefined allows every request. */
   readonly access: Access | undefined;
-  /** What GET /status says beside the node's own status. */
+  /** Extra fields for GET /status. */
   readonly about: (withHistory?: boolean) => Readonly<Record<string, unknown>>;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
 }
 
-/** Clients wait here until the node has met its peers. */
+/** Client requests wait here until the node's first round of pings has finished. */
 export interface Gate {
   readonly isOpen: boolean;
   readonly opened: Promise<void>;
@@ -89,7 +89,7 @@ export function registerRoutes(
   register("ALL", "*", { routesOfPath: [] });
 }
 
-/** The last step of each chain: runs the route's handler and turns its answer or its error into a response. */
+/** The last step of each chain: runs the route's handler and turns its result or its error into a `Response`. */
 function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<HttpEnv> {
   const { log, gate } = deps;
   const handlers = bindRoutes(deps);
@@ -104,13 +104,13 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
       try {
         call = callOf(c);
         if (route?.waits === true && !gate.isOpen) await gate.opened;
-        const answer = await handle(call);
-        unread.add(answer.body, call.outgoing);
-        return respond(c, answer);
+        const result = await handle(call);
+        unread.add(result.body, call.outgoing);
+        return respond(c, result);
       } catch (error) {
-        const answer = formatError(error, match, c.req.path) ?? internalError(error, log, match, c.req.path);
-        if (route?.waits === true && isRefusal(answer.status)) deps.onRefused(refusedRequest(answer.status, error, route, call));
-        return respond(c, answer);
+        const result = formatError(error, match, c.req.path) ?? internalError(error, log, match, c.req.path);
+        if (route?.waits === true && isRefusal(result.status)) deps.onRefused(refusedRequest(result.status, error, route, call));
+        return respond(c, result);
       }
     };
   };
@@ -154,13 +154,13 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
 function rejectUnrouted({ routesOfPath }: RouteMatch, { req: { method, path } }: Context<HttpEnv>): never {
   if (routesOfPath.length === 0) throw new HttpError(404, `there is nothing at ${JSON.stringify(path)}`);
   const allow = routesOfPath.flatMap((one) => (one.method === "GET" ? ["GET", "HEAD"] : [one.method])).join(", ");
-  throw new HttpError(405, `${method} is not a method of ${path}; it takes ${allow}`, { allow });
+  throw new HttpError(405, `${method} is not allowed for ${path}; use ${allow}`, { allow });
 }
 
 /** A rejected request about keys, as shown to the operator. */
 export interface RefusedRequest {
   readonly status: number;
-  /** Method and path, as the table of routes has them. */
+  /** Method and path, as in the route table. */
   readonly route: string;
   readonly key: string | undefined;
   readonly why: string;
@@ -181,9 +181,9 @@ function refusedRequest(status: number, error: unknown, route: Route, call: Call
 /** The error in the format of the route's protocol. Undefined for an error that the client should not see. */
 function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatch, path: string): Answer | undefined {
   if (isV1(path) || (first !== undefined && "operation" in first)) {
-    const problem = problemOf(error);
-    if (problem === undefined) return undefined;
-    return problemAnswer(error instanceof InvalidUrlError ? new ApiError(problem.kind, problem.message, { field: "URL" }) : problem);
+    const apiError = problemOf(error);
+    if (apiError === undefined) return undefined;
+    return problemAnswer(error instanceof InvalidUrlError ? new ApiError(apiError.kind, apiError.message, { field: "URL" }) : apiError);
   }
   const known = httpErrorOf(error);
   const field = route !== undefined && "refusesWith" in route ? route.refusesWith : undefined;
@@ -192,6 +192,6 @@ function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatc
 
 function internalError(error: unknown, log: Log, match: RouteMatch, path: string): Answer {
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  log.write("error", `a request failed in a way that it should not: ${text}`);
-  return formatError(new HttpError(500, "an internal error; the node's log says more"), match, path)!;
+  log.write("error", `unexpected error in a request: ${text}`);
+  return formatError(new HttpError(500, "internal error; see the node's log"), match, path)!;
 }

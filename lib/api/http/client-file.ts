@@ -1,4 +1,4 @@
-/** GET /client.js: the client for programs as one file, for pages: `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
+/** GET /client.js: the client library as one file, for `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
 import { answer, errorAnswer } from "./exchange/answer.ts";
@@ -23,7 +23,7 @@ function createRoute(name: Name, log: Log): Handler {
   return async ({ incoming }) => {
     try {
       const { text, tag } = await load();
-      // Asked for each time, and sent when it is another one: after an update a page gets the client that goes with the node.
+      // Browsers revalidate each time, so after an upgrade a page gets the client that matches the node.
       const headers = { etag: `"${tag}"`, "cache-control": "no-cache", "x-content-type-options": "nosniff" };
       if (isAmong(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
       return answer(text, { ...headers, "content-type": TYPES[name] });

@@ -14,35 +14,35 @@ import { isReadBefore, readAgain } from "./exchange/parsed-body.ts";
 
 export interface Mounted {
   readonly meter: Meter;
-  /** Those of the program's server are not this node's to count. */
+  /** Always 0: the connections belong to the program's server. */
   readonly connections: number;
   /** To be mounted in the program's own app: `app.route("/kv", node.app)`. */
   readonly app: Hono<{ Bindings: Partial<Bindings> }>;
-  /** For a server of Node, or of Express: `app.use("/kv", node.listener)`. */
+  /** For a node:http or Express server: `app.use("/kv", node.listener)`. */
   readonly listener: (incoming: IncomingMessage, outgoing: ServerResponse) => void;
-  /** For the program itself: nobody asks where the request came from. Whoever passes on requests of others answers for them. */
+  /** For the program's own requests, which count as local. A program that forwards other requests must check their origin itself. */
   fetch(request: Request): Promise<Response>;
-  /** Answers from now on; called once. */
+  /** Starts serving this app; called once. */
   serve(app: FetchApp): void;
   /** Aborts the streamed responses of the matching requests. Other responses end soon by themselves. */
-  cut(isOut: (incoming: IncomingMessage) => boolean): void;
-  /** Takes no more requests, and resolves when those under way are answered, or after the deadline. */
+  cut(matches: (incoming: IncomingMessage) => boolean): void;
+  /** Rejects new requests, and resolves when those in progress have finished or the deadline has passed. */
   close(deadlineMs: number): Promise<void>;
 }
 
 export interface MountedOptions {
-  /** What stands before the routes, such as /kv; "" for nothing. */
+  /** The mount path, such as /kv, or "". */
   readonly path: string;
-  /** Whoever is elsewhere is refused: there is nothing else that says who may. */
+  /** Reject clients on other machines, because the node has no other access control. */
   readonly ownMachineOnly: boolean;
-  /** Host names that are known to lead here, beside localhost. */
+  /** Host names of this machine, besides localhost. */
   readonly names: ReadonlySet<string>;
 }
 
 export function createMounted({ path, ownMachineOnly, names }: MountedOptions): Mounted {
   let app: FetchApp | undefined;
   let isClosed = false;
-  let underWay = 0;
+  let inFlight = 0;
   let onIdle: () => void = () => undefined;
   const meter = new Meter();
   const streaming = new Set<Bindings>();
@@ -50,13 +50,13 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   const fetch = async (request: Request, env: Bindings): Promise<Response> => {
     const { incoming, outgoing } = env;
     const mount = splitUrl(incoming, path);
-    if (mount === undefined) return errorResponse(404, `this node answers under ${path}`);
-    if (app === undefined || isClosed) return errorResponse(503, "this node is stopping; ask another one", RETRY);
-    if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return errorResponse(403, ELSEWHERE);
+    if (mount === undefined) return jsonError(404, `this node answers under ${path}`);
+    if (app === undefined || isClosed) return jsonError(503, "this node is stopping; use another one", RETRY);
+    if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return jsonError(403, ELSEWHERE);
     const reread = isReadBefore(incoming) ? readAgain(incoming) : undefined;
-    if (reread?.ok === false) return errorResponse(500, reread.problem);
+    if (reread?.ok === false) return jsonError(500, reread.problem);
     const startedMs = performance.now();
-    underWay++;
+    inFlight++;
     try {
       const response = await app.fetch(request, { ...env, incoming: reread?.incoming ?? incoming, mount });
       meter.count(outgoing.route, response.status, (performance.now() - startedMs) / 1000);
@@ -66,7 +66,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
       }
       return response;
     } finally {
-      if (--underWay === 0) onIdle();
+      if (--inFlight === 0) onIdle();
     }
   };
 
@@ -74,17 +74,17 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     meter,
     connections: 0,
     app: new Hono<{ Bindings: Partial<Bindings> }>().all("*", ({ req, env: { incoming, outgoing } = {} }) =>
-      incoming === undefined || outgoing === undefined ? errorResponse(500, NO_BINDINGS) : fetch(req.raw, { incoming, outgoing }),
+      incoming === undefined || outgoing === undefined ? jsonError(500, NO_BINDINGS) : fetch(req.raw, { incoming, outgoing }),
     ),
     listener: (incoming, outgoing) => handleRequest({ fetch }, { incoming, outgoing }),
     fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), isInProcess: true }),
     serve: (given) => void (app = given),
-    cut(isOut) {
-      for (const { incoming, outgoing } of streaming) if (isOut(incoming)) outgoing.destroy();
+    cut(matches) {
+      for (const { incoming, outgoing } of streaming) if (matches(incoming)) outgoing.destroy();
     },
     async close(deadlineMs) {
       isClosed = true;
-      if (underWay === 0) return;
+      if (inFlight === 0) return;
       let timer: NodeJS.Timeout | undefined;
       await new Promise<void>((resolve) => {
         onIdle = resolve;
@@ -95,7 +95,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   };
 }
 
-function errorResponse(status: number, error: string, headers: Record<string, string> = {}): Response {
+function jsonError(status: number, error: string, headers: Record<string, string> = {}): Response {
   return Response.json({ error }, { status, headers });
 }
 
@@ -130,10 +130,10 @@ async function feed(incoming: IncomingMessage, body: Request["body"]): Promise<v
   }
 }
 
-const NO_BINDINGS = "the program's server must be one of @hono/node-server: the node needs the request as it came";
-const ELSEWHERE = "without a cluster key this node answers its own machine only: give createNode a clusterKeyFile, or say insecure";
+const NO_BINDINGS = "the program must be served by @hono/node-server: the node needs the raw request";
+const ELSEWHERE = "without a cluster key this node answers its own machine only: give createNode a clusterKeyFile, or set insecure";
 
-/** Takes the place of Node's response for `node.fetch`. Nothing is buffered for a socket, so "close" listeners run at once. */
+/** Stands in for Node's response in `node.fetch`. Nothing is buffered for a socket, so "close" listeners run at once. */
 function noSocket(): Bindings["outgoing"] {
   const socketless = { removeHeader: () => undefined, once: (_event: string, listener: () => void) => listener() };
   return socketless as unknown as ServerResponse;

@@ -1,17 +1,14 @@
-/**
- * The routes for whoever runs a node or watches over it: is it alive, may it be given requests, how is it doing, and what it can be asked to
- * do about its data.
- */
+/** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
 import { answer, json, errorAnswer, HttpError, RETRY, type Answer } from "./exchange/answer.ts";
 import type { Handler } from "./exchange/call.ts";
 
 export interface Health {
-  /** Why no client should be sent here; undefined when the node is ready. */
+  /** The reason why the node is not ready, or undefined if it is. */
   notReady(): string | undefined;
-  /** Of a node that is ready: what a person should look at all the same. */
+  /** A warning for the operator about a node that is ready. */
   attention(): string | undefined;
-  /** All metrics, in the text form of Prometheus. */
+  /** All metrics, in the Prometheus text format. */
   metrics(): Promise<MetricsText>;
 }
 
@@ -20,11 +17,11 @@ export interface MetricsText {
   readonly text: string;
 }
 
-/** What a node does for its data when it is asked to. */
+/** Maintenance that an operator can request. */
 export interface Upkeep {
-  /** The pieces of a backup. Throws ConcordError. */
+  /** Streams a backup. Throws ConcordError. */
   backup(): ReadableStream<Uint8Array>;
-  /** Begins to make the data file smaller. Returns the number by which the status speaks of it. Throws ConcordError. */
+  /** Starts compacting the data file. Returns the number under which the status reports it. Throws ConcordError. */
   compact(): number;
 }
 
@@ -40,17 +37,17 @@ export interface OperatorRoutes {
   readonly compact: Handler;
 }
 
-/** It answers, so it is: whether it can serve is another question. */
+/** Liveness only. Readiness is a separate check. */
 export const ALIVE: Answer = json('{"alive":true}');
 
 const READY: Answer = json('{"ready":true}');
 
-/** While a node's data is being opened. Whoever starts it would take it for hung if it said nothing, and start it again. */
+/** Sent while the data is being opened. Without a response, a supervisor would consider the node hung and restart it. */
 export const OPENING: Answer = notReady("the data is being opened");
 
 const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "acceptRemovals"]);
 
-/** `about`: what GET /status says beside the node's own status. */
+/** `about` returns extra fields for GET /status. */
 export function createOperatorRoutes(
   kv: Kv,
   health: Health,
@@ -61,8 +58,8 @@ export function createOperatorRoutes(
     alive: () => ALIVE,
 
     ready() {
-      const why = health.notReady();
-      if (why !== undefined) return notReady(why);
+      const reason = health.notReady();
+      if (reason !== undefined) return notReady(reason);
       const attention = health.attention();
       return attention === undefined ? READY : json(JSON.stringify({ ready: true, attention }));
     },
@@ -85,22 +82,22 @@ export function createOperatorRoutes(
 
     compact: () => json(`{"compaction":${upkeep.compact()}}`, 202),
 
-    /** Only a peer that the node knows is repaired from, so that the route does nothing that the next pings would not do as well. */
+    /** Only known peers are accepted, so this route can do nothing that anti-entropy would not do anyway. */
     async repair({ query }) {
-      for (const name of query.keys()) if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is no parameter of /repair`);
+      for (const name of query.keys()) if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is not a parameter of /repair`);
       const peer = query.get("peer");
       const dryRun = flagOf(query, "dryRun");
       const acceptRemovals = flagOf(query, "acceptRemovals");
       if (peer === undefined || peer === "") throw new HttpError(400, '"peer" is missing: /repair?peer=http://localhost:8002');
       if (dryRun) return json(JSON.stringify(await kv.compare(peer)));
-      const said = await kv.repair(peer, { acceptRemovals });
-      return json(JSON.stringify(said), "underWay" in said ? 202 : 200);
+      const result = await kv.repair(peer, { acceptRemovals });
+      return json(JSON.stringify(result), "underWay" in result ? 202 : 200);
     },
   };
 }
 
-function notReady(why: string): Answer {
-  return errorAnswer(503, `not ready: ${why}`, RETRY);
+function notReady(reason: string): Answer {
+  return errorAnswer(503, `not ready: ${reason}`, RETRY);
 }
 
 function flagOf(query: ReadonlyMap<string, string>, name: string): boolean {

@@ -1,8 +1,8 @@
 /**
- * GET /: the page (lib/web/) for browsers, and a few lines of text for everybody else, who has come to see whether anybody is there.
+ * GET /: the page (lib/web/) for browsers, and a few example commands for other clients.
  *
- * It is the same file for all and holds no data, so it is given to anybody: the page asks the node for what it shows, with the token that its user types.
- * The policy names the one script and the one style by their hashes, so that nothing else runs, whatever stands in a value.
+ * The page contains no data, so it needs no token; it fetches data with the token that its user enters. The Content Security Policy allows
+ * only the page's own script and style, by hash, so nothing in a stored value can run.
  */
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
@@ -12,10 +12,10 @@ import { answer, errorAnswer, type Answer } from "./exchange/answer.ts";
 import type { Call, Handler } from "./exchange/call.ts";
 import { isAmong } from "./v1/conditions.ts";
 
-/** `textFor`: what is told to who does not want HTML. `base`: the URL that was asked for, such as http://localhost:8001, without a slash at its end. */
+/** `textFor` builds the response for clients that do not accept HTML. `base` is the requested URL without a trailing slash. */
 export function createPageRoute(log: Log, textFor: (base: string) => string = commandsFor): Handler {
   const load = createBuiltFile("page/index.html");
-  let page: { readonly answer: Answer; readonly tag: string } | undefined;
+  let page: { readonly response: Answer; readonly tag: string } | undefined;
   return async (call) => {
     const { accept = "", "if-none-match": known } = call.incoming.headers;
     if (!accept.includes("text/html"))
@@ -23,9 +23,9 @@ export function createPageRoute(log: Log, textFor: (base: string) => string = co
     try {
       if (page === undefined) {
         const { text, tag } = await load();
-        page = { answer: answer(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
+        page = { response: answer(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
       }
-      return isAmong(known, page.tag) ? { ...page.answer, status: 304, body: undefined } : page.answer;
+      return isAmong(known, page.tag) ? { ...page.response, status: 304, body: undefined } : page.response;
     } catch (error) {
       log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
       return errorAnswer(503, "the page has not been built: run npm run build");
@@ -39,7 +39,7 @@ function headersFor(html: string): Record<string, string> {
     `script-src ${hashIn(html, "script")}`,
     `style-src ${hashIn(html, "style")}`,
     "connect-src 'self'",
-    // Pictures that are stored as values, and the empty icon.
+    // Images stored as values, and the empty icon.
     "img-src blob: data:",
     "base-uri 'none'",
     "form-action 'none'",
@@ -55,7 +55,7 @@ function headersFor(html: string): Record<string, string> {
   };
 }
 
-/** Of what stands in the one element of that name, as the policy wants it. */
+/** The CSP hash of the page's only element with this name. */
 function hashIn(html: string, element: "script" | "style"): string {
   const from = html.indexOf(">", html.indexOf(`<${element}`)) + 1;
   const text = html.slice(from, html.indexOf(`</${element}>`, from));
@@ -67,17 +67,17 @@ function baseOf({ incoming, mount }: Pick<Call, "mount"> & { readonly incoming: 
   return `${scheme}://${incoming.headers.host ?? "localhost"}${mount}`;
 }
 
-/** `http://` is what curl assumes. */
+/** curl assumes `http://`. */
 function commandsFor(base: string): string {
   const short = base.replace(/^http:\/\//, "");
   return [
-    "This is a node of Concord. Try:",
+    "This is a Concord node. Try:",
     "",
     `  curl ${short}/store -d '{"key":"hello","value":"world"}'`,
     `  curl '${short}/store/key?key=hello'`,
     `  curl ${short}/status`,
     "",
-    `A browser shows the node at ${base}/ and all that it answers at ${base}/docs`,
+    `Open ${base}/ in a browser to see the node. The API reference is at ${base}/docs`,
     "",
   ].join("\n");
 }

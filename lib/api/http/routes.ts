@@ -1,5 +1,5 @@
 /**
- * The route table: one row for each method and path, with who may call it and which handler answers. app.ts registers the rows on the Hono app.
+ * The route table: one row for each method and path, with who may call it and its handler. app.ts registers the rows on the Hono app.
  *
  * Access control, priority under load, pipelining order, 404 and 405, the labels in GET /metrics and GET /openapi.json all follow from this
  * table. To add a route, add a row. The handlers of /ping, /store, /store/key, /store/hash and /replicate are in store/store.ts.
@@ -13,12 +13,12 @@ import type { StoreRoutes } from "./store/store.ts";
 import type { OperationName } from "./v1/operations.ts";
 
 /**
- * Readers and writers are clients: with a token that may read, or write; where a node has no tokens, clients on its own machine are both. Peers
- * sign with the cluster key. (access.ts)
+ * Readers and writers are clients whose token has that right. On a node without tokens, clients on its own machine are both. Peers sign
+ * with the cluster key. See access.ts.
  */
 export type Who = "anybody" | "reader" | "writer" | "peer" | "peer or reader" | "peer or writer";
 
-/** What the rows lead to: made for one node by app.ts. */
+/** The handlers that the rows refer to. app.ts creates them for each node. */
 export interface Handlers {
   readonly store: StoreRoutes;
   readonly key: KeyRoutes;
@@ -30,30 +30,30 @@ export interface Handlers {
 
 interface Common {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
-  /** `{key}` takes one or more segments: a key may hold slashes, escaped or not. */
+  /** `{key}` matches one or more segments, because a key may contain slashes. */
   readonly path: string;
   readonly who: Who;
-  /** It is answered at once, however many others wait. */
+  /** Bypasses the request queue and the connection limit. */
   readonly urgent?: true;
-  /** It waits until the node has met its peers: what is answered before may be old. */
+  /** Waits for the node's first round of pings, because earlier responses could be stale. */
   readonly waits?: true;
-  /** Its status is what it was asked for: 503 is not counted as a refusal. */
+  /** The status is the result, so 503 is not counted as a rejection. */
   readonly answersByStatus?: true;
-  /** It writes, and looks at what is there first: what the client has sent before it has to be durable by then. */
+  /** Reads before it writes, so earlier pipelined writes must be durable first. */
   readonly looksFirst?: true;
-  /** It tells how the node is doing, and none of its data: a token for metrics is enough. */
+  /** Returns no stored data, so a metrics token is enough. */
   readonly holdsNoData?: true;
-  /** Its answer has no end, or is everything that there is, so how long it takes says nothing of the others: it is counted apart from them. */
+  /** The response is endless or very large. It has its own metrics label, so that it does not distort other latencies. */
   readonly endless?: true;
 }
 
-/** With a handler; what it refuses is `{"error":…}`, or `{"message":…}`. */
+/** A route with a plain handler. Its errors are `{"error":…}` or `{"message":…}`. */
 interface PlainRoute extends Common {
   readonly handle: (handlers: Handlers) => Handler;
   readonly refusesWith?: "message";
 }
 
-/** With a handler and its schemas, which have one name in v1/operations.ts; what it refuses is a problem of RFC 9457. */
+/** A route with a handler and schemas from v1/operations.ts. Its errors are RFC 9457 problem documents. */
 interface DescribedRoute extends Common {
   readonly operation: OperationName;
 }
@@ -62,12 +62,12 @@ export type Route = PlainRoute | DescribedRoute;
 
 // prettier-ignore
 export const ROUTES: readonly Route[] = [
-  // Other nodes, ours and those that speak the base protocol alone.
+  // For other nodes, including those that only speak the base protocol.
   { method: "GET",    path: "/ping",         who: "anybody",        urgent: true, handle: ({ store }) => store.ping },
   { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer },
   { method: "POST",   path: "/replicate",    who: "peer or writer", looksFirst: true, handle: ({ store }) => store.replicate },
 
-  // Whoever runs the node.
+  // For operators.
   { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
   { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, answersByStatus: true, handle: ({ operator }) => operator.ready },
   { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
@@ -85,14 +85,14 @@ export const ROUTES: readonly Route[] = [
   { method: "DELETE", path: "/store/key",    who: "writer", waits: true, handle: ({ store }) => store.removeKey },
   { method: "GET",    path: "/store/hash",   who: "reader", handle: ({ store }) => store.hash },
 
-  // The same for programs that were written for a store with agreement.
+  // For programs written for a consensus-based store.
   { method: "POST",   path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.create },
   { method: "GET",    path: "/key",          who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
   { method: "DELETE", path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
   { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
   { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
 
-  // The API under /v1. The document lists it in this order.
+  // The /v1 API, in the order of the OpenAPI document.
   { method: "GET",    path: "/v1/kv/{key}",           who: "reader", waits: true, operation: "read" },
   { method: "PUT",    path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "write" },
   { method: "DELETE", path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "remove" },
@@ -116,13 +116,13 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/openapi.json",          who: "anybody", operation: "document" },
   { method: "GET",    path: "/docs",                  who: "anybody", operation: "docs" },
 
-  // What browsers load before they have a token to show: the page for people, and the client for programs.
+  // Files that browsers load before they have a token: the page and the client library.
   { method: "GET",    path: "/",             who: "anybody", urgent: true, handle: ({ page }) => page },
   { method: "GET",    path: "/client.js",    who: "anybody", handle: ({ clientFile }) => clientFile.code },
   { method: "GET",    path: "/client.d.ts",  who: "anybody", handle: ({ clientFile }) => clientFile.types },
 ];
 
-/** What the table says about a request. */
+/** The result of looking up a request in the table. */
 export interface RouteMatch {
   /** Undefined when no row has this method and path. */
   readonly route?: Route;

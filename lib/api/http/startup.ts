@@ -1,4 +1,4 @@
-/** Answers between the moment the port is bound and the moment the data is open: health checks at once, other requests when the app exists. */
+/** The app that runs while the port is bound but the data is not open yet. It answers health checks, and holds other requests. */
 import { RETRY } from "./exchange/answer.ts";
 import { createHono, type FetchApp } from "./exchange/call.ts";
 import { reject, respond } from "./exchange/response.ts";

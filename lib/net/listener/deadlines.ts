@@ -1,28 +1,28 @@
 /**
- * Ends requests that make no progress. One timer looks at all of them once a second.
+ * Ends HTTP/1.1 requests that make no progress. One timer checks all connections once a second.
  *
- * What counts is progress, not the time that has passed: a large answer may take minutes as long as its client goes on reading, and a large
- * body may take as long as a slow line needs. A client that has stopped reading, or sends a byte now and then, is cut off.
+ * Progress counts, not elapsed time: a large response may take minutes while its client keeps reading, and a large body may arrive over a
+ * slow link. A client that stops reading, or only sends an occasional byte, is disconnected.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
 import { arrivalMsMax } from "../../api/http/exchange/body.ts";
 
-interface Watched {
-  /** The last request, until its end was seen. */
+interface ConnectionState {
+  /** The latest request, until it has arrived completely. */
   incoming: IncomingMessage | undefined;
-  /** Checks at which that had not come, and what the connection had brought at the first of them. */
+  /** Checks that found the request incomplete, and the socket's `bytesRead` at the first of them. */
   arrivingChecks: number;
   bytesBefore: number;
   outgoing: ServerResponse | undefined;
-  /** A request came before the one ahead of it was answered. */
+  /** A request arrived before the previous response was sent. */
   isPipelining: boolean;
   bytesWritten: number;
-  /** Checks since the socket was last seen to move, or to have a request. */
+  /** Checks since the last progress or request. */
   checks: number;
 }
 
-const UNUSED: Watched = {
+const UNUSED: ConnectionState = {
   incoming: undefined,
   arrivingChecks: 0,
   bytesBefore: 0,
@@ -33,15 +33,15 @@ const UNUSED: Watched = {
 };
 
 export interface Deadlines {
-  /** A request has come. */
+  /** Call for each new request. */
   watch(outgoing: ServerResponse): void;
-  /** From now on each answer is the last on its connection, and says so, except to peers. A client that sends ahead gets all its answers. */
+  /** Each response now closes its connection, and announces that except to peers. Pipelined requests still get all their responses. */
   beginShutdown(): void;
-  /** Each open connection, with the response under way on it. */
-  each(visit: (socket: Socket, outgoing: ServerResponse | undefined) => void): void;
-  /** Answers what is under way, and is closed then; at once when there is nothing. */
+  /** Iterates over the open connections, each with its response in progress. */
+  each(callback: (socket: Socket, outgoing: ServerResponse | undefined) => void): void;
+  /** Closes the connection after the current response, or at once if there is none. */
   closeWhenIdle(socket: Socket): void;
-  /** The response under way on this socket. */
+  /** The response in progress on this socket. */
   answering(socket: Socket): ServerResponse | undefined;
   /** Open sockets. */
   readonly connections: number;
@@ -50,28 +50,28 @@ export interface Deadlines {
 
 const CHECK_EVERY_MS = 1_000;
 
-/** A client that has taken nothing of its answer for so long has stopped reading, or has a line on which the rest would not arrive either. */
+/** A client that reads nothing for this long has stopped, or its link is too slow to finish. */
 const STALLED_MS = 8_000;
 
-/** What a request may take to arrive beside what its bytes buy: more than whoever reads its body waits (body.ts), and can say so. */
+/** Base time for a request to arrive; each byte adds to it. Longer than the body reader's timeout, whose error is more specific. */
 const ARRIVAL_MS = 10_500;
 
-/** Checks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
+/** When the listener is full, a connection is closed after this many checks without a request. */
 const IDLE_CHECKS_MAX = 2;
 
-const LATE = '{"error":"the request took too long; what it wrote, if anything, may be stored"}';
-const LATE_ANSWER = [
+const TIMEOUT_BODY = '{"error":"the request took too long; what it wrote, if anything, may be stored"}';
+const TIMEOUT_RESPONSE = [
   "HTTP/1.1 503 Service Unavailable",
   "content-type: application/json",
-  `content-length: ${LATE.length}`,
+  `content-length: ${TIMEOUT_BODY.length}`,
   "connection: close",
   "",
-  LATE,
+  TIMEOUT_BODY,
 ].join("\r\n");
 
-/** From `crowdFrom` sockets on, those that do nothing are closed. */
-export function createDeadlines(server: Server, limitMs: number, crowdFrom = Infinity): Deadlines {
-  const sockets = new Map<Socket, Watched>();
+/** With `closeIdleFrom` or more sockets open, idle ones are closed. */
+export function createDeadlines(server: Server, limitMs: number, closeIdleFrom = Infinity): Deadlines {
+  const sockets = new Map<Socket, ConnectionState>();
   const stalledMs = Math.min(limitMs, STALLED_MS);
   let isShuttingDown = false;
   server.on("connection", (socket: Socket) => {
@@ -80,46 +80,46 @@ export function createDeadlines(server: Server, limitMs: number, crowdFrom = Inf
   });
 
   const check = (): void => {
-    for (const [socket, watched] of sockets) {
-      if (watched.incoming !== undefined && isArriving(server, socket, watched)) continue;
-      if (watched.outgoing === undefined) {
-        if (++watched.checks > IDLE_CHECKS_MAX && sockets.size >= crowdFrom) socket.destroy();
+    for (const [socket, state] of sockets) {
+      if (state.incoming !== undefined && isArriving(server, socket, state)) continue;
+      if (state.outgoing === undefined) {
+        if (++state.checks > IDLE_CHECKS_MAX && sockets.size >= closeIdleFrom) socket.destroy();
         continue;
       }
       // Bodies are written in chunks with backpressure (api/http/exchange/response.ts), so this grows while the client reads.
       const bytesWritten = socket.bytesWritten;
-      if (watched.outgoing.writableFinished) Object.assign(watched, { outgoing: undefined, checks: 0 });
-      else if (bytesWritten !== watched.bytesWritten) Object.assign(watched, { bytesWritten, checks: 0 });
-      else if (++watched.checks * CHECK_EVERY_MS > (watched.outgoing.headersSent ? stalledMs : limitMs)) cut(socket, watched.outgoing);
+      if (state.outgoing.writableFinished) Object.assign(state, { outgoing: undefined, checks: 0 });
+      else if (bytesWritten !== state.bytesWritten) Object.assign(state, { bytesWritten, checks: 0 });
+      else if (++state.checks * CHECK_EVERY_MS > (state.outgoing.headersSent ? stalledMs : limitMs)) abort(socket, state.outgoing);
     }
   };
   const timer = setInterval(check, CHECK_EVERY_MS);
   return {
     watch(outgoing) {
-      const watched = sockets.get(outgoing.req.socket);
-      if (watched === undefined) return;
-      watched.incoming = outgoing.req;
-      watched.arrivingChecks = 0;
+      const state = sockets.get(outgoing.req.socket);
+      if (state === undefined) return;
+      state.incoming = outgoing.req;
+      state.arrivingChecks = 0;
       if (outgoing.socket === null) {
-        // It gets its socket when the answers before it are on their way: none of those may be the last.
-        watched.isPipelining = true;
-        if (isShuttingDown && watched.outgoing !== undefined) watched.outgoing.shouldKeepAlive = true;
+        // A pipelined response gets the socket after the earlier ones, so none of those may close the connection.
+        state.isPipelining = true;
+        if (isShuttingDown && state.outgoing !== undefined) state.outgoing.shouldKeepAlive = true;
         return;
       }
-      Object.assign(watched, { outgoing, checks: 0 });
-      if (isShuttingDown) closeAfterResponse(watched);
+      Object.assign(state, { outgoing, checks: 0 });
+      if (isShuttingDown) closeAfterResponse(state);
     },
     beginShutdown() {
       isShuttingDown = true;
-      for (const watched of sockets.values()) closeAfterResponse(watched);
+      for (const state of sockets.values()) closeAfterResponse(state);
     },
-    each(visit) {
-      for (const [socket, { outgoing }] of sockets) visit(socket, outgoing?.writableFinished === true ? undefined : outgoing);
+    each(callback) {
+      for (const [socket, { outgoing }] of sockets) callback(socket, outgoing?.writableFinished === true ? undefined : outgoing);
     },
     closeWhenIdle(socket) {
-      const watched = sockets.get(socket);
-      if (watched?.outgoing === undefined || watched.outgoing.writableFinished) socket.destroy();
-      else closeAfterResponse(watched);
+      const state = sockets.get(socket);
+      if (state?.outgoing === undefined || state.outgoing.writableFinished) socket.destroy();
+      else closeAfterResponse(state);
     },
     answering: (socket) => sockets.get(socket)?.outgoing,
     get connections() {
@@ -129,21 +129,21 @@ export function createDeadlines(server: Server, limitMs: number, crowdFrom = Inf
   };
 }
 
-function closeAfterResponse({ outgoing, isPipelining }: Watched): void {
+function closeAfterResponse({ outgoing, isPipelining }: ConnectionState): void {
   if (outgoing !== undefined && !isPipelining) outgoing.shouldKeepAlive = false;
 }
 
-/** Whether there is nothing to look at but how the request comes. Cuts one that comes too slowly. */
-function isArriving(server: Server, socket: Socket, watched: Watched): boolean {
-  if (watched.incoming?.complete !== false) {
-    // The handler's time begins now.
-    if (watched.arrivingChecks > 0) watched.checks = 0;
-    watched.incoming = undefined;
+/** True while only the request's arrival needs checking. Times out a request that arrives too slowly. */
+function isArriving(server: Server, socket: Socket, state: ConnectionState): boolean {
+  if (state.incoming?.complete !== false) {
+    // The handler's timeout starts now.
+    if (state.arrivingChecks > 0) state.checks = 0;
+    state.incoming = undefined;
     return false;
   }
-  if (watched.arrivingChecks++ === 0) watched.bytesBefore = socket.bytesRead;
-  if (watched.arrivingChecks * CHECK_EVERY_MS <= arrivalMsMax(ARRIVAL_MS, socket.bytesRead - watched.bytesBefore))
-    return watched.outgoing?.headersSent !== true;
+  if (state.arrivingChecks++ === 0) state.bytesBefore = socket.bytesRead;
+  if (state.arrivingChecks * CHECK_EVERY_MS <= arrivalMsMax(ARRIVAL_MS, socket.bytesRead - state.bytesBefore))
+    return state.outgoing?.headersSent !== true;
   timeOut(server, socket);
   return true;
 }
@@ -154,8 +154,8 @@ export function timeOut(server: Server, socket: Socket): void {
   if (!server.emit("clientError", error, socket)) socket.destroy(error);
 }
 
-/** Past the response object: its handler may still come back to it, and must find it untouched. */
-function cut(socket: Socket, outgoing: ServerResponse): void {
+/** Writes to the socket directly, because the handler may still use the response object later. */
+function abort(socket: Socket, outgoing: ServerResponse): void {
   if (outgoing.headersSent) socket.destroy();
-  else socket.end(LATE_ANSWER, () => socket.destroy());
+  else socket.end(TIMEOUT_RESPONSE, () => socket.destroy());
 }

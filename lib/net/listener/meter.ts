@@ -1,35 +1,35 @@
 /**
- * Counts what the HTTP server does: requests by route and class of status, how long they took, and what was refused, by reason.
+ * HTTP request metrics: counts by route and status class, latencies, and rejections by reason.
  *
- * Plain numbers, found through the response itself: a metrics library takes a microsecond for each request, to build names out of
- * labels that are always the same. The library only sees these numbers when somebody asks for them (runtime/metrics.ts).
+ * These are plain counters, because a metrics library spends a microsecond per request on building label names. The library reads them only
+ * when /metrics is requested.
  */
 import { ServerResponse, type IncomingMessage } from "node:http";
 
-/** Upper bounds in seconds: from a read out of memory to the longest that a request may take (http.ts). */
+/** Histogram bounds in seconds, from a read in memory to the handler timeout. */
 export const LATENCY_BOUNDS_S: readonly number[] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** Requests by the first digit of their status; at 0 those whose client went away before the answer was sent. */
+/** Requests by the first digit of their status. Index 0 counts clients that disconnected before the response was sent. */
 type StatusClasses = [number, number, number, number, number, number];
 
-/** What clients have asked for about keys since the node began. */
+/** Client requests about keys since the node started. */
 export interface ClientRequests {
   readonly reads: number;
   readonly writes: number;
   readonly refused: number;
-  /** How long they took, as in RouteMeter. */
+  /** Latency histogram, as in RouteMeter. */
   readonly buckets: readonly number[];
 }
 
 export class RouteMeter {
   readonly method: string;
   readonly path: string;
-  /** A status over 400 is an answer here, and no refusal. */
+  /** An error status is this route's normal result, and is not counted as a rejection. */
   readonly answersByStatus: boolean;
-  /** It is about keys, and for clients. */
+  /** A client route that reads or writes keys. */
   isOfClients = false;
   readonly classes: StatusClasses = [0, 0, 0, 0, 0, 0];
-  /** For each bound the requests that took no longer, but longer than the bound before; the last are those above all. */
+  /** One count per latency bound, not cumulative. The last counts requests above all bounds. */
   readonly buckets: number[] = new Array<number>(LATENCY_BOUNDS_S.length + 1).fill(0);
   seconds = 0;
 
@@ -48,7 +48,7 @@ export class RouteMeter {
   }
 }
 
-/** What a status says of the input, in a word. A key that is not there is no input that was refused. */
+/** The `reason` label of each rejection status. 404 is not a rejection. */
 const REASONS: Readonly<Record<number, string>> = {
   400: "malformed",
   401: "unauthorized",
@@ -69,12 +69,12 @@ export function isRefusal(status: number): boolean {
 }
 
 export class Meter {
-  /** One for each route, and first the one for what has none. */
+  /** One per route. The first counts requests that match no route. */
   readonly routes: RouteMeter[] = [new RouteMeter("", "")];
-  readonly #refused = new Map<string, number>();
-  /** Connections that were closed without a word, because there were too many. */
+  readonly #rejections = new Map<string, number>();
+  /** Connections closed without a response because there were too many. */
   droppedConnections = 0;
-  /** Requests of clients about keys, by what they are for. */
+  /** Client requests about keys. */
   readonly asked = { reads: 0, writes: 0 };
 
   get other(): RouteMeter {
@@ -87,29 +87,29 @@ export class Meter {
     return route;
   }
 
-  #refuse(status: number): void {
+  #countRejection(status: number): void {
     const reason = REASONS[status];
-    if (reason !== undefined) this.#refused.set(reason, (this.#refused.get(reason) ?? 0) + 1);
+    if (reason !== undefined) this.#rejections.set(reason, (this.#rejections.get(reason) ?? 0) + 1);
   }
 
-  /** By reason, those that have occurred. */
+  /** Rejections by reason; only reasons that have occurred. */
   get refused(): ReadonlyMap<string, number> {
-    return this.#refused;
+    return this.#rejections;
   }
 
   get ofClients(): ClientRequests {
     const buckets = this.other.buckets.map(() => 0);
     for (const route of this.routes) if (route.isOfClients) route.buckets.forEach((count, at) => (buckets[at]! += count));
-    return { ...this.asked, refused: [...this.#refused.values()].reduce((sum, count) => sum + count, 0), buckets };
+    return { ...this.asked, refused: [...this.#rejections.values()].reduce((sum, count) => sum + count, 0), buckets };
   }
 
-  /** A request of this route was answered; 0 stands for one whose client went away before. */
+  /** Records a finished request. Status 0 means that the client disconnected first. */
   count(route: RouteMeter | undefined, status: number, seconds: number): void {
     (route ?? this.other).count(status, seconds);
-    if (status >= 400 && route?.answersByStatus !== true) this.#refuse(status);
+    if (status >= 400 && route?.answersByStatus !== true) this.#countRejection(status);
   }
 
-  /** From now to the end of the response. */
+  /** Measures from now until the response closes. */
   watch(outgoing: MeteredResponse): void {
     outgoing.meter = this;
     outgoing.startedMs = performance.now();
@@ -117,19 +117,19 @@ export class Meter {
   }
 }
 
-/** A response that knows what it is counted as: the route's handler tells it. */
+/** A response on which the handler records the route to count it under. */
 export interface Routed {
   route?: RouteMeter | undefined;
 }
 
-/** Those of a server of ours. */
+/** The response class of the node's own HTTP/1.1 server. */
 export class MeteredResponse extends ServerResponse<IncomingMessage> implements Routed {
   meter: Meter | undefined = undefined;
   route: RouteMeter | undefined = undefined;
   startedMs = 0;
 }
 
-/** One function for all responses: no closure for each. */
+/** Shared by all responses, to avoid a closure per request. */
 function onClose(this: MeteredResponse): void {
   const { meter, route, startedMs, statusCode } = this;
   meter?.count(route, this.writableFinished ? statusCode : 0, (performance.now() - startedMs) / 1000);

@@ -1,19 +1,19 @@
 /**
- * Sees to it that the process does not run out of open files.
+ * Keeps the process within its open-file limit.
  *
- * Each connection is an open file, and the system allows a process only so many. When they are used up, nobody can connect, no peer can be
- * reached and no data file be opened. So where the limit is low we take fewer connections. When it happens all the same, because the whole
- * machine has a limit too, the log says what to do, at most once a minute.
+ * Each connection uses a file descriptor. Without free ones the node cannot accept clients, reach peers or open data files, so a low limit
+ * reduces the connection limit. If descriptors run out anyway, for example because of the system-wide limit, a warning explains the fix at
+ * most once a minute.
  */
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { devNull } from "node:os";
 
 export interface OpenFiles {
-  /** Connections that there is room for, up to those that were wanted. */
+  /** The requested connection limit, reduced to fit the open-file limit. */
   readonly connectionsMax: number;
-  /** A connection was closed because there are as many as that. */
+  /** Reports a connection that was dropped at that limit. */
   turnedAway(): void;
-  /** The system refused to open something, or to take a connection. */
+  /** Reports a failed open or accept. */
   refused(error: NodeJS.ErrnoException): void;
   stop(): void;
 }
@@ -21,55 +21,55 @@ export interface OpenFiles {
 export interface OpenFilesOptions {
   readonly connectionsWanted: number;
   readonly warn: (text: string) => void;
-  /** Undefined where the system does not tell. */
+  /** Default: the limit of this process, where the system reports it. */
   readonly openFilesMax?: number | undefined;
   readonly nowMs?: () => number;
 }
 
-/** For the data, the log, the program's own files, and a few connections to each of some twenty peers. */
-const OTHERS = 128;
+/** Reserved for the data, the log, the program's files, and a few connections to each of about twenty peers. */
+const RESERVED_FILES = 128;
 
-const LOOK_EVERY_MS = 1_000;
-const TELL_EVERY_MS = 60_000;
+const CHECK_EVERY_MS = 1_000;
+const WARN_EVERY_MS = 60_000;
 
-const MORE = "allow it more, with ulimit -n 4096 in the shell that starts it or LimitNOFILE=4096 in its systemd unit";
+const RAISE_LIMIT = "raise it with ulimit -n 4096 in the shell that starts it or LimitNOFILE=4096 in its systemd unit";
 
 export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
   const { connectionsWanted, warn, openFilesMax = readOpenFilesMax(), nowMs = () => performance.now() } = options;
-  const room = openFilesMax - Math.min(OTHERS, Math.floor(openFilesMax / 2));
-  const connectionsMax = Math.min(connectionsWanted, room);
-  let toldMs = -Infinity;
+  const available = openFilesMax - Math.min(RESERVED_FILES, Math.floor(openFilesMax / 2));
+  const connectionsMax = Math.min(connectionsWanted, available);
+  let warnedMs = -Infinity;
 
-  const tell = (text: string): void => {
-    if (nowMs() - toldMs < TELL_EVERY_MS) return;
-    toldMs = nowMs();
+  const warnRarely = (text: string): void => {
+    if (nowMs() - warnedMs < WARN_EVERY_MS) return;
+    warnedMs = nowMs();
     warn(text);
   };
   const refused = ({ code, message }: NodeJS.ErrnoException): void => {
-    if (code === "EMFILE") tell(`nobody can connect: this process has as many files open as it may; ${MORE}`);
-    else if (code === "ENFILE") tell("nobody can connect: this machine has as many files open as it may; raise fs.file-max with sysctl");
-    else tell(`a connection could not be taken: ${message}`);
+    if (code === "EMFILE") warnRarely(`cannot accept connections: this process has reached its open-file limit; ${RAISE_LIMIT}`);
+    else if (code === "ENFILE") warnRarely("cannot accept connections: this machine has reached its open-file limit; raise fs.file-max with sysctl");
+    else warnRarely(`cannot accept a connection: ${message}`);
   };
-  const look = (): void => {
+  const check = (): void => {
     try {
       closeSync(openSync(devNull, "r"));
     } catch (error) {
       refused(error as NodeJS.ErrnoException);
     }
   };
-  const timer = setInterval(look, LOOK_EVERY_MS).unref();
+  const timer = setInterval(check, CHECK_EVERY_MS).unref();
   return {
     connectionsMax,
     turnedAway() {
       if (connectionsMax === connectionsWanted) return;
-      tell(`clients are turned away: this process may have ${openFilesMax} files open, room for ${connectionsMax} connections; ${MORE}`);
+      warnRarely(`dropping connections: the limit of ${openFilesMax} open files allows only ${connectionsMax} connections; ${RAISE_LIMIT}`);
     },
     refused,
     stop: () => clearInterval(timer),
   };
 }
 
-/** Node has raised it by now to the most that this user may have. */
+/** Node has already raised the soft limit to the hard limit. */
 function readOpenFilesMax(): number {
   try {
     return Number(/^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1"))?.[1] ?? Infinity);

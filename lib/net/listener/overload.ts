@@ -1,64 +1,63 @@
 /** Time-slices request handling, so that the event loop keeps accepting connections under load. */
 
 export interface Slices<T> {
-  /** Handles it now, or soon. */
+  /** Handles the item now, or queues it. */
   take(item: T): void;
-  /** A connection has come. */
+  /** Reports a new connection, which shortens the next slice. */
   hurry(): void;
   readonly waiting: number;
 }
 
-/** Several dozen reads, or a dozen writes: the loop's own round costs a hundredth of it. */
+/** Enough for several dozen reads or a dozen writes. An event loop iteration costs about 1% of this. */
 const SLICE_MS = 2;
 
 /**
- * Requests of a round that brought a new connection. One costs about as much as the connection, so that at worst half of the time goes to
- * those who come. With four, a ping behind 1,200 other new connections took twice the processor time that it takes with one.
+ * Requests handled in an iteration that accepted a connection. One request costs about as much as accepting, so new connections get at most
+ * half of the time.
  */
-const HURRIED_MAX = 1;
+const AFTER_ACCEPT_MAX = 1;
 
 /**
- * Takes requests in slices of a few milliseconds, so that the event loop comes round often however many clients are waiting.
+ * Handles requests in slices of a few milliseconds and queues the rest in order.
  *
- * One look at the sockets can bring nine hundred requests, and Node handles all of them before it does anything else: a tenth of a second
- * and more. Node 20 takes ONE new connection each time its loop comes round (measured), so whoever connects meanwhile, to ping for
- * instance, waited for minutes. What does not fit into a slice waits in order; what must be answered promptly does not wait. In a round that
- * brought a new connection there are probably more to come, and the slice is one request.
+ * One poll can deliver 900 requests, and Node would handle all of them first, for 100 ms or more. Node 20 accepts only one connection per
+ * event loop iteration, so a new client, such as a health check, could wait for minutes. After an accept more connections are probably
+ * waiting, so that iteration's slice is one request.
  */
 export function createSlices<T>(handle: (item: T) => void): Slices<T> {
   let waiting: T[] = [];
   let isScheduled = false;
   let endsMs = 0;
-  let isHurried = false;
+  let hasAccepted = false;
 
-  const turn = (): void => {
+  const runSlice = (): void => {
     endsMs = performance.now() + SLICE_MS;
-    let taken = 0;
-    const takenMax = isHurried ? Math.min(HURRIED_MAX, waiting.length) : waiting.length;
-    isHurried = false;
-    while (taken < takenMax && performance.now() < endsMs) handle(waiting[taken++]!);
-    waiting = taken === waiting.length ? [] : waiting.slice(taken);
+    let handled = 0;
+    const handledMax = hasAccepted ? Math.min(AFTER_ACCEPT_MAX, waiting.length) : waiting.length;
+    hasAccepted = false;
+    while (handled < handledMax && performance.now() < endsMs) handle(waiting[handled++]!);
+    waiting = handled === waiting.length ? [] : waiting.slice(handled);
     isScheduled = waiting.length > 0;
-    if (isScheduled) setImmediate(turn);
+    if (isScheduled) setImmediate(runSlice);
   };
 
   const schedule = (): void => {
     if (isScheduled) return;
     isScheduled = true;
-    setImmediate(turn);
+    setImmediate(runSlice);
     endsMs = performance.now() + SLICE_MS;
   };
 
   return {
     take(item) {
       schedule();
-      if (waiting.length === 0 && !isHurried && performance.now() < endsMs) handle(item);
+      if (waiting.length === 0 && !hasAccepted && performance.now() < endsMs) handle(item);
       else waiting.push(item);
     },
     hurry() {
       // Also when nobody waits yet: the requests of this round may come after the connection.
       schedule();
-      isHurried = true;
+      hasAccepted = true;
     },
     get waiting() {
       return waiting.length;

@@ -1,63 +1,63 @@
 /**
- * HTTP pipelining: a client may send requests on one connection without waiting for the answers. We carry them out as if it had waited.
+ * HTTP pipelining: a client may send requests on one connection without waiting for responses. The results are the same as if it had
+ * waited.
  *
- * - A write begins when the node has been given all writes before it. It does not wait until they are on the disk, so that a hundred of
- *   them can share one write to the disk.
- * - A read begins when the writes before it are on the disk, and a write when the reads before it are answered.
- * - Reads run side by side.
+ * - A write starts when all earlier writes have been submitted to the node. They need not be durable yet, so they can share a group commit.
+ * - A read starts when the earlier writes are durable. A write starts when the earlier reads have finished.
+ * - Reads run concurrently.
  *
- * Routes have nothing to do for this. One that says when it has given the node its writes (`handedOver`) lets those behind it begin sooner.
+ * Handlers need not know about this. One that reports when it has submitted its writes (`markSubmitted`) lets later requests start sooner.
  */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 
-/** A response that knows its request's place among those of its connection. */
+/** A response that knows its request's slot in the connection's pipeline. */
 export interface Placed {
   place?: Place | undefined;
 }
 
-/** What a request does, of the two that matter here: the table of routes knows. */
+/** Whether a request reads or writes, according to the route table. */
 export interface Effect {
-  /** It needs what was written before it to be durable. */
+  /** Earlier writes must be durable before it starts. */
   readonly reads: boolean;
   readonly writes: boolean;
 }
 
 export interface Pipelines {
-  /** Begins the request now, or when its turn has come. To be called in the order in which requests arrive. */
+  /** Starts the request now, or when the rules above allow it. Must be called in arrival order. */
   enter(socket: Socket, outgoing: ServerResponse & Placed, effect: Effect, begin: () => void): void;
 }
 
-/** Requests that wait on one connection, after which no more are read from it: some megabytes. */
+/** With this many requests queued (a few megabytes), the socket is paused. */
 const WAITING_MAX = 1_000;
 
-/** One request's place. */
+/** One request's state in the pipeline. */
 export class Place {
   readonly effect: Effect;
-  isHandedOver = false;
-  isAnswered = false;
-  /** Undefined while nothing was sent ahead. */
+  isSubmitted = false;
+  isFinished = false;
+  /** Undefined until the client pipelines a request. */
   pipeline: Pipeline | undefined;
 
   constructor(effect: Effect) {
     this.effect = effect;
   }
 
-  handOver(): void {
-    this.isHandedOver = true;
-    this.pipeline?.look();
+  submit(): void {
+    this.isSubmitted = true;
+    this.pipeline?.advance();
   }
 
   answer(): void {
-    if (this.isAnswered) return;
-    this.isAnswered = true;
+    if (this.isFinished) return;
+    this.isFinished = true;
     this.pipeline?.leave(this);
   }
 }
 
-/** To be put around the call that gives the node the last of what a request writes: what was sent behind it may begin. */
+/** Wrap the call that submits a request's last write in this, so that later writes on the connection can start. */
 export function handedOver<T>({ place }: Placed, work: T): T {
-  place?.handOver();
+  place?.submit();
   return work;
 }
 
@@ -69,7 +69,7 @@ export function createPipelines(): Pipelines {
       outgoing.place = place;
       const ahead = newest.get(socket);
       newest.set(socket, place);
-      // A response is given its socket when those before it have been sent.
+      // Node assigns the socket to a response when the earlier ones have been sent.
       if (ahead === undefined || outgoing.socket !== null) return begin();
       place.pipeline = ahead.pipeline ??= new Pipeline(ahead, socket);
       place.pipeline.enter(place, outgoing, begin);
@@ -82,23 +82,23 @@ interface Waiting {
   readonly begin: () => void;
 }
 
-/** The requests of one connection, from the first that was followed by another before it was answered. */
+/** The requests of one connection, created when the client first pipelines. */
 class Pipeline {
   readonly #socket: Socket;
   readonly #waiting: Waiting[] = [];
   /** Responses that have not been sent completely, oldest first. */
   readonly #unsent: ServerResponse[] = [];
-  /** Those that have begun and are not answered. */
+  /** Requests that have started and not finished. */
   #readers = 0;
   #writers = 0;
-  /** Of the writers the one that began last: those before it are with the node, or it would not have begun. */
+  /** The writer that started last. All earlier ones have submitted their writes. */
   #lastWriter: Place | undefined;
-  #isLooking = false;
+  #isAdvancing = false;
   #isPaused = false;
 
   constructor(first: Place, socket: Socket) {
     this.#socket = socket;
-    if (!first.isAnswered) this.#count(first);
+    if (!first.isFinished) this.#count(first);
     socket.once("close", () => this.#abortQueued());
   }
 
@@ -113,9 +113,9 @@ class Pipeline {
     while (this.#unsent[0]?.writableFinished === true) this.#unsent.shift();
     this.#unsent.push(outgoing);
     this.#waiting.push({ place, begin });
-    this.look();
+    this.advance();
     if (this.#waiting.length < WAITING_MAX) return;
-    // Also when it is paused: whoever reads a body has the socket go on.
+    // Pause again even if already paused: reading a body resumes the socket.
     this.#isPaused = true;
     this.#socket.pause();
   }
@@ -123,20 +123,20 @@ class Pipeline {
   leave({ effect }: Place): void {
     if (effect.writes) this.#writers--;
     else this.#readers--;
-    this.look();
+    this.advance();
   }
 
-  /** Begins what may begin now. */
-  look(): void {
-    // What begins may be answered at once, which leads here again.
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  /** Starts the queued requests that may run now. */
+  advance(): void {
+    // A request may finish synchronously and re-enter this method.
+    if (this.#isAdvancing) return;
+    this.#isAdvancing = true;
     while (this.#waiting.length > 0 && this.#mayBegin(this.#waiting[0]!.place.effect)) {
       const { place, begin } = this.#waiting.shift()!;
       this.#count(place);
       begin();
     }
-    this.#isLooking = false;
+    this.#isAdvancing = false;
     if (!this.#isPaused || this.#waiting.length > 0) return;
     this.#isPaused = false;
     this.#socket.resume();
@@ -150,7 +150,7 @@ class Pipeline {
 
   #mayBegin({ reads, writes }: Effect): boolean {
     if (reads && this.#writers > 0) return false;
-    const isWithNode = this.#lastWriter === undefined || this.#lastWriter.isHandedOver || this.#lastWriter.isAnswered;
-    return !writes || (this.#readers === 0 && isWithNode);
+    const areWritesSubmitted = this.#lastWriter === undefined || this.#lastWriter.isSubmitted || this.#lastWriter.isFinished;
+    return !writes || (this.#readers === 0 && areWritesSubmitted);
   }
 }

@@ -32,15 +32,15 @@ import { createDetector, isHttp2 } from "./protocol.ts";
 
 export interface HttpServerOptions {
   readonly hostname: string;
-  /** 0 takes any free one. */
+  /** 0 picks a free port. */
   readonly port: number;
-  /** Undefined speaks plain HTTP. */
+  /** Undefined for plain HTTP. */
   readonly tls?: TlsTexts | undefined;
-  /** How long a connection without a request is kept. */
+  /** Idle timeout of a connection. */
   readonly idleMs?: number | undefined;
-  /** To count together with another server. */
+  /** To share request metrics with another server. */
   readonly meter?: Meter | undefined;
-  /** For tests: connections that are served, and that are taken. */
+  /** For tests: how many connections are served, and how many are accepted. */
   readonly servedMax?: number;
   readonly connectionsMax?: number;
 }
@@ -52,17 +52,17 @@ export interface HttpServer {
   readonly port: number;
   /** The base URL at which this machine reaches it. */
   readonly url: string;
-  /** Starts answering with this app; called once. `warn` receives the listener's own log lines. */
+  /** Starts serving this app; called once. `warn` receives the listener's own log lines. */
   serve(app: FetchApp, warn?: (text: string) => void): void;
-  /** `take` sees the first bytes of each connection before HTTP/1.1 does, and returns whether it takes the connection. Not when embedded. */
+  /** The callback sees each connection's first bytes before HTTP/1.1 does, and returns true to claim it. Absent when embedded. */
   offerOthers?(take: (first: Buffer, socket: Socket) => boolean): void;
-  /** `take` is given the calls of gRPC. Only on a port of its own. */
+  /** Sets the handler for gRPC calls. Absent when embedded. */
   offerCalls?(take: TakeCall): void;
-  /** For connections from now on. Those of peers are closed when they are free: others may be believed now. */
+  /** Applies to new connections. Peer connections are closed when idle, because the new CA may not trust them. */
   renew(tls: TlsTexts): void;
-  /** Cuts the answers under way to these requests. */
-  cut(isOut: (incoming: IncomingMessage) => boolean): void;
-  /** Takes no new connections, lets requests finish, and cuts what has not after the deadline. */
+  /** Aborts the responses in progress for the matching requests. */
+  cut(matches: (incoming: IncomingMessage) => boolean): void;
+  /** Stops accepting connections, lets requests finish, and aborts the rest at the deadline. */
   close(deadlineMs: number): Promise<void>;
 }
 
@@ -70,25 +70,22 @@ export const DEFAULT_HOSTNAME = "127.0.0.1";
 
 /** The headers of a request are one or two packets. */
 const HEADERS_TIMEOUT_MS = 5_000;
-/** The largest body at the least pace. What comes slower than that is cut long before (deadlines.ts). */
+/** The largest body at the minimum rate. deadlines.ts ends slower requests much earlier. */
 const REQUEST_TIMEOUT_MS = arrivalMsMax(10_000, BODY_BYTES_MAX);
-/** A write may wait five seconds for copies, and a client as long for the first round with the peers. */
+/** A write may wait five seconds for replicas, after another five for the node's first round of pings. */
 const HANDLER_TIMEOUT_MS = 10_500;
 /**
- * Longer than others keep idle connections, so that it is them who close: a request that comes while we close is lost. Load balancers and
- * proxies usually keep them for a minute, peers for less (transport/http.ts). In a crowd they make room after seconds (deadlines.ts).
+ * Longer than the idle timeout of load balancers (usually a minute) and peers, so that they close first: a request that arrives while we
+ * close is lost. When the listener is full, idle connections are closed after seconds (deadlines.ts).
  */
 const IDLE_MS = 75_000;
-/** Each with a request under way: as many durable writes take about a tenth of a second. */
+/** If each connection has a durable write in progress, all of them take about 100 ms. */
 const SERVED_MAX = 900;
-/**
- * Those beyond are there for as long as it takes to turn them away (http/overload.ts). A socket takes some 20 KB, and an open file, of which a system
- * may allow fewer (http/open-files.ts).
- */
+/** Connections above SERVED_MAX stay only until they have received a 503. Each takes about 20 KB and a file descriptor (open-files.ts). */
 const CONNECTIONS_MAX = 2_000;
-/** Where the system allows few open files: of the connections that there is room for, those that are served. */
+/** The share of connections that is served when the open-file limit is low. */
 const SERVED_SHARE = 0.9;
-/** A handshake is one round trip; whoever takes longer holds a socket without having said a word. */
+/** A handshake is one round trip. A slower client only occupies a socket. */
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 /** For connections that have sent nothing yet, such as a Redis client's. They are closed earlier when the listener is full. */
 const SILENT_MS = 300_000;
@@ -117,7 +114,6 @@ const LIMITS = {
 const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { ...RETRY, ...CLOSE });
 const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", RETRY);
 
-/** HTTP/2 for clients that know it. */
 const ALPN = ["h2", "http/1.1"];
 
 const TLS_LIMITS = { ALPNProtocols: ALPN, requestCert: true, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_TIMEOUT_MS } as const;
@@ -171,8 +167,8 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       warn = onWarning;
       handlers.setApp(app);
     },
-    offerOthers: (take) => void (handlers.takeOther = take),
-    offerCalls: (take) => handlers.setTakeCall(take),
+    offerOthers: (take) => void (handlers.handleOther = take),
+    offerCalls: (take) => handlers.setGrpcHandler(take),
     renew(renewed) {
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");
       (listener as TlsServer).setSecureContext(secureContextOf(renewed));
@@ -180,22 +176,22 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.closeWhenIdle(socket));
       for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
-    cut(isOut) {
-      deadlines.each((socket, outgoing) => outgoing !== undefined && isOut(outgoing.req) && socket.destroy());
-      http2.cut(({ headers }) => isOut({ headers } as IncomingMessage));
+    cut(matches) {
+      deadlines.each((socket, outgoing) => outgoing !== undefined && matches(outgoing.req) && socket.destroy());
+      http2.cut(({ headers }) => matches({ headers } as IncomingMessage));
     },
     close: (deadlineMs) => drain(listener, servers, deadlineMs).then(stopTimers),
   };
 }
 
-/** What answers each protocol. Until the node has opened its data, HTTP requests and gRPC calls wait here. */
+/** The handler of each protocol. Until the node has opened its data, HTTP requests and gRPC calls wait here. */
 function createHandlers() {
   const waitingCalls: Parameters<TakeCall>[] = [];
   let onApp: (app: FetchApp) => void;
   const handlers = {
     app: createStartupApp(new Promise((resolve) => (onApp = resolve))),
-    takeOther: (_first: Buffer, _socket: Socket): boolean => false,
-    takeCall(...call: Parameters<TakeCall>): void {
+    handleOther: (_first: Buffer, _socket: Socket): boolean => false,
+    handleGrpc(...call: Parameters<TakeCall>): void {
       if (waitingCalls.length < WAITING_MAX) waitingCalls.push(call);
       else refuseCall(call[1], CALL_CODES.unavailable, "the data is being opened; try again");
     },
@@ -203,8 +199,8 @@ function createHandlers() {
       handlers.app = app;
       onApp(app);
     },
-    setTakeCall(take: TakeCall): void {
-      handlers.takeCall = take;
+    setGrpcHandler(take: TakeCall): void {
+      handlers.handleGrpc = take;
       for (const call of waitingCalls.splice(0)) take(...call);
     },
   };
@@ -219,8 +215,8 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   const enqueue = (work: () => void): void => slices.take(work);
   const served = (): number => deadlines.connections + http2.connections;
   // Connections that arrived over the limit get 503 while it is still exceeded. If they were just closed, clients would retry at once.
-  const late = new WeakSet<Socket>();
-  const isOver = (socket: Socket): boolean => served() > servedMax && late.has(socket);
+  const excess = new WeakSet<Socket>();
+  const isOverLimit = (socket: Socket): boolean => served() > servedMax && excess.has(socket);
 
   const http1 = createHttpServer({ ...LIMITS, keepAliveTimeout: idleMs ?? IDLE_MS }, (incoming, outgoing) => {
     deadlines.watch(outgoing);
@@ -228,7 +224,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     handleRequest(handlers.app, {
       incoming,
       outgoing,
-      load: { error: isOver(incoming.socket) ? TOO_MANY_CONNECTIONS : undefined, enqueue },
+      load: { error: isOverLimit(incoming.socket) ? TOO_MANY_CONNECTIONS : undefined, enqueue },
     });
   });
   const deadlines = createDeadlines(http1, HANDLER_TIMEOUT_MS, servedMax);
@@ -244,14 +240,14 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     requestsMax: SERVED_MAX,
     handlerMsMax: HANDLER_TIMEOUT_MS,
     isCrowded: () => served() >= servedMax,
-    isOver,
+    isOverLimit,
     refuse: rejectHttp2,
-    onRequest(incoming, outgoing, isTooMuch) {
+    onRequest(incoming, outgoing, isOverloaded) {
       // The HTTP/2 classes match those of HTTP/1.1 in everything that the app uses (http2/messages.ts).
       const env = { incoming, outgoing } as unknown as Bindings & { outgoing: Http1Response };
       meter.watch(env.outgoing);
-      if (isCall(incoming)) handlers.takeCall(incoming, outgoing, isTooMuch);
-      else handleRequest(handlers.app, { ...env, load: { error: isTooMuch ? TOO_MANY_REQUESTS : undefined, enqueue } });
+      if (isCall(incoming)) handlers.handleGrpc(incoming, outgoing, isOverloaded);
+      else handleRequest(handlers.app, { ...env, load: { error: isOverloaded ? TOO_MANY_REQUESTS : undefined, enqueue } });
     },
   });
 
@@ -260,9 +256,9 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     firstLineMsMax: HEADERS_TIMEOUT_MS,
     onTooSlow: (socket) => timeOut(http1, socket),
     onDetected(first, socket) {
-      if (served() >= servedMax) late.add(socket);
+      if (served() >= servedMax) excess.add(socket);
       if (isHttp2(first)) return http2.take(first, socket);
-      if (handlers.takeOther(first, socket)) return;
+      if (handlers.handleOther(first, socket)) return;
       socket.pause().unshift(first);
       http1.emit("connection", socket);
       // The parser now reads from the socket directly, so it must get the buffered bytes before any later ones.
@@ -324,18 +320,18 @@ async function drain(listener: Server, { http1, http2, deadlines, detector }: Se
   clearInterval(timer);
 }
 
-/** An interface as a URL names it; all interfaces are reached at the machine itself. */
+/** The host for the server's URL. A wildcard address becomes localhost. */
 function reachable(hostname: string): string {
   if (hostname === "0.0.0.0" || hostname === "::") return "localhost";
   return hostname.includes(":") ? `[${hostname}]` : hostname;
 }
 
 function listenError(error: NodeJS.ErrnoException, hostname: string, port: number): ConcordError {
-  const why: Readonly<Record<string, string>> = {
+  const messages: Readonly<Record<string, string>> = {
     EADDRINUSE: `port ${port} is taken already: stop the program that listens there, or choose another port`,
     EACCES: `port ${port} may not be used by this user: choose one over 1023`,
     EADDRNOTAVAIL: `${hostname} is not an address of this machine`,
     ENOTFOUND: `${hostname} is not an address of this machine`,
   };
-  return new ConcordError("invalid", why[error.code ?? ""] ?? `cannot listen on ${hostname}:${port}: ${error.message}`, { cause: error });
+  return new ConcordError("invalid", messages[error.code ?? ""] ?? `cannot listen on ${hostname}:${port}: ${error.message}`, { cause: error });
 }

@@ -1,4 +1,4 @@
-/** Who may do what, route by route, over real sockets; the addresses of other machines are played. */
+/** Access control for each route, over real sockets. Remote client addresses are simulated. */
 import test from "ava";
 import { createAccess } from "../../../lib/api/http/access.ts";
 import { createHono } from "../../../lib/api/http/exchange/call.ts";
@@ -35,7 +35,7 @@ const routes: readonly (readonly [method: string, path: string, body: string | u
   ["DELETE", "/v1/kv?prefix=k", undefined, "write"],
 ];
 
-test("with tokens, each route asks for one, and a token that may only read does not write", async (t) => {
+test("with tokens, every route requires one, and a read-only token cannot write", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const { url } = node;
   await send(url, "POST", "/store", { body: PAIR, headers: bearer(WRITE_TOKEN) });
@@ -56,18 +56,18 @@ test("with tokens, each route asks for one, and a token that may only read does 
   t.is((await send(url, "GET", "/ping", { headers: { authorization: "Bearer nonsense" } })).status, 200);
 });
 
-test("what is wrong with a token is said as RFC 6750 has it", async (t) => {
+test("token errors follow RFC 6750", async (t) => {
   const { url } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
-  const asked = async (headers: Record<string, string>) => {
+  const challengeFor = async (headers: Record<string, string>) => {
     const answer = await send(url, "PUT", "/v1/kv/k", { body: "1", headers });
     return [answer.status, answer.headers["www-authenticate"]];
   };
-  t.deepEqual(await asked({}), [401, 'Bearer realm="concord"'], "whoever has shown none is told no error");
-  t.deepEqual(await asked(bearer(`${READ_TOKEN}x`)), [401, 'Bearer realm="concord", error="invalid_token"']);
-  t.deepEqual(await asked(bearer(READ_TOKEN)), [403, 'Bearer realm="concord", error="insufficient_scope", scope="rw"']);
+  t.deepEqual(await challengeFor({}), [401, 'Bearer realm="concord"'], "no error code without a token");
+  t.deepEqual(await challengeFor(bearer(`${READ_TOKEN}x`)), [401, 'Bearer realm="concord", error="invalid_token"']);
+  t.deepEqual(await challengeFor(bearer(READ_TOKEN)), [403, 'Bearer realm="concord", error="insufficient_scope", scope="rw"']);
 });
 
-test("a token for metrics shows how a node is doing, and no data", async (t) => {
+test("a metrics token can read status and metrics, but no data", async (t) => {
   const file = await secretFile(t, `metrics ${READ_TOKEN}\n`);
   const { url } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
   const ask = (path: string) => send(url, "GET", path, { headers: bearer(READ_TOKEN) });
@@ -78,7 +78,7 @@ test("a token for metrics shows how a node is doing, and no data", async (t) => 
   }
 });
 
-test("what nobody has thought of is guarded as a write", async (t) => {
+test("unknown routes require write access", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   for (const [method, path] of [
     ["PUT", "/v9/keys/k"],
@@ -94,7 +94,7 @@ test("what nobody has thought of is guarded as a write", async (t) => {
   }
 });
 
-test("who may only read asks for no repair", async (t) => {
+test("a read-only token cannot start a repair", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   for (const path of ["/repair?peer=x", "/repair?peer=x&dryRun=true"]) {
     t.is((await send(node.url, "POST", path)).status, 401);
@@ -103,7 +103,7 @@ test("who may only read asks for no repair", async (t) => {
   }
 });
 
-test("a refused write leaves nothing behind, and its body is not looked at", async (t) => {
+test("a rejected write stores nothing, and its body is not parsed", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const large = `{"key":"k","value":"${"x".repeat(3_000_000)}"}`;
   for (const body of [PAIR, "no JSON", large]) {
@@ -113,7 +113,7 @@ test("a refused write leaves nothing behind, and its body is not looked at", asy
   t.is(node.kv.status().keys, 0);
 });
 
-/** A peer with this key file, as far as one is needed here. */
+/** A minimal peer that signs with this key file. */
 function peerOf(
   node: TestNode,
   path: string,
@@ -136,13 +136,13 @@ function peerOf(
     });
 }
 
-test("peers sign; whatever they are answered is signed as well", async (t) => {
+test("peers sign their requests, and every response to them is signed", async (t) => {
   const key = await clusterKeyFile(t);
   const node = await startTestNode(t, { clusterKeyFile: key, tokenFile: await tokenFile(t) });
   const ask = peerOf(node, key);
   t.is((await ask({ body: PING })).status, 200);
-  t.is((await ask({ body: encodeFrame({ kind: "push-ack", exchange: 7, accepted: true }) })).status, 400, "a reply that nobody asked for");
-  t.is((await ask({ body: PING.subarray(1) })).status, 400, "an answer to a frame that is none");
+  t.is((await ask({ body: encodeFrame({ kind: "push-ack", exchange: 7, accepted: true }) })).status, 400, "an unsolicited reply");
+  t.is((await ask({ body: PING.subarray(1) })).status, 400, "an invalid frame");
   t.is((await ask({ body: PING, type: "text/plain" })).status, 415);
   t.is((await ask({ method: "GET" })).status, 405);
   t.is((await ask({ path: "/replicate", body: PAIR, type: "application/json" })).status, 200);
@@ -150,11 +150,11 @@ test("peers sign; whatever they are answered is signed as well", async (t) => {
   t.is((await ask({ path: "/replicate", body: "no JSON" })).status, 400);
 });
 
-test("a body that is not the one that was signed is refused", async (t) => {
+test("a body that does not match its signature is rejected", async (t) => {
   const key = await clusterKeyFile(t);
   const node = await startTestNode(t, { clusterKeyFile: key });
   const ask = peerOf(node, key);
-  // The last does not come in one piece.
+  // The last body arrives in several chunks.
   const long = JSON.stringify({ key: "k", value: "x".repeat(200_000) });
   for (const [path, sent] of [
     ["/peer", PING],
@@ -168,7 +168,7 @@ test("a body that is not the one that was signed is refused", async (t) => {
   t.is(node.kv.status().keys, 0);
 });
 
-test("neither a stranger nor a client is a peer", async (t) => {
+test("unsigned requests and client tokens are rejected on the peer route", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const octets = { "content-type": "application/octet-stream" };
   for (const headers of [octets, { ...octets, ...bearer(WRITE_TOKEN) }]) {
@@ -186,7 +186,7 @@ test("neither a stranger nor a client is a peer", async (t) => {
   );
 });
 
-test("with a key and no tokens, clients are on the same machine", async (t) => {
+test("with a cluster key and no tokens, only local clients are served", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t) });
   t.is((await send(node.url, "POST", "/store", { body: PAIR })).status, 200);
 
@@ -213,26 +213,26 @@ test("with a key and no tokens, clients are on the same machine", async (t) => {
   t.is(refusals.length, 7);
   for (const name of ["forwarded", "x-forwarded-for"]) {
     const forwarded = await answerTo("this machine", "127.0.0.1", { headers: { [name]: "198.51.100.9" } });
-    t.is(forwarded.status, 403, "a proxy on this machine hands on what others ask");
+    t.is(forwarded.status, 403, "forwarded by a local proxy");
   }
 
   for (const own of ["192.0.2.7", "::ffff:192.0.2.7", "2001:db8::7", "fe80::7%eth0"]) {
     for (const host of ["192.0.2.7:8001", "[2001:db8::7]", "localhost:8001", "N1.example.org:8001"])
       t.is(await statusFor("this machine", own, { headers: { host } }), 200, `${own} ${host}`);
     const strange = await answerTo("this machine", own, { headers: { host: "evil.example:8001" } });
-    t.is(strange.status, 403, "a page whose name was made to lead here");
+    t.is(strange.status, 403, "DNS rebinding");
     t.regex(strange.body, /use localhost, an IP address/);
     for (const name of ["forwarded", "via", "x-forwarded-for", "x-forwarded-proto", "x-real-ip"]) {
       const forwarded = await answerTo("this machine", own, { headers: { host: "192.0.2.7", [name]: "198.51.100.9" } });
       t.is(forwarded.status, 403, name);
       t.regex(forwarded.body, /a proxy has forwarded this request: start it with --token-file=FILE/);
     }
-    t.is(await statusFor("this machine", own, { httpVersion: "1.0" }), 403, "as nginx asks whom it stands before");
+    t.is(await statusFor("this machine", own, { httpVersion: "1.0" }), 403, "nginx uses HTTP/1.0 for upstream requests");
   }
   t.regex((await answerTo("this machine", "198.51.100.9")).body, /start it with --token-file=FILE .*Authorization: Bearer TOKEN/);
 });
 
-test("without key, tokens and TLS nothing is asked of anybody", async (t) => {
+test("without a key, tokens and TLS, no credentials are needed", async (t) => {
   const node = await startTestNode(t);
   for (const [method, path, body] of routes) {
     t.is(

@@ -1,4 +1,4 @@
-/** What pages in browsers may do, as browsers ask for it. */
+/** Origin and Host checks and CORS, with the headers that browsers send. */
 import test from "ava";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -12,10 +12,10 @@ import { clusterKeyFile, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts
 const PAIR = '{"key":"k","value":1}';
 const APP = "https://app.example.com";
 
-test("a page of a stranger writes nothing and reads nothing, by whatever route", async (t) => {
+test("a page from a foreign origin cannot read or write through any route", async (t) => {
   const { url, kv } = await startTestNode(t);
   for (const origin of [APP, "http://localhost:1", "null", "http://localhost", `${url}.evil.example`, "https://127.0.0.1"]) {
-    // What a form can send, and so a script without asking.
+    // A form or a script can send this without a preflight.
     const written = await send(url, "POST", "/store", { body: PAIR, headers: { origin, "content-type": "text/plain" } });
     t.is(written.status, 403, origin);
     t.regex(written.text, /--allow-origin/);
@@ -28,13 +28,13 @@ test("a page of a stranger writes nothing and reads nothing, by whatever route",
   t.is(kv.get("k"), undefined);
 });
 
-test("the node's own pages and programs are not asked", async (t) => {
+test("the node's own page and non-browser clients are allowed", async (t) => {
   const { url } = await startTestNode(t);
   for (const headers of [{}, { origin: url }, { Origin: url, host: url.slice(7) }, { origin: "http://localhost", host: "localhost" }])
     t.is((await send(url, "POST", "/store", { body: PAIR, headers })).status, 200, JSON.stringify(headers));
 });
 
-test("a page whose own server hands its requests on, as development servers do, writes like one of the node's own", async (t) => {
+test("a page whose own server proxies its requests, as development servers do, can write", async (t) => {
   const { url } = await startTestNode(t, { address: "http://node1.lan:8001" });
   const page = "http://localhost:5173";
   const write = async (headers: Record<string, string>, to = url) => (await send(to, "POST", "/store", { body: PAIR, headers })).status;
@@ -43,17 +43,17 @@ test("a page whose own server hands its requests on, as development servers do, 
   t.is(await write({ origin: "http://192.168.1.5:5173", "x-forwarded-host": "192.168.1.5:5173" }), 200, "plain HTTP: the proxy tells it");
   for (const site of ["same-site", "cross-site", "none"])
     t.is(await write({ origin: page, "sec-fetch-site": site, "x-forwarded-host": "localhost:5173" }), 403, site);
-  t.is(await write({ origin: page, "x-forwarded-host": "localhost:8001" }), 403, "a page of another port");
+  t.is(await write({ origin: page, "x-forwarded-host": "localhost:8001" }), 403, "a page on another port");
   t.is(await write({ origin: "null", "sec-fetch-site": "same-origin" }), 403);
   const strange = { origin: "http://evil.example:5173", "sec-fetch-site": "same-origin", "x-forwarded-host": "evil.example:5173" };
-  t.is(await write(strange), 403, "a name that its owner made lead here, through the proxy");
+  t.is(await write(strange), 403, "DNS rebinding through the proxy");
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const shop = { origin: "https://shop.example", "sec-fetch-site": "same-origin" };
   t.is(await write(shop, guarded.url), 401);
-  t.is(await write({ ...shop, authorization: `Bearer ${WRITE_TOKEN}` }, guarded.url), 200, "there it is the token that decides");
+  t.is(await write({ ...shop, authorization: `Bearer ${WRITE_TOKEN}` }, guarded.url), 200, "with tokens, the token decides");
 });
 
-test("a page that is traced sends the headers of that too", async (t) => {
+test("a preflight allows tracing headers", async (t) => {
   const { url } = await startTestNode(t, { allowOrigins: [APP] });
   const asked = ["traceparent", "baggage", "sentry-trace", "x-request-id", "if-match"];
   const headers = { origin: APP, "access-control-request-method": "PUT", "access-control-request-headers": `${asked.join(",")},no name` };
@@ -62,7 +62,7 @@ test("a page that is traced sends the headers of that too", async (t) => {
   t.false(allowed.includes("no name"));
 });
 
-test("by a name that is not known to lead here a node that trusts its own machine is not reached", async (t) => {
+test("a node that trusts its own machine rejects unknown host names", async (t) => {
   const { url } = await startTestNode(t, { address: "http://node1.lan:8001" });
   const status = async (host: string) => (await send(url, "GET", "/store", { headers: { host } })).status;
   for (const host of ["evil.example", "evil.example:8001", "127.0.0.1.evil.example", "localhost.evil.example", "1.2.3"])
@@ -72,17 +72,17 @@ test("by a name that is not known to lead here a node that trusts its own machin
     t.is(await status(host), 200, host);
   const files = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const guarded = await startTestNode(t, files);
-  t.is((await send(guarded.url, "GET", "/ping", { headers: { host: "any.example" } })).status, 200, "there it is the token that decides");
+  t.is((await send(guarded.url, "GET", "/ping", { headers: { host: "any.example" } })).status, 200, "with tokens, the token decides");
   const keyed = await startTestNode(t, { clusterKeyFile: files.clusterKeyFile });
-  t.is((await send(keyed.url, "GET", "/store", { headers: { host: "any.example" } })).status, 403, "who is on the machine needs no key");
+  t.is((await send(keyed.url, "GET", "/store", { headers: { host: "any.example" } })).status, 403, "local clients need no key, so the name is checked");
 });
 
-test("pages of an origin that is allowed ask first, send what they were granted, and read the headers that they need", async (t) => {
+test("an allowed origin passes the preflight and can read the response headers", async (t) => {
   const files = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const { url } = await startTestNode(t, { ...files, allowOrigins: ["http://localhost:5173", APP] });
   const asking = { origin: APP, "access-control-request-method": "PUT", "access-control-request-headers": "authorization,concord-token" };
   const preflight = await send(url, "OPTIONS", "/v1/kv/k", { headers: asking });
-  t.is(preflight.status, 204, "without a token: a browser does not send it with the question");
+  t.is(preflight.status, 204, "browsers send no token with a preflight");
   t.is(preflight.headers["access-control-allow-origin"], APP);
   t.regex(preflight.headers["access-control-allow-methods"]!, /\bPUT\b.*\bDELETE\b/);
   for (const name of ["authorization", "content-type", "concord-token", "if-match", "if-none-match", "last-event-id"])
@@ -95,12 +95,12 @@ test("pages of an origin that is allowed ask first, send what they were granted,
     if (name === "etag" || name === "concord-token") t.truthy(read.headers[name], name);
   t.is(read.text, "1");
   const refused = await send(url, "GET", "/v1/kv/k", { headers: { origin: APP } });
-  t.deepEqual([refused.status, refused.headers["access-control-allow-origin"]], [401, APP], "a page may read why");
+  t.deepEqual([refused.status, refused.headers["access-control-allow-origin"]], [401, APP], "the page can read the error");
   t.is((await send(url, "GET", "/v1/kv/k", { headers: { ...headers, origin: "https://other.example.com" } })).status, 403);
-  t.is((await send(url, "OPTIONS", "/v1/kv/k", { headers: { origin: APP } })).status, 401, "what is no question of a browser is a request");
+  t.is((await send(url, "OPTIONS", "/v1/kv/k", { headers: { origin: APP } })).status, 401, "an OPTIONS request that is not a preflight needs a token");
 });
 
-test("an origin is written as browsers write it", async (t) => {
+test("an allowed origin must be in the form that browsers send", async (t) => {
   for (const origin of [
     "https://app.example.com/",
     "app.example.com",
@@ -114,7 +114,7 @@ test("an origin is written as browsers write it", async (t) => {
   }
 });
 
-test("a node inside a program is guarded alike; the program's own requests are its own affair", async (t) => {
+test("an embedded node has the same checks, except for the program's own requests", async (t) => {
   const node = await createNode({ address: "http://localhost:3000/kv", allowOrigins: [APP] });
   t.teardown(() => node.stop());
   const app = new Hono();

@@ -1,4 +1,4 @@
-/** What browsers get from a node: the client as one file that runs, its types, and the page. */
+/** The files that a node serves to browsers: the client library, its types, and the page. */
 import { createHash } from "node:crypto";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import ts from "typescript";
 import type * as client from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
-test("a page loads the client from its node, and asks whether it is still the same", async (t) => {
+test("/client.js is a working module and can be revalidated with its ETag", async (t) => {
   const node = await startTestNode(t);
   const answer = await fetch(`${node.url}/client.js`);
   t.is(answer.headers.get("content-type"), "text/javascript; charset=utf-8");
@@ -34,18 +34,18 @@ import { connect, type Connection, type Mirror } from "./client.js";
 const store: Connection = connect(location.origin);
 const flags: Mirror<boolean> = store.mirror<boolean>({ prefix: "flag/" });
 export const isOn: boolean | undefined = flags.get("flag/a");
-// @ts-expect-error -- nobody but the nodes changes it
+// @ts-expect-error -- read-only
 flags.set("flag/a", true);
 const typed = connect<{ list: string[]; user: { name: string; age?: number } }>("http://localhost:8001");
 await typed.add("list", ["tea"]);
 await typed.patch("user", { age: undefined });
-// @ts-expect-error -- no element of that set
+// @ts-expect-error -- not an element of the set
 await typed.add("list", [1]);
-// @ts-expect-error -- no property of that object
+// @ts-expect-error -- not a property of the object
 await typed.patch("user", { town: "London" });
 `;
 
-test("its types compile by themselves, as a page's program has them", async (t) => {
+test("/client.d.ts compiles on its own", async (t) => {
   const node = await startTestNode(t);
   const answer = await fetch(`${node.url}/client.d.ts`);
   const folder = await mkdtemp(join(tmpdir(), "concord-client-"));
@@ -60,7 +60,7 @@ test("its types compile by themselves, as a page's program has them", async (t) 
   t.deepEqual(problems, []);
 });
 
-test("at / a browser gets the page, whole and under a policy that names its script, and everybody else some commands", async (t) => {
+test("GET / serves a self-contained page with a CSP to browsers, and example commands to other clients", async (t) => {
   const node = await startTestNode(t);
   const text = await (await fetch(node.url)).text();
   t.true(text.includes(`  curl ${node.url.replace("http://", "")}/store -d '{"key":"hello","value":"world"}'\n`), text);

@@ -1,4 +1,4 @@
-/** Who may know whom within lib/api: routes stand on http/, and the table on the routes. So each folder can be read without those above it. */
+/** The layering of the API folders: each can be read without the folders that depend on it. */
 import test from "ava";
 import { importsOf } from "../../tidy/source.ts";
 import { readSources } from "../../tidy/tree.ts";
@@ -9,7 +9,7 @@ function folderOf(path: string): string {
   return /^lib\/api\/(\w+)\//.exec(path)?.[1] ?? "lib/api itself";
 }
 
-test("each folder of lib/api imports only what it stands on", (t) => {
+test("each API folder imports only from the layers below it", (t) => {
   const sources = readSources(["lib/api"]);
   t.true(sources.length > 30);
   const wrong = sources.flatMap((source) => {

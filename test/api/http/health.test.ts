@@ -1,4 +1,4 @@
-/** /livez, /readyz and /metrics: what they say of a node that starts, runs, refuses, fails and stops. */
+/** /livez, /readyz and /metrics of a node that starts, runs, rejects requests, fails and stops. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
@@ -8,7 +8,7 @@ import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 
-test("while the data is being opened, the node is alive and not ready, and says why", async (t) => {
+test("while the data is being opened, the node is alive but not ready, and reports why", async (t) => {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0 });
   t.teardown(() => server.close(0));
   t.is((await send(server.url, "GET", "/livez")).status, 200);
@@ -26,7 +26,7 @@ async function silentPeer(t: ExecutionContext): Promise<string> {
   return `http://localhost:${(silent.address() as AddressInfo).port}`;
 }
 
-test("ready is who has met its peers or waited long enough for them", async (t) => {
+test("a node is ready once it has reached its peers or timed out waiting for them", async (t) => {
   const node = await startTestNode(t, { peers: [await silentPeer(t)], timeoutMs: 2_000 });
   const early = await send(node.url, "GET", "/readyz");
   t.deepEqual([early.status, early.json.error], [503, "not ready: the first round with the peers is not over"]);
@@ -35,7 +35,7 @@ test("ready is who has met its peers or waited long enough for them", async (t) 
   await node.ready;
   const late = await send(node.url, "GET", "/readyz");
   t.deepEqual([late.status, late.text], [200, '{"ready":true}']);
-  t.deepEqual((await send(node.url, "GET", "/status")).json.refused.requests, {}, "to be told that it is not ready is no refusal");
+  t.deepEqual((await send(node.url, "GET", "/status")).json.refused.requests, {}, "503 from /readyz is not counted as a rejection");
   t.is((await send(node.url, "HEAD", "/readyz")).status, 200);
 });
 
@@ -51,7 +51,7 @@ test("a node whose storage has failed is alive and not ready", async (t) => {
   t.is((await send(node.url, "GET", "/livez")).status, 200);
 });
 
-/** Every line of samples as name and labels → value. */
+/** Maps each sample's name and labels to its value. */
 async function metricsOf(t: ExecutionContext, url: string): Promise<Map<string, number>> {
   const { text, headers, status } = await send(url, "GET", "/metrics");
   t.is(status, 200);
@@ -72,7 +72,7 @@ async function metricsOf(t: ExecutionContext, url: string): Promise<Map<string, 
   return samples;
 }
 
-test("the metrics of a node at work", async (t) => {
+test("metrics count requests, writes and repairs", async (t) => {
   const [a, b] = await startCluster(t, 2);
   await until(t, "both are up", () => [a!, b!].every(({ lines }) => lines.includes("All peers are up")), [a!, b!]);
   await send(a!.url, "POST", "/store?w=2", { body: '{"key":"k","value":1}' });
@@ -90,7 +90,7 @@ test("the metrics of a node at work", async (t) => {
   t.is(value(ofA, 'concord_http_request_duration_seconds_count{route="GET /store/key"}'), 3);
   t.is(value(ofA, 'concord_http_request_duration_seconds_bucket{route="GET /store/key",le="+Inf"}'), 3);
   t.true(value(ofA, 'concord_http_request_duration_seconds_sum{route="GET /store/key"}')! > 0);
-  t.is(value(ofA, 'concord_refused_total{source="http",reason="malformed"}'), 1, "a key that is not there is nothing refused");
+  t.is(value(ofA, 'concord_refused_total{source="http",reason="malformed"}'), 1, "404 is not a rejection");
   t.is(value(ofB, 'concord_refused_total{source="http",reason="malformed"}'), undefined, "each node counts for itself");
   t.is(value(ofA, 'concord_peers{status="alive"}'), 1);
   t.is(value(ofA, `concord_peer_up{peer="${b!.address}"}`), 1);
@@ -111,17 +111,17 @@ test("the metrics of a node at work", async (t) => {
     t.true(value(of, "concord_resident_memory_bytes")! > 10_000_000);
   }
   const again = await metricsOf(t, a!.url);
-  t.is(value(again, 'concord_http_requests_total{route="GET /metrics",status="2xx"}'), 1, "the last look is in");
+  t.is(value(again, 'concord_http_requests_total{route="GET /metrics",status="2xx"}'), 1, "the previous scrape is counted");
   const latest = 'concord_event_loop_lag_seconds{quantile="1"}';
-  t.true(value(again, latest)! >= value(ofA, latest)!, "a look takes nothing from the next one");
+  t.true(value(again, latest)! >= value(ofA, latest)!, "a scrape resets nothing");
 });
 
-test("connections outlive those of a load balancer, which keeps them for a minute", async (t) => {
+test("the keep-alive timeout is longer than a load balancer's minute", async (t) => {
   const node = await startTestNode(t, {});
   t.is((await fetch(`${node.url}/ping`)).headers.get("keep-alive"), "timeout=75");
 });
 
-test("a peer that is away and differs lags, and its state is told", async (t) => {
+test("metrics report the state and lag of a peer that is down and differs", async (t) => {
   const node = await startTestNode(t, { peers: ["http://localhost:1"] });
   await node.ready;
   await node.kv.write([{ key: "k", value: Buffer.from("1") }]);

@@ -1,6 +1,6 @@
 /**
- * A node that repairs from a hostile peer, over real sockets: it has been told that the peer holds something else, asks, and is lied to.
- * Whatever the answer, what it holds stays, and what was wrong is counted. (What it costs in memory: test/e2e/hostile.test.ts.)
+ * A node repairs from a malicious peer over real sockets. Whatever the peer replies, the node keeps its data and counts the violation.
+ * test/e2e/hostile.test.ts checks the memory use.
  */
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -14,16 +14,16 @@ import { pause, startTestNode, until, type TestNode } from "../../support/nodes.
 
 const KEYS = 20;
 
-interface Lied {
+interface Fixture {
   readonly node: TestNode;
   readonly peer: HostilePeer;
   readonly dots: readonly Dot[];
 }
 
-/** Most lies tell of more than may vanish. */
+/** Most cases claim more deletions than a repair may apply without proof. */
 const TUNING = { pingEveryMs: 1, jitterMs: 0, dropsAllowed: 0, dropShareMax: 0.5 };
 
-async function start(t: ExecutionContext): Promise<Lied> {
+async function start(t: ExecutionContext): Promise<Fixture> {
   const peer = await HostilePeer.start(t);
   peer.isThere = false;
   const node = await startTestNode(t, { peers: [peer.url], tuning: TUNING, timeoutMs: 10_000 });
@@ -35,17 +35,17 @@ async function start(t: ExecutionContext): Promise<Lied> {
   return { node, peer, dots: Array.from({ length: KEYS }, (_, i) => ({ incarnation: own!, counter: i + 1 })) };
 }
 
-async function told(node: TestNode): Promise<{ readonly peers: Record<string, number>; readonly valuesKept: number }> {
+async function violationsOf(node: TestNode): Promise<{ readonly peers: Record<string, number>; readonly valuesKept: number }> {
   const response = await fetch(`${node.url}/status`);
   return ((await response.json()) as { refused: { peers: Record<string, number>; valuesKept: number } }).refused;
 }
 
 interface Case {
-  readonly lie: (lied: Lied) => Lie;
-  /** What it is counted as. */
+  readonly lie: (lied: Fixture) => Lie;
+  /** The counter that must increase. */
   readonly reason?: string;
   readonly kept?: boolean;
-  /** What the node says of the repair. */
+  /** The repair outcome that the node reports. */
   readonly result: RepairReceipt["result"];
 }
 
@@ -190,7 +190,7 @@ const CASES: Readonly<Record<string, Case>> = {
 };
 
 for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES)) {
-  test.serial(`lied to in a repair: ${what}`, async (t) => {
+  test.serial(`malicious repair reply: ${what}`, async (t) => {
     const lied = await start(t);
     const { node, peer } = lied;
     let count = 0;
@@ -199,11 +199,11 @@ for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES
     peer.summary = () => ({ ...summary, context: String(count++).padStart(8, "c") });
     const hash = node.kv.hash();
     peer.isThere = true;
-    // At first the node may give the peer time to repair from here.
+    // The node may first give the peer time to repair from it.
     const ended = () => node.kv.status().lastRepair?.result ?? "behind";
     await until(t, "a repair has ended", () => ended() !== "behind", [node]);
     t.is(ended(), result);
-    const refused = await told(node);
+    const refused = await violationsOf(node);
     if (reason !== undefined) t.true(refused.peers[reason]! >= 1, JSON.stringify(refused));
     if (kept) t.true(refused.valuesKept >= KEYS, JSON.stringify(refused));
     t.is(node.kv.hash(), hash);
@@ -214,7 +214,7 @@ for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES
   });
 }
 
-test("compared with a hostile peer: the one who asked hears why it cannot be, and nothing changes", async (t) => {
+test("comparing with a malicious peer returns the error and changes nothing", async (t) => {
   const { node, peer } = await start(t);
   const hash = node.kv.hash();
   const lies: readonly Lie[] = [
@@ -234,22 +234,22 @@ test("compared with a hostile peer: the one who asked hears why it cannot be, an
     t.regex(((await response.json()) as { error: string }).error, /^cannot compare with /);
   }
   t.is(node.kv.hash(), hash);
-  t.true((await told(node)).peers["malformed"]! >= 2);
+  t.true((await violationsOf(node)).peers["malformed"]! >= 2);
 });
 
-test("a peer that is told off again and again is written of in the log once a minute, not each time", async (t) => {
+test("repeated violations by a peer are logged once a minute", async (t) => {
   const { node, peer } = await start(t);
   const wrong = entryOf("k1", [forged({ incarnation: "hostile!", counter: 1 })]);
   for (let i = 0; i < 50; i++) await peer.push(node.url, [wrong]);
-  t.is((await told(node)).peers["hash"], 50);
+  t.is((await violationsOf(node)).peers["hash"], 50);
   t.is(node.lines.filter((line) => line.includes("does not match its hash")).length, 1);
 });
 
-test("what a peer deletes with a dot for each goes, however much that is", async (t) => {
+test("deletions that the peer proves with a dot each are applied, however many there are", async (t) => {
   const { node, peer, dots } = await start(t);
   const entries = dots.map((dot, i) => entryOf(`k${i}`, [], [dot, { incarnation: "honest!!", counter: i + 1 }]));
   t.deepEqual((await peer.push(node.url, entries)).reply, { kind: "push-ack", exchange: 1, accepted: true });
   await pause(20);
   t.is(node.kv.status().keys, 0);
-  t.is((await told(node)).valuesKept, 0);
+  t.is((await violationsOf(node)).valuesKept, 0);
 });

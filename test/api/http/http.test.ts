@@ -1,4 +1,4 @@
-/** The table of the base protocol, row by row, over real sockets; where curl is what people type, with curl. */
+/** Every route of the base protocol, over real sockets and partly with curl. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import test from "ava";
@@ -17,7 +17,7 @@ async function curl(...parameters: string[]): Promise<{ readonly status: number;
 
 const keysOf = (pairs: readonly { readonly key: string }[]): string[] => pairs.map(({ key }) => key);
 
-test("the table, as curl types it", async (t) => {
+test("the base protocol works with curl", async (t) => {
   const { port } = await startTestNode(t);
   const base = `localhost:${port}`;
   const header = ["-H", "Content-Type: application/json"];
@@ -41,7 +41,7 @@ test("the table, as curl types it", async (t) => {
   t.is((await curl(`${base}/store/key?key=k`)).status, 404);
 });
 
-test("a value is answered with the very text that was stored", async (t) => {
+test("a value is returned exactly as it was stored", async (t) => {
   const { url } = await startTestNode(t);
   const texts = [
     '"é\\u00e9\\n"',
@@ -72,7 +72,7 @@ test("keys of any characters, in the URL and in the body", async (t) => {
   t.is((await send(url, "GET", "/store")).json.length, 6);
 });
 
-test("an array of pairs: all are stored, the last of equal keys counts, and none when one is wrong", async (t) => {
+test("an array of pairs is stored completely, the last duplicate wins, and one invalid pair rejects all", async (t) => {
   const { url, kv } = await startTestNode(t);
   const pairs = Array.from({ length: 2_500 }, (_, i) => ({ key: `k${i % 2_400}`, value: i }));
   t.deepEqual((await send(url, "POST", "/store", { body: JSON.stringify(pairs) })).json, { stored: 2_500, copies: 1 });
@@ -85,7 +85,7 @@ test("an array of pairs: all are stored, the last of equal keys counts, and none
   t.is((await send(url, "GET", "/store/key?key=new")).status, 404);
 });
 
-test("the whole store streams, whatever its size, and an empty one is an empty array", async (t) => {
+test("GET /store streams a store of any size, and an empty store is an empty array", async (t) => {
   const { url, kv } = await startTestNode(t);
   t.is((await send(url, "GET", "/store")).text, "[]\n");
   const value = Buffer.from(JSON.stringify("x".repeat(1_000)));
@@ -95,7 +95,7 @@ test("the whole store streams, whatever its size, and an empty one is an empty a
   t.is(new Set(keysOf(json)).size, 5_000);
 });
 
-test("a value that is not JSON is answered as base64 beside its type", async (t) => {
+test("a value that is not JSON is returned as base64 with its type", async (t) => {
   const { url, kv } = await startTestNode(t);
   await kv.write([{ key: "p", value: Buffer.from([0, 255]), contentType: "image/png" }]);
   const field = '"value":"AP8=","contentType":"image/png","encoding":"base64"';
@@ -126,25 +126,25 @@ const refusals: readonly (readonly [
   ["no key to read", "GET", "/store/key", undefined, 400, /"key" is missing/],
   ["no key to delete", "DELETE", "/store/key", "{}", 400, /"key" is missing/],
   ["an empty key in the URL", "GET", "/store/key?key=", undefined, 400, /"key" is empty/],
-  ["a token that is none", "POST", "/store?token=x", '{"key":"a","value":1}', 400, /the token was not given/],
-  ["copies of no number", "POST", "/store?w=two", '{"key":"a","value":1}', 400, /"w" is "two"/],
+  ["an invalid token", "POST", "/store?token=x", '{"key":"a","value":1}', 400, /the token was not given/],
+  ["w that is not a number", "POST", "/store?w=two", '{"key":"a","value":1}', 400, /"w" is "two"/],
   ["more copies than nodes", "POST", "/store?w=2", '{"key":"a","value":1}', 400, /2 copies .* 1 nodes/],
   ["no pair to replicate", "POST", "/replicate", '{"key":"a"}', 400, /"value" is missing/],
   ["an unknown path", "GET", "/stores", undefined, 404, /nothing at "\/stores"/],
-  ["a path that steps back", "GET", "/x/../ping", undefined, 404, /nothing at/],
+  ["a path with ..", "GET", "/x/../ping", undefined, 404, /nothing at/],
   ["an escaped path", "GET", "/pin%67", undefined, 404, /nothing at/],
   ["a broken path", "GET", "/%zz", undefined, 400, /bad percent escape/],
 ];
 
 for (const [what, method, path, body, status, error] of refusals) {
-  test(`refused: ${what}`, async (t) => {
+  test(`rejects: ${what}`, async (t) => {
     const { url, lines } = await startTestNode(t);
     const answer = await send(url, method, path, { body, headers: JSON_TYPE });
     t.is(answer.status, status);
     t.regex(answer.json.error, error);
     t.is(answer.headers["content-type"], "application/json");
     t.is((await send(url, "GET", "/store")).text, "[]\n");
-    t.deepEqual(lines, [], "a client's mistake is no line in the log");
+    t.deepEqual(lines, [], "client errors are not logged");
   });
 }
 
@@ -161,20 +161,20 @@ test("a wrong method on a known path is 405 and names the right ones", async (t)
   t.deepEqual(await allow("PROPFIND", "/store/hash"), [405, "GET, HEAD"]);
 });
 
-test("a write that asks for more copies than it gets says how many hold it", async (t) => {
+test("a write that reaches too few copies reports how many nodes stored it", async (t) => {
   const node = await startTestNode(t, { peers: ["http://localhost:1"], tuning: { copiesTimeoutMs: 1 } });
   const { url } = node;
   await node.ready;
   let answer: Answer | undefined;
   void send(url, "POST", "/store?w=2", { body: '{"key":"a","value":1}' }).then((got) => (answer = got));
-  await until(t, "it is answered", () => answer !== undefined, [node]);
+  await until(t, "the response has arrived", () => answer !== undefined, [node]);
   const { status, json } = answer as unknown as Answer;
   t.is(status, 503);
   t.regex(json.error, /^1 of 2 nodes hold the write durably; it stays/);
   t.is((await send(url, "GET", "/store/key?key=a")).json.value, 1);
 });
 
-test("GET /status tells what a person asks first", async (t) => {
+test("GET /status reports the node's basic state", async (t) => {
   const { url, kv } = await startTestNode(t, { name: "n1", address: "http://example.org:80" });
   const { json } = await send(url, "GET", "/status");
   t.deepEqual([json.name, json.address, json.keys, json.hash], ["n1", "http://example.org", 0, kv.hash()]);
@@ -183,14 +183,14 @@ test("GET /status tells what a person asks first", async (t) => {
   t.deepEqual(json.peers, []);
 });
 
-test("POST /peer answers a frame with a frame, and refuses what is none", async (t) => {
+test("POST /peer replies to a frame with a frame, and rejects anything else", async (t) => {
   const { url } = await startTestNode(t);
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
   const frame = encodeFrame({ kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary });
   const octets = { "content-type": "application/octet-stream" };
   const answer = await send(url, "POST", "/peer", { body: frame, headers: octets });
   t.is(answer.status, 200);
-  t.deepEqual(Object.keys(answer.headers), ["content-length"], "a pong carries nothing that it need not");
+  t.deepEqual(Object.keys(answer.headers), ["content-length"], "a pong has no unneeded headers");
   t.is((await send(url, "POST", "/peer", { body: frame })).status, 415);
   const bad = await send(url, "POST", "/peer", { body: frame.subarray(1), headers: octets });
   t.is(bad.status, 400);

@@ -1,4 +1,4 @@
-/** HTTP/2 on the port of HTTP/1.1: the same answers, the same limits, and a stop that loses nothing. */
+/** HTTP/2 on the same port as HTTP/1.1: the same responses, the same limits, and a graceful shutdown. */
 import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { connect as connectHttp2Session, constants } from "node:http2";
@@ -14,7 +14,7 @@ import { appAnswering } from "./apps.ts";
 
 const LARGE = Buffer.alloc(900_000, "xyz");
 
-/** In this order; what one writes, the next read. */
+/** Order matters: later requests read what earlier ones wrote. */
 const ASKED: readonly (readonly [method: string, path: string, sent?: Sent])[] = [
   ["GET", "/ping"],
   ["POST", "/store", { body: '{"key":"hello","value":"world"}' }],
@@ -32,7 +32,7 @@ const ASKED: readonly (readonly [method: string, path: string, sent?: Sent])[] =
   ["OPTIONS", "/store", { headers: { origin: "https://elsewhere.example" } }],
 ];
 
-test("the answers are those of HTTP/1.1, one after the other and all at once", async (t) => {
+test("responses match those of HTTP/1.1, for sequential and concurrent requests", async (t) => {
   const [first, second] = [await startTestNode(t), await startTestNode(t)];
   const { ask } = await connectHttp2(t, second.url);
   for (const [method, path, sent] of ASKED) {
@@ -41,7 +41,7 @@ test("the answers are those of HTTP/1.1, one after the other and all at once", a
     t.is(other.headers["content-type"], one.headers["content-type"]);
     t.is(other.headers["content-length"], one.headers["content-length"]);
     t.is(other.headers["allow"], one.headers["allow"]);
-    // Names of writes differ.
+    // Write ids differ between the nodes.
     if (!one.text.includes("token")) t.true(other.bytes.equals(one.bytes), other.text.slice(0, 200));
   }
   const answers = await Promise.all(Array.from({ length: 300 }, (_, i) => ask("PUT", `/v1/kv/k${i}`, { body: String(i) })));
@@ -52,7 +52,7 @@ test("the answers are those of HTTP/1.1, one after the other and all at once", a
   t.regex(text, /concord_http_connections 1\n/);
 });
 
-test("with TLS it is chosen in the handshake, and tokens count as over HTTP/1.1", async (t) => {
+test("with TLS, ALPN selects HTTP/2, and tokens work as over HTTP/1.1", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), tls: certificates.paths("localhost") };
   const node = await startTestNode(t, options);
@@ -66,7 +66,7 @@ test("with TLS it is chosen in the handshake, and tokens count as over HTTP/1.1"
   t.is(await statusWith(READ_TOKEN, "GET"), 200);
 });
 
-test("the first bytes may come in pieces, and behind a request of HTTP/1.1 they are none of HTTP/2", async (t) => {
+test("the preface may arrive in pieces, and is not recognised after an HTTP/1.1 request", async (t) => {
   const { port } = await startTestNode(t);
   const pieces = ["P", "RI * HTTP/2", ".0\r\n\r", "\nSM\r\n\r", "\n"];
   const slow = connect(port, "127.0.0.1").setNoDelay(true);
@@ -77,7 +77,7 @@ test("the first bytes may come in pieces, and behind a request of HTTP/1.1 they 
   }
   slow.write(Buffer.from("000000040000000000", "hex"));
   const [settings] = (await once(slow, "data")) as [Buffer];
-  t.is(settings[3], constants.NGHTTP2_SETTINGS_HEADER_TABLE_SIZE + 3, "its first frame has its settings");
+  t.is(settings[3], constants.NGHTTP2_SETTINGS_HEADER_TABLE_SIZE + 3, "the first frame is SETTINGS");
   const late = connect(port, "127.0.0.1", () => void late.write(`GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n${pieces.join("")}`));
   let received = "";
   late.on("data", (bytes: Buffer) => (received += bytes.toString("latin1")));
@@ -85,7 +85,7 @@ test("the first bytes may come in pieces, and behind a request of HTTP/1.1 they 
   t.regex(received, /^HTTP\/1\.1 [24]00 /);
 });
 
-test("a body that breaks off changes nothing", async (t) => {
+test("an aborted body changes nothing", async (t) => {
   const { url, kv } = await startTestNode(t);
   const { ask } = await connectHttp2(t, url);
   await ask("PUT", "/v1/kv/k", { body: "old", headers: { "content-type": "text/plain" } });
@@ -95,11 +95,11 @@ test("a body that breaks off changes nothing", async (t) => {
   broken.on("error", () => undefined).write("new, but not all of it");
   await new Promise((resolve) => session.ping(resolve));
   socket.destroy();
-  await until(t, "it is gone", async () => /concord_http_connections 2\n/.test((await send(url, "GET", "/metrics")).text));
+  await until(t, "the connection is closed", async () => /concord_http_connections 2\n/.test((await send(url, "GET", "/metrics")).text));
   t.is(Buffer.from(kv.get("k")!.value).toString(), "old");
 });
 
-test.serial("headers over the limit, and resets by the thousand, end what sent them and nobody else", async (t) => {
+test.serial("oversized headers and a reset flood affect only the client that sent them", async (t) => {
   const { url } = await startTestNode(t);
   const good = await connectHttp2(t, url);
   const { ask } = await connectHttp2(t, url);
@@ -110,7 +110,7 @@ test.serial("headers over the limit, and resets by the thousand, end what sent t
     session.request({ ":path": "/store" }).on("error", () => undefined).close(constants.NGHTTP2_CANCEL); // prettier-ignore
     if (i % 50 === 0) await new Promise(setImmediate);
   }
-  await until(t, "it is gone", () => session.destroyed || session.closed);
+  await until(t, "the session is closed", () => session.destroyed || session.closed);
   t.is((await good.ask("GET", "/ping")).status, 200);
 });
 
@@ -122,12 +122,12 @@ async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): P
   return server;
 }
 
-test("clients beyond those that are served are told to come back, and a ping is answered", async (t) => {
+test("clients over the connection limit get 503, but a ping is served", async (t) => {
   let release: () => void = () => undefined;
   const server = await serve(t, new Promise((resolve) => (release = resolve)));
   const clients = [await connectHttp2(t, server.url), await connectHttp2(t, server.url), await connectHttp2(t, server.url)];
   const hanging = clients.map(({ ask }) => ask("GET", "/hang"));
-  await until(t, "all are there", () => server.connections === 3);
+  await until(t, "all are connected", () => server.connections === 3);
   const late = await connectHttp2(t, server.url);
   const told = await late.ask("GET", "/quick");
   t.deepEqual([told.status, told.headers["retry-after"]], [503, "1"]);
@@ -140,7 +140,7 @@ test("clients beyond those that are served are told to come back, and a ping is 
   );
 });
 
-test("who does not send, does not read, or is not answered in time is ended alone", async (t) => {
+test("a stalled upload, reader or handler ends only its own stream", async (t) => {
   const server = await serve(t, new Promise(() => undefined));
   const { ask, open, session } = await connectHttp2(t, server.url);
   const deaf = session.request({ ":path": "/large" });
@@ -152,10 +152,10 @@ test("who does not send, does not read, or is not answered in time is ended alon
   t.is(late.status, 503);
   t.regex(late.text, /took too long/);
   t.is(slow.status, 408);
-  t.is((await ask("GET", "/quick")).text, "/quick", "their connection goes on");
+  t.is((await ask("GET", "/quick")).text, "/quick", "the connection stays usable");
 });
 
-test("a stop answers what is under way, and says that this was all", async (t) => {
+test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) => {
   let release: () => void = () => undefined;
   const server = await serve(t, new Promise((resolve) => (release = resolve)));
   const { session, ask } = await connectHttp2(t, server.url);

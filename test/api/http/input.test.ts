@@ -1,11 +1,11 @@
-/** What comes in, over real sockets: every limit at its edge, on both sides of it, and every odd key as an ordinary key or a clear 400. */
+/** Input validation over real sockets: both sides of every limit, and unusual keys. */
 import test from "ava";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode } from "../../support/nodes.ts";
 
 const MIB = 1024 * 1024;
 
-test("a value has the bytes that it may have, and no byte more: 1 MiB unless told otherwise", async (t) => {
+test("the value size limit is exact, and 1 MiB by default", async (t) => {
   const pair = (bytes: number, filler = "x"): string => `{"key":"k","value":"${filler.repeat(bytes / Buffer.byteLength(filler))}"}`;
   const plain = await startTestNode(t);
   t.is((await send(plain.url, "POST", "/store", { body: pair(MIB) })).status, 200);
@@ -14,7 +14,7 @@ test("a value has the bytes that it may have, and no byte more: 1 MiB unless tol
   t.is(refused.status, 413);
   t.regex(refused.json.error, /"value" has 1048578 bytes; 1048576 are the most here/);
   const lines = { body: JSON.stringify({ key: "k", value: "\n".repeat(MIB) }) };
-  t.is((await send(plain.url, "POST", "/store", lines)).status, 200, "what the text says, not its quotes and escapes");
+  t.is((await send(plain.url, "POST", "/store", lines)).status, 200, "quotes and escapes do not count");
   for (const [type, body] of [
     ["text/plain", "x".repeat(MIB)],
     ["application/json", JSON.stringify("x".repeat(MIB))],
@@ -49,7 +49,7 @@ test("a key has 1 to 1,024 bytes, in a body and in a URL", async (t) => {
   }
 });
 
-test("odd keys are ordinary keys in a body; in a URL control characters are refused", async (t) => {
+test("unusual keys work in a body; control characters in a URL are rejected", async (t) => {
   const { url } = await startTestNode(t);
   const odd = ["__proto__", "constructor", "toString", "hasOwnProperty", " ", "\u0000", "\u0001\n\u007f", "..", "/", "\u2028", "ÿ", "%00"];
   for (const key of odd) {
@@ -68,7 +68,7 @@ test("odd keys are ordinary keys in a body; in a URL control characters are refu
   t.is((await send(url, "GET", "/store")).text, "[]\n");
 });
 
-test("JSON may be 64 levels deep, with no name twice and no half of a surrogate pair", async (t) => {
+test("JSON may be 64 levels deep, without duplicate names or lone surrogates", async (t) => {
   const { url } = await startTestNode(t);
   const post = async (value: string): Promise<number> =>
     (await send(url, "POST", "/store", { body: `{"key":"k","value":${value}}` })).status;
@@ -97,7 +97,7 @@ const BODIES: readonly (readonly [what: string, bytes: Uint8Array, error: RegExp
 ];
 
 for (const [what, body, error] of BODIES) {
-  test(`a body that is not strict UTF-8 is refused, also of GET and DELETE: ${what}`, async (t) => {
+  test(`a body that is not strict UTF-8 is rejected, also for GET and DELETE: ${what}`, async (t) => {
     const { url } = await startTestNode(t);
     for (const [method, path] of [
       ["POST", "/store"],
@@ -132,7 +132,7 @@ test("a body in another charset or coding is 415", async (t) => {
 const ROUTES = [["GET", "/ping"], ["GET", "/store"], ["GET", "/store/hash"], ["GET", "/store/key"], ["GET", "/status"], ["GET", "/livez"], ["GET", "/readyz"], ["GET", "/metrics"], ["POST", "/store"], ["POST", "/replicate"], ["POST", "/peer"], ["POST", "/repair"], ["DELETE", "/store/key"], ["POST", "/key"], ["GET", "/key/k"], ["DELETE", "/key/k"], ["GET", "/v1/kv"], ["GET", "/v1/kv/k"], ["PUT", "/v1/kv/k"], ["POST", "/v1/batch"], ["GET", "/none"]] as const; // prettier-ignore
 
 const URLS: readonly (readonly [what: string, query: string, status: number])[] = [
-  ["a byte that is no UTF-8", "?key=%ff", 400],
+  ["invalid UTF-8", "?key=%ff", 400],
   ["half an escape", "?key=%2", 400],
   ["an escaped NUL", "?key=%00", 400],
   ["a parameter twice", "?key=a&key=b", 400],
@@ -141,7 +141,7 @@ const URLS: readonly (readonly [what: string, query: string, status: number])[] 
 ];
 
 for (const [what, query, status] of URLS) {
-  test(`a URL that is not one thing is refused on every route: ${what}`, async (t) => {
+  test(`an ambiguous URL is rejected on every route: ${what}`, async (t) => {
     const { url } = await startTestNode(t);
     for (const [method, path] of ROUTES) {
       const { text } = await sendRaw(
@@ -154,7 +154,7 @@ for (const [what, query, status] of URLS) {
   });
 }
 
-test("the absolute form of a URL, as clients of a proxy send it, leads to the same routes", async (t) => {
+test("absolute-form URLs, as sent to proxies, reach the same routes", async (t) => {
   const { url } = await startTestNode(t);
   await send(url, "POST", "/store", { body: '{"key":"k","value":1}' });
   for (const target of ["http://a/store/key?key=k", "https://a:1/store/key?key=k"]) {
@@ -165,7 +165,7 @@ test("the absolute form of a URL, as clients of a proxy send it, leads to the sa
   t.regex(text, /^HTTP\/1\.1 40[04] /);
 });
 
-test("headers that are too large are 431, a URL that is too large for them 414, and what is no HTTP 400: each with a reason", async (t) => {
+test("oversized headers get 431, an oversized URL 414, and invalid HTTP 400, each with a reason", async (t) => {
   const { url } = await startTestNode(t);
   const answerTo = async (head: string): Promise<string> => (await sendRaw(url, head)).text;
   const error = /connection: close\r\n\r\n\{"error":"[^"]+"\}$/;
@@ -188,7 +188,7 @@ test("headers that are too large are 431, a URL that is too large for them 414, 
   t.deepEqual(json.refused.requests, { "headers-too-large": 2, "url-too-long": 1, malformed: 2 });
 });
 
-test("a body of a GET that nobody reads does no harm: too large, or in chunks, the answer comes and the connection is not kept", async (t) => {
+test("a GET with an unread body, oversized or chunked, gets its response and the connection is closed", async (t) => {
   const { url } = await startTestNode(t);
   t.is((await send(url, "GET", "/ping", { body: "x".repeat(100_000) })).text, '{"message":"pong"}');
   t.is((await send(url, "GET", "/store/hash", { body: "{" })).status, 200);
@@ -196,7 +196,7 @@ test("a body of a GET that nobody reads does no harm: too large, or in chunks, t
   t.regex(text, /^HTTP\/1\.1 200 /);
 });
 
-test("what is broken behind a whole request does not become that one's answer", async (t) => {
+test("invalid bytes after a complete request do not replace its response", async (t) => {
   const { url, kv } = await startTestNode(t);
   const body = '{"key":"k","value":1}';
   const whole = `POST /store HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
@@ -205,14 +205,14 @@ test("what is broken behind a whole request does not become that one's answer", 
     t.regex(text, /^HTTP\/1\.1 200 OK\r\n[^]*"stored":true/);
     t.is(text.match(/HTTP\/1\.1/g)!.length, 1, text);
   }
-  // The body itself is broken: it was no whole request, and nothing is written.
+  // The body itself is invalid, so the request is incomplete and nothing is written.
   const chunked = "POST /store HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n";
   t.regex((await sendRaw(url, `${chunked}5\r\n{"key\r\nzz\r\n`)).text, /^HTTP\/1\.1 400 /);
   await pause(20);
   t.is(kv.list({ prefix: "", limit: 10 }).entries.length, 1);
 });
 
-test("an encoding of the transfer that is not chunked is refused, an empty one too: what follows is not another request", async (t) => {
+test("a Transfer-Encoding other than chunked, even an empty one, is rejected and the body is not parsed as a request", async (t) => {
   const { url, kv } = await startTestNode(t);
   for (const encoding of ["", " ", "gzip, chunked"]) {
     const head = `POST /v1/kv/n/increment HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: ${encoding}\r\n\r\n`;

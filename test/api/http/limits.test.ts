@@ -1,9 +1,9 @@
-/** What a stranger can do to the server: too much, too slowly, or nothing at all. */
+/** The server's limits against clients that send too much, too slowly, or nothing. */
 import test from "ava";
 import { send, sendRaw } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
-test("a body over the limit is refused, with a GET as well, and the node goes on", async (t) => {
+test("a body over the limit is rejected, also for GET, and the node keeps working", async (t) => {
   const { url } = await startTestNode(t);
   const body = `{"key":"k","value":"${"x".repeat(11 * 1024 * 1024)}"}`;
   for (const [method, path] of [
@@ -19,7 +19,7 @@ test("a body over the limit is refused, with a GET as well, and the node goes on
   t.is((await send(url, "GET", "/ping")).status, 200);
 });
 
-test("a value over what one key may hold is refused by size, whatever the limit of a value", async (t) => {
+test("a value over the capacity of a key is rejected, whatever the configured value limit", async (t) => {
   await t.throwsAsync(startTestNode(t, { valueBytesMax: 8 * 1024 * 1024 + 1 }), { message: /from 1 to 8388608/ });
   const { url } = await startTestNode(t, { valueBytesMax: 8 * 1024 * 1024 });
   const { status, json } = await send(url, "POST", "/store", { body: `{"key":"k","value":"${"x".repeat(9 * 1024 * 1024)}"}` });
@@ -27,13 +27,13 @@ test("a value over what one key may hold is refused by size, whatever the limit 
   t.regex(json.error, /8388608 are the most/);
 });
 
-test("a compressed body is refused", async (t) => {
+test("a compressed body is rejected", async (t) => {
   const { url } = await startTestNode(t);
   const { status } = await send(url, "POST", "/store", { body: "x", headers: { "content-encoding": "gzip" } });
   t.is(status, 415);
 });
 
-test("headers that do not end, and connections that say nothing, are cut in seconds", async (t) => {
+test("connections with unfinished headers or no data are closed within seconds", async (t) => {
   const { url } = await startTestNode(t, { idleMs: 5_000 });
   const attacks = ["", "GET / HTTP/1.1\r\nhost: localhost\r\n", "GET /ping HT"];
   for (const { text, tookMs } of await Promise.all(attacks.map((attack) => sendRaw(url, attack)))) {
@@ -42,7 +42,7 @@ test("headers that do not end, and connections that say nothing, are cut in seco
   }
 });
 
-test("requests that are none get 400, and no stack trace", async (t) => {
+test("malformed requests get 400 without a stack trace", async (t) => {
   const { url } = await startTestNode(t);
   for (const head of ["NONSENSE\r\n\r\n", "GET / HTTP/1.1\r\n\r\n", "GET /a\\b HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"]) {
     const { text } = await sendRaw(url, head);

@@ -1,4 +1,4 @@
-/** More than a node can take: everybody is answered, nobody is dropped without a word, and afterwards it is as if nothing had been. */
+/** Under overload every request gets a response, and the node recovers afterwards. */
 import { Agent, createServer, request } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
@@ -30,7 +30,7 @@ function blockingStorage() {
   return { storage: { ...inner, write }, blocked, release };
 }
 
-test("writes that wait for a slow disk are bounded by their bytes: the rest is 503 with Retry-After, and all are answered", async (t) => {
+test("writes waiting for a slow disk are limited in bytes, and the rest get 503 with Retry-After", async (t) => {
   const { storage, blocked, release } = blockingStorage();
   const node = await startTestNode(t, { storage, valueBytesMax: 8 * MIB, timeoutMs: 60_000 });
   await node.ready;
@@ -51,7 +51,7 @@ test("writes that wait for a slow disk are bounded by their bytes: the rest is 5
   release();
   const outcomes = await Promise.all(writes);
   t.deepEqual([outcomes.filter((each) => each === "stored").length, outcomes.filter((each) => each === "overloaded").length], [16, 4]);
-  t.is(node.kv.status().keys, 16, "what was refused is not there, what was not is");
+  t.is(node.kv.status().keys, 16, "exactly the accepted writes are stored");
   t.is((await post()).status, 200);
   t.is((await send(node.url, "GET", "/status")).json.refused.requests.overloaded, 1);
 });
@@ -67,7 +67,7 @@ async function requestWithoutReading(t: ExecutionContext, port: number, path: st
 
 const READS = ["/store/key?key=large", "/key/large", "/v1/kv/large", "/v1/kv?prefix=large&values=true", "/v1/kv/two?siblings=true"];
 
-test("large answers that nobody reads are bounded, whatever the route; the rest is 503 with Retry-After", async (t) => {
+test("unread large responses are limited on every route, and the rest get 503 with Retry-After", async (t) => {
   // A plain Node server, because the node's own listener disconnects stalled readers and would free the budget during the test.
   const { kv, listener, stop } = await createNode({ valueBytesMax: 8 * MIB });
   const server = createServer(listener).listen(0, "127.0.0.1");
@@ -92,7 +92,7 @@ test("large answers that nobody reads are bounded, whatever the route; the rest 
     const stalled = await Promise.all(Array.from({ length: 16 }, () => requestWithoutReading(t, port, path)));
     const { status, headers, text } = await send(url, "GET", path);
     t.deepEqual([status, headers["retry-after"]], [503, "1"], path);
-    t.regex(text, /too many large answers/);
+    t.regex(text, /too many large responses/);
     t.is((await send(url, "GET", "/ping")).status, 200);
     for (const socket of stalled) socket.destroy();
     await until(t, `all responses have ended: ${path}`, () => open === 0);
@@ -102,11 +102,11 @@ test("large answers that nobody reads are bounded, whatever the route; the rest 
 
 interface Crowded {
   readonly server: HttpServer;
-  /** Lets the requests that hang be answered. */
+  /** Lets the hanging requests finish. */
   readonly release: () => void;
 }
 
-/** A server that serves three connections and takes six; GET /hang waits, and all others are answered with their path. */
+/** A server that serves three connections and accepts six. GET /hang waits; any other request gets its path as the response. */
 async function startCrowded(t: ExecutionContext): Promise<Crowded> {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 3, connectionsMax: 6 });
   t.teardown(() => server.close(0));
@@ -116,7 +116,7 @@ async function startCrowded(t: ExecutionContext): Promise<Crowded> {
   return { server, release };
 }
 
-test("connections beyond those that are served are told to come back; a ping is answered; afterwards all is well", async (t) => {
+test("connections over the limit get 503, a ping is still served, and the server recovers", async (t) => {
   const { server, release } = await startCrowded(t);
   const served = [1, 2, 3].map(() => send(server.url, "GET", "/hang"));
   await until(t, "three are served", () => server.connections >= 3);
@@ -136,26 +136,26 @@ test("connections beyond those that are served are told to come back; a ping is 
   t.is(server.meter.refused.get("overloaded"), 2);
 });
 
-test("a connection that was late is served when there is room again", async (t) => {
+test("a connection that arrived over the limit is served once there is capacity", async (t) => {
   const { server, release } = await startCrowded(t);
   const served = [1, 2, 3].map(() => send(server.url, "GET", "/hang"));
   await until(t, "three are served", () => server.connections >= 3);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   t.teardown(() => agent.destroy());
-  const ask = async (path: string): Promise<number | undefined> => {
-    const asked = request(`${server.url}${path}`, { agent }).end();
-    const [answer] = (await once(asked, "response")) as [NodeJS.ReadableStream & { readonly statusCode?: number }];
-    for await (const _ of answer);
-    return answer.statusCode;
+  const get = async (path: string): Promise<number | undefined> => {
+    const outgoing = request(`${server.url}${path}`, { agent }).end();
+    const [response] = (await once(outgoing, "response")) as [NodeJS.ReadableStream & { readonly statusCode?: number }];
+    for await (const _ of response);
+    return response.statusCode;
   };
-  t.is(await ask("/ping"), 200);
+  t.is(await get("/ping"), 200);
   release();
   await Promise.all(served);
   await until(t, "the others are gone", () => server.connections === 1);
-  t.is(await ask("/quick"), 200);
+  t.is(await get("/quick"), 200);
 });
 
-test("connections beyond those that are taken are closed and counted", async (t) => {
+test("connections over the hard limit are dropped and counted", async (t) => {
   const { server } = await startCrowded(t);
   const sockets: Socket[] = [];
   t.teardown(() => sockets.forEach((socket) => socket.destroy()));
@@ -169,7 +169,7 @@ test("connections beyond those that are taken are closed and counted", async (t)
   t.true(server.connections <= 6);
 });
 
-test("slices: all are handled, in order, a few in a round that brought a connection, and the loop comes round in between", async (t) => {
+test("slices: all items are handled in order, and the event loop runs in between", async (t) => {
   const handled: number[] = [];
   let rounds = 0;
   const slices = createSlices<number>((item) => {
@@ -192,7 +192,7 @@ test("slices: all are handled, in order, a few in a round that brought a connect
   t.true(rounds >= 5, `${rounds} rounds`);
 });
 
-test("slices: a connection that comes before the requests of its round hurries them as well, and those of the next round no more", async (t) => {
+test("slices: a new connection shortens only the slice of its own iteration", async (t) => {
   const handled: number[] = [];
   const slices = createSlices<number>((item) => void handled.push(item));
   const round = () => new Promise<void>((resolve) => setImmediate(resolve));

@@ -1,4 +1,4 @@
-/** The table of routes: that each row is reached, by its method alone, and that what follows from it holds for a running node. */
+/** The route table: routing, and the access rules, pipelining and metrics that follow from it. */
 import test from "ava";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
 import { callOf, createHono, InvalidUrlError } from "../../../lib/api/http/exchange/call.ts";
@@ -33,7 +33,7 @@ async function find(method: string, url: string): Promise<Found> {
 
 const names = ROUTES.map(({ method, path }) => `${method} ${path}`);
 
-test("each row is found by its method and path, and no two are for the same", async (t) => {
+test("each row is reached by its method and path, and there are no duplicates", async (t) => {
   t.is(new Set(names).size, ROUTES.length);
   for (const route of ROUTES) {
     const { method, path } = route;
@@ -45,7 +45,7 @@ test("each row is found by its method and path, and no two are for the same", as
   }
 });
 
-test("a path is what stood on the wire; keys are decoded", async (t) => {
+test("routing uses the raw path, and keys are decoded", async (t) => {
   const cases: [url: string, path: string | undefined, key?: string][] = [
     ["/ping?x=1", "/ping"],
     ["http://localhost:1/ping", "/ping"],
@@ -70,12 +70,12 @@ test("a path is what stood on the wire; keys are decoded", async (t) => {
   }
   for (const url of ["/store?a=%", "/v1/kv/%ff", "/key/a\\b", `/store/key?key=${"k".repeat(9_000)}`])
     t.truthy((await find("GET", url)).badUrl, url);
-  t.is((await find("GET", "/v1/kv/%ff")).route?.path, "/v1/kv/{key}", "it is refused as this route refuses");
+  t.is((await find("GET", "/v1/kv/%ff")).route?.path, "/v1/kv/{key}", "the error uses this route's format");
   t.deepEqual([...(await find("GET", "/store/key?key=a.b")).query], [["key", "a.b"]]);
   t.deepEqual([...(await find("GET", "/store/key?key=a+b&x")).query], [["key", "a b"], ["x", ""]]); // prettier-ignore
 });
 
-test("what is not in the table is guarded like a write, unless it can only read", async (t) => {
+test("a request without a row needs write access, unless its method is read-only", async (t) => {
   const cases: [method: string, url: string, who: string][] = [
     ["GET", "/nothing", "reader"],
     ["HEAD", "/v1/nothing", "reader"],
@@ -90,7 +90,7 @@ test("what is not in the table is guarded like a write, unless it can only read"
   for (const [method, url, who] of cases) t.is(whoMay(await find(method, url), method), who as never, `${method} ${url}`);
 });
 
-test("what only reads does not hold up others that only read", async (t) => {
+test("read-only requests do not block each other in a pipeline", async (t) => {
   const effects: [method: string, url: string, effect: string][] = [
     ["GET", "/store", "reads"],
     ["POST", "/v1/read", "reads"],
@@ -107,7 +107,7 @@ test("what only reads does not hold up others that only read", async (t) => {
   }
 });
 
-test("a method that a path does not take is 405, and Allow says which it takes", async (t) => {
+test("a wrong method gets 405 with an Allow header", async (t) => {
   const { url } = await startTestNode(t);
   for (const path of new Set(ROUTES.map((route) => route.path))) {
     const { status, headers } = await send(url, "PATCH", path.replace("{key}", "k"));
@@ -118,7 +118,7 @@ test("a method that a path does not take is 405, and Allow says which it takes",
   }
 });
 
-test("the names in the metrics are those that dashboards know; a watch is counted apart", async (t) => {
+test("route labels in the metrics are stable, and watches have their own label", async (t) => {
   const { url } = await startTestNode(t);
   const asked: [method: string, path: string, body?: string][] = [
     ["POST", "/store", '{"key":"k","value":1}'],

@@ -1,4 +1,4 @@
-/** Connections that are slow or hang, one of each kind side by side: all are gone in a quarter of a minute, and the node is as before. */
+/** Slow and hung connections of every kind are closed within 15 seconds, and the node is unaffected. */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
@@ -8,62 +8,62 @@ import { certificatesFor } from "../../support/secrets.ts";
 
 const GONE_WITHIN_MS = 15_000;
 
-/** The time is counted in turns of this length: on a machine that is busy otherwise they take longer, as they do for the node. */
-const TURN_MS = 20;
+/** Time is counted in timer ticks of this length. On a busy machine they stretch, as the node's timers do. */
+const TICK_MS = 20;
 
-interface Attack {
+interface SlowClient {
   readonly what: string;
   /** Sent at once. */
   readonly head: string;
-  /** Sent again and again, each second. */
+  /** Sent once a second. */
   readonly drip?: string;
-  /** Never reads what comes. */
-  readonly deaf?: boolean;
-  /** What the answer begins with; undefined when none is owed. */
-  readonly answer?: RegExp;
+  /** Never reads the response. */
+  readonly neverReads?: boolean;
+  /** The start of the expected response; undefined if none is required. */
+  readonly response?: RegExp;
 }
 
-const ATTACKS: readonly Attack[] = [
-  { what: "says nothing", head: "" },
+const SLOW_CLIENTS: readonly SlowClient[] = [
+  { what: "sends nothing", head: "" },
   {
     what: "headers that never end",
     head: "GET /ping HTTP/1.1\r\nhost: localhost\r\n",
     drip: "x: y\r\n",
-    answer: /^HTTP\/1\.1 408 .*error/s,
+    response: /^HTTP\/1\.1 408 .*error/s,
   },
   { what: "half a request line", head: "GET /pi", drip: "n" },
   {
     what: "a body that trickles",
     head: "POST /store HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n",
     drip: " ",
-    answer: /^HTTP\/1\.1 408 .*error/s,
+    response: /^HTTP\/1\.1 408 .*error/s,
   },
   {
     what: "a body in chunks that never end",
     head: "GET /store/key HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n",
     drip: "1\r\n \r\n",
-    answer: /^HTTP\/1\.1 408 .*error/s,
+    response: /^HTTP\/1\.1 408 .*error/s,
   },
   {
     what: "a frame that trickles",
     head: "POST /peer HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/octet-stream\r\ncontent-length: 999\r\n\r\n",
     drip: "x",
-    // Over TLS it is refused at once: it shows no certificate.
-    answer: /^HTTP\/1\.1 40[83] .*error/s,
+    // Over TLS it is rejected at once, because it presents no certificate.
+    response: /^HTTP\/1\.1 40[83] .*error/s,
   },
-  { what: "an answer without a request's end", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n", drip: " ", answer: /^HTTP\/1\.1 200 / }, // prettier-ignore
-  { what: "a connection kept and not used", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n", answer: /^HTTP\/1\.1 200 / },
-  { what: "a reader of the store that does not read", head: "GET /store HTTP/1.1\r\nhost: localhost\r\n\r\n", deaf: true },
+  { what: "an unfinished request that already has its response", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n", drip: " ", response: /^HTTP\/1\.1 200 / }, // prettier-ignore
+  { what: "an idle keep-alive connection", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n", response: /^HTTP\/1\.1 200 / },
+  { what: "a reader of the store that does not read", head: "GET /store HTTP/1.1\r\nhost: localhost\r\n\r\n", neverReads: true },
   {
     what: "a reader of a large value that does not read",
     head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n",
-    deaf: true,
+    neverReads: true,
   },
-  { what: "the same, many times in one go", head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(50), deaf: true },
+  { what: "many pipelined requests whose responses are not read", head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(50), neverReads: true },
 ];
 
-/** Resolves with what was received when the other side has closed; with undefined when it has not in time. */
-function attack(port: number, isTls: boolean, { head, drip, deaf = false }: Attack): Promise<string | undefined> {
+/** Resolves with the received text when the server closes the connection, or with undefined if it does not in time. */
+function runClient(port: number, isTls: boolean, { head, drip, neverReads = false }: SlowClient): Promise<string | undefined> {
   return new Promise((resolve) => {
     let received = "";
     let timer: NodeJS.Timeout | undefined;
@@ -71,18 +71,18 @@ function attack(port: number, isTls: boolean, { head, drip, deaf = false }: Atta
     const begin = (): void => {
       socket.write(head);
       // A paused socket only notices that it was closed when it writes.
-      if (deaf) timer = setInterval(() => socket.write("\r\n"), 250);
+      if (neverReads) timer = setInterval(() => socket.write("\r\n"), 250);
       else if (drip !== undefined) timer = setInterval(() => setImmediate(sendDrip, drip), 1_000);
     };
-    const place = { port, host: "127.0.0.1", rejectUnauthorized: false };
-    const socket = isTls ? connectTls(place, begin) : connect(place, begin);
-    if (deaf) socket.pause();
+    const target = { port, host: "127.0.0.1", rejectUnauthorized: false };
+    const socket = isTls ? connectTls(target, begin) : connect(target, begin);
+    if (neverReads) socket.pause();
     else socket.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
     // A write to a closed connection fails, and Node then drops unread data. setImmediate runs after the poll phase, so a response that has
     // arrived is read first. No more is sent after an error response.
     const sendDrip = (text: string): void => void (/^HTTP\/1\.1 4/.test(received) || socket.write(text));
-    let turns = 0;
-    const deadline = setInterval(() => ++turns * TURN_MS > GONE_WITHIN_MS && end(undefined), TURN_MS);
+    let ticks = 0;
+    const deadline = setInterval(() => ++ticks * TICK_MS > GONE_WITHIN_MS && end(undefined), TICK_MS);
     const end = (outcome: string | undefined): void => {
       clearInterval(timer);
       clearInterval(deadline);
@@ -96,32 +96,32 @@ function attack(port: number, isTls: boolean, { head, drip, deaf = false }: Atta
 
 const OPEN = "still open";
 
-/** A connection that has said nothing may be closed without a word. */
+/** A connection without a complete request line may be closed without a response. */
 const NOTHING = /^(HTTP\/1\.1 408 .*)?$/s;
 
-/** All attacks at once; afterwards the node holds what it held. */
-async function withstand(t: ExecutionContext, { port, kv }: TestNode, isTls: boolean): Promise<void> {
+/** Runs all slow clients at once, and checks that the data is unchanged. */
+async function checkSlowClients(t: ExecutionContext, { port, kv }: TestNode, isTls: boolean): Promise<void> {
   const value = Buffer.from(JSON.stringify("x".repeat(1024 * 1024)));
   for (let i = 0; i < 30; i++) await kv.write([{ key: `k${i}`, value }]);
   await kv.write([{ key: "large", value: Buffer.from(JSON.stringify("x".repeat(8 * 1024 * 1024 - 2))) }]);
   const hash = kv.hash();
-  const outcomes = await Promise.all(ATTACKS.map((each) => attack(port, isTls, each)));
-  for (const [i, { what, answer = NOTHING }] of ATTACKS.entries()) t.regex(outcomes[i] ?? OPEN, answer, what);
+  const outcomes = await Promise.all(SLOW_CLIENTS.map((each) => runClient(port, isTls, each)));
+  for (const [i, { what, response = NOTHING }] of SLOW_CLIENTS.entries()) t.regex(outcomes[i] ?? OPEN, response, what);
   t.is(kv.hash(), hash);
 }
 
-test("slow and hung connections are gone within 15 s, each with the answer that it is owed", async (t) => {
+test("slow and hung connections are closed within 15 s, each with the expected response", async (t) => {
   const node = await startTestNode(t, { idleMs: 10_000, valueBytesMax: 8 * 1024 * 1024 });
-  await withstand(t, node, false);
+  await checkSlowClients(t, node, false);
   t.is((await send(node.url, "GET", "/ping")).status, 200);
   const { json } = await send(node.url, "GET", "/status");
   t.is(json.refused.requests.slow >= 4, true);
 });
 
-test("the same over TLS", async (t) => {
+test("slow and hung TLS connections are closed within 15 s", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const node = await startTestNode(t, { idleMs: 10_000, valueBytesMax: 8 * 1024 * 1024, tls: certificates.paths("localhost") });
-  await withstand(t, node, true);
+  await checkSlowClients(t, node, true);
   const ping = "GET /ping HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
-  t.regex((await attack(node.port, true, { what: "a ping", head: ping })) ?? "", /pong/);
+  t.regex((await runClient(node.port, true, { what: "a ping", head: ping })) ?? "", /pong/);
 });

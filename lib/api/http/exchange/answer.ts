@@ -7,9 +7,9 @@ import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
 
 export interface Answer {
   readonly status: number;
-  /** Names in lower case. The length is added when it is sent. */
+  /** Lower-case names. Content-Length is added when the response is sent. */
   readonly headers: Readonly<Record<string, string>>;
-  /** A stream is sent as it comes; undefined for no body. */
+  /** A stream is sent incrementally. Undefined for no body. */
   readonly body: string | Uint8Array | ReadableStream<Uint8Array> | undefined;
 }
 
@@ -33,23 +33,23 @@ export class HttpError extends Error {
   readonly status: number;
   readonly headers: Answer["headers"];
 
-  constructor(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS) {
-    super(problem);
+  constructor(status: number, message: string, headers: Answer["headers"] = NO_HEADERS) {
+    super(message);
     this.name = "HttpError";
     this.status = status;
     this.headers = headers;
   }
 }
 
-/** What follows on this connection may be the rest of a body. */
+/** For responses after which the connection may still carry the rest of an unread body. */
 export const CLOSE = { connection: "close" } as const;
 
-/** A second: whoever waits for less finds the same, and the client's user for more is gone. */
+/** One second: an earlier retry would meet the same load, and a later one keeps the user waiting. */
 export const RETRY = { "retry-after": "1" } as const;
 
-/** `{"error":"…"}`, or with another name for the sentence. */
-export function errorAnswer(status: number, problem: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
-  return { status, headers: { ...JSON_HEADERS, ...headers }, body: `{"${name}":${JSON.stringify(problem)}}` };
+/** `{"error":"…"}`. `name` replaces "error" as the field name. */
+export function errorAnswer(status: number, message: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
+  return { status, headers: { ...JSON_HEADERS, ...headers }, body: `{"${name}":${JSON.stringify(message)}}` };
 }
 
 const STATUSES: Readonly<Record<ErrorCode, number>> = {

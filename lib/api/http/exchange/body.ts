@@ -1,15 +1,13 @@
 /**
- * Request bodies, for every method, GET included.
+ * Reads request bodies, for every method including GET, within limits on size, time and memory.
  *
- * A body is the first thing that a stranger can make large, slow or endless. So the bytes are counted as they come (what
- * Content-Length declares is only ever used to refuse sooner), one deadline covers the whole body, however regularly it
- * trickles, and chunks are copied into one growing buffer, because a body of one-byte chunks costs a hundred times its size
- * when the chunks are kept. Compressed bodies are refused: no limit on what arrives bounds what they unpack to.
- *
- * A refusal waits a little, throwing away what still comes: a client that meets a closed connection while it is sending
- * reports the broken connection and never reads why.
- *
- * All bodies together are bounded as well: a thousand connections with eight megabytes each would be more than most machines have.
+ * - Bytes are counted as they arrive. Content-Length is only used to reject earlier.
+ * - One deadline covers the whole body, so a steady trickle cannot hold a connection.
+ * - Chunks are copied into one buffer, because keeping one-byte chunks would cost a hundred times their size.
+ * - Compressed bodies are rejected, because their size does not bound what they expand to.
+ * - Before a rejection the rest of the body is discarded for a moment. A client whose upload hits a closed connection never reads the
+ *   error.
+ * - All bodies share a memory budget, because a thousand connections with 8 MiB each would exhaust most machines.
  */
 import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
@@ -18,7 +16,7 @@ import { isUtf16, notUtf8, withoutMark } from "../../../core/json/text.ts";
 import { CLOSE, HttpError, RETRY } from "./answer.ts";
 
 export interface Bodies {
-  /** Bytes that a value may have which is written here. */
+  /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
   /** Throws HttpError. */
   text(incoming: IncomingMessage): Promise<string>;
@@ -28,18 +26,18 @@ export interface Bodies {
   frame(incoming: IncomingMessage, bytesMax: number): Promise<Uint8Array>;
 }
 
-/** The largest value (8 MiB) escaped a little, or some ten thousand usual pairs. */
+/** Fits the largest value (8 MiB) with some escaping, or tens of thousands of typical pairs. */
 export const BODY_BYTES_MAX = 10 * 1024 * 1024;
 
-/** Beside the time that its bytes buy. */
+/** Base timeout. Each received byte extends it (arrivalMsMax). */
 const BODY_TIME_MS = 10_000;
 
 const TEXT_LIMITS: BodyLimits = { bytesMax: BODY_BYTES_MAX, timeMs: BODY_TIME_MS };
 
-/** Bodies that are being read, all together. */
+/** Total for all bodies that are being read. */
 const BUDGET_BYTES = 256 * 1024 * 1024;
 
-/** Frames that are being read, all together: one of the largest, and many of the usual size. */
+/** Total for all peer frames that are being read: one of the largest size and many typical ones. */
 const FRAMES_BUDGET_BYTES = 24 * 1024 * 1024;
 
 /** Smaller bodies are bounded well enough by the number of connections. */
@@ -49,20 +47,20 @@ export function createBodies(valueBytesMax: number): Bodies {
   const texts = new Budget(BUDGET_BYTES);
   const frames = new Budget(FRAMES_BUDGET_BYTES);
   const bytesOf = async (incoming: IncomingMessage, bytesMax: number): Promise<Uint8Array> =>
-    okOf(await readBodyBytes(incoming, { bytesMax, timeMs: BODY_TIME_MS })).bytes;
+    unwrap(await readBodyBytes(incoming, { bytesMax, timeMs: BODY_TIME_MS })).bytes;
   return {
     valueBytesMax,
     text: (incoming) => {
       const bytes = largeBytesOf(incoming, BODY_BYTES_MAX);
       const read = (): Promise<string> => readBody(incoming, TEXT_LIMITS).then(textIn);
-      return bytes === 0 ? read() : texts.spend(bytes, read);
+      return bytes === 0 ? read() : texts.reserve(bytes, read);
     },
-    bytes: (incoming, bytesMax) => texts.spend(largeBytesOf(incoming, bytesMax), () => bytesOf(incoming, bytesMax)),
-    frame: (incoming, bytesMax) => frames.spend(largeBytesOf(incoming, bytesMax), () => bytesOf(incoming, bytesMax)),
+    bytes: (incoming, bytesMax) => texts.reserve(largeBytesOf(incoming, bytesMax), () => bytesOf(incoming, bytesMax)),
+    frame: (incoming, bytesMax) => frames.reserve(largeBytesOf(incoming, bytesMax), () => bytesOf(incoming, bytesMax)),
   };
 }
 
-/** Bytes of large bodies that are being read side by side. */
+/** Limits the total size of large bodies that are read concurrently. */
 class Budget {
   readonly #bytesMax: number;
   #reserved = 0;
@@ -72,7 +70,7 @@ class Budget {
   }
 
   /** Throws HttpError. */
-  async spend<T>(bytes: number, read: () => Promise<T>): Promise<T> {
+  async reserve<T>(bytes: number, read: () => Promise<T>): Promise<T> {
     if (bytes > 0 && this.#reserved + bytes > this.#bytesMax) {
       throw new HttpError(503, "too many large requests at once; try again", { ...CLOSE, ...RETRY });
     }
@@ -85,32 +83,29 @@ class Budget {
   }
 }
 
-/** Bytes to set aside; 0 for a small body. */
+/** Bytes to reserve; 0 for a small body. */
 function largeBytesOf({ headers }: IncomingMessage, bytesMax: number): number {
   const declared = headers["content-length"];
-  const isOpen = declared === undefined && headers["transfer-encoding"] !== undefined;
-  const bytes = isOpen ? bytesMax : Math.min(Number(declared ?? 0), bytesMax);
+  const isChunked = declared === undefined && headers["transfer-encoding"] !== undefined;
+  const bytes = isChunked ? bytesMax : Math.min(Number(declared ?? 0), bytesMax);
   return bytes <= SMALL_BYTES ? 0 : bytes;
 }
 
 function textIn(read: BodyText | BodyError): string {
-  return okOf(read).text;
+  return unwrap(read).text;
 }
 
-function okOf<T extends { readonly ok: true }>(read: T | BodyError): T {
+function unwrap<T extends { readonly ok: true }>(read: T | BodyError): T {
   if (read.ok) return read;
   throw new HttpError(read.status, read.problem, read.close ? CLOSE : {});
 }
 
-/**
- * The least pace of a line in use: a sixth of 400 kbit/s, since a peer's pushes and its repairs share the line with whatever else is on it.
- */
+/** The minimum upload rate: a sixth of 400 kbit/s, because a peer's pushes and repairs share the link with other traffic. */
 const BYTES_PER_SECOND_MIN = 8 * 1024;
 
 /**
- * How long it may take until so many bytes have come, and after that the next one. A limit in seconds alone would count size: a megabyte
- * takes twenty of them on a slow line. So each byte that has come buys time for the others; whoever sends a byte now and then has hardly
- * more than the fixed part.
+ * The time allowed for a body of which `bytes` have arrived. A fixed timeout would limit size, since a megabyte takes 20 seconds on a slow
+ * link. So each byte extends the deadline, and a client that trickles gets little more than `fixedMs`.
  */
 export function arrivalMsMax(fixedMs: number, bytes: number): number {
   return fixedMs + (1_000 * bytes) / BYTES_PER_SECOND_MIN;
@@ -118,7 +113,7 @@ export function arrivalMsMax(fixedMs: number, bytes: number): number {
 
 export interface BodyLimits {
   readonly bytesMax: number;
-  /** From the call to the last byte, beside the time that each byte buys. */
+  /** Base timeout, from the call to the last byte. Each received byte extends it. */
   readonly timeMs: number;
 }
 export interface BodyBytes {
@@ -132,15 +127,14 @@ export interface BodyText {
 export interface BodyError {
   readonly ok: false;
   readonly status: 400 | 408 | 413 | 415;
-  /** A sentence for a person. */
   readonly problem: string;
-  /** The answer must carry `Connection: close`: what follows on this connection may be the rest of the body. */
+  /** The response needs `Connection: close`, because the rest of the body may still follow on this connection. */
   readonly close: boolean;
 }
 
-/** Enough for a client that meant to send somewhat more than is taken; who sends more may lose the answer. */
+/** Enough for a body somewhat over the limit. A client that sends more may miss the response. */
 const discardBytesMax = 4 * 1024 * 1024;
-/** Several round trips on a bad line; short, since whoever stalls here holds a socket. */
+/** Several round trips on a bad link, but short, because a stalled client occupies a socket. */
 const discardTimeMs = 500;
 
 /** Most bodies without a declared length end below this. */
@@ -148,111 +142,111 @@ const doubledBytesMax = 512 * 1024;
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The body as text: strict UTF-8, less the byte order mark that it may begin with. No body is the empty text. */
+/** The body as strict UTF-8 text, without a byte order mark. A missing body is "". */
 export async function readBody(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyText | BodyError> {
-  const unwanted = begin(incoming, limits) ?? refuseCharset(incoming);
+  const earlyError = begin(incoming, limits) ?? checkCharset(incoming);
   await Promise.resolve();
-  const read = readAtOnce(incoming, limits, unwanted) ?? (await gather(incoming, limits, unwanted));
+  const read = readAtOnce(incoming, limits, earlyError) ?? (await readChunks(incoming, limits, earlyError));
   if (!read.ok) return read;
   const bytes = withoutMark(read.bytes);
   try {
-    // In UTF-16 each letter of English is one of UTF-8 and a zero: valid, and no JSON.
+    // ASCII text in UTF-16 is valid UTF-8 with zero bytes in between, so it needs its own check.
     if (!isUtf16(bytes)) return { ok: true, text: decoder.decode(bytes) };
   } catch {
-    // Told below.
+    // Reported below.
   }
   return { ok: false, status: 400, problem: notUtf8("the body", bytes), close: false };
 }
 
-/** The body as it is. No body is no bytes. */
+/** The raw body. A missing body is an empty array. */
 export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimits): Promise<BodyBytes | BodyError> {
-  const unwanted = begin(incoming, limits);
+  const earlyError = begin(incoming, limits);
   await Promise.resolve();
-  return readAtOnce(incoming, limits, unwanted) ?? gather(incoming, limits, unwanted);
+  return readAtOnce(incoming, limits, earlyError) ?? readChunks(incoming, limits, earlyError);
 }
 
-/** Returns why the body is refused whatever it holds. What came with the headers can be read when this turn's promises go on. */
+/** Returns the error if the headers alone rule out the body. Bytes that arrived with the headers are readable one microtask later. */
 function begin(incoming: IncomingMessage, { bytesMax }: BodyLimits): BodyError | undefined {
-  assert(!incoming.readableDidRead || incoming.destroyed, "a body is read once, and by nobody else");
-  return refuseEarly(incoming, bytesMax);
+  assert(!incoming.readableDidRead || incoming.destroyed, "the body has already been read");
+  return checkHeaders(incoming, bytesMax);
 }
 
-/** Undefined when there is something to wait for. */
-function readAtOnce(incoming: IncomingMessage, { bytesMax }: BodyLimits, unwanted?: BodyError): BodyBytes | BodyError | undefined {
+/** Undefined if the body has not arrived completely yet. */
+function readAtOnce(incoming: IncomingMessage, { bytesMax }: BodyLimits, earlyError?: BodyError): BodyBytes | BodyError | undefined {
   if (incoming.destroyed) return broken;
-  const whole = unwanted === undefined ? wholeBody(incoming, bytesMax) : undefined;
-  return whole === undefined ? undefined : signed(incoming, whole);
+  const whole = earlyError === undefined ? wholeBody(incoming, bytesMax) : undefined;
+  return whole === undefined ? undefined : checkDigest(incoming, whole);
 }
 
-function gather(incoming: IncomingMessage, limits: BodyLimits, unwanted?: BodyError): Promise<BodyBytes | BodyError> {
+function readChunks(incoming: IncomingMessage, limits: BodyLimits, earlyError?: BodyError): Promise<BodyBytes | BodyError> {
   const declared = Number(incoming.headers["content-length"] ?? 0);
   return new Promise((resolve) => {
-    let held: Uint8Array = new Uint8Array(0);
+    let buffer: Uint8Array = new Uint8Array(0);
     let size = 0;
-    let refusal: BodyError | undefined;
+    let rejection: BodyError | undefined;
     const beganMs = performance.now();
     const onDeadline = (): void => {
       const leftMs = arrivalMsMax(limits.timeMs, size) - (performance.now() - beganMs);
-      if (leftMs <= 0) conclude(late(limits.timeMs));
+      if (leftMs <= 0) finish(timedOut(limits.timeMs));
       else timer = setTimeout(onDeadline, leftMs);
     };
     let timer = setTimeout(onDeadline, limits.timeMs);
 
-    const conclude = (outcome: BodyBytes | BodyError): void => {
+    const finish = (outcome: BodyBytes | BodyError): void => {
       clearTimeout(timer);
       incoming.off("data", onData).off("end", onEnd).off("close", onBroken).off("error", onBroken);
       resolve(outcome);
     };
-    const refuse = (why: BodyError): void => {
-      refusal = why;
-      held = new Uint8Array(0);
+    const startDiscarding = (error: BodyError): void => {
+      rejection = error;
+      buffer = new Uint8Array(0);
       size = 0;
       clearTimeout(timer);
-      timer = setTimeout(() => conclude(why), discardTimeMs);
+      timer = setTimeout(() => finish(error), discardTimeMs);
     };
     const onData = (chunk: Uint8Array): void => {
       size += chunk.length;
-      if (refusal !== undefined) {
-        if (size > discardBytesMax) conclude(refusal);
+      if (rejection !== undefined) {
+        if (size > discardBytesMax) finish(rejection);
       } else if (size > limits.bytesMax) {
-        refuse(tooLarge(limits.bytesMax));
+        startDiscarding(tooLarge(limits.bytesMax));
       } else {
-        held = append(held, size - chunk.length, chunk, declared, limits.bytesMax);
+        buffer = append(buffer, size - chunk.length, chunk, declared, limits.bytesMax);
       }
     };
     const onEnd = (): void => {
-      if (refusal !== undefined) return conclude({ ...refusal, close: refusal.status === 413 });
-      conclude(signed(incoming, held.subarray(0, size)));
+      if (rejection !== undefined) return finish({ ...rejection, close: rejection.status === 413 });
+      finish(checkDigest(incoming, buffer.subarray(0, size)));
     };
-    const onBroken = (): void => conclude(refusal ?? broken);
+    const onBroken = (): void => finish(rejection ?? broken);
 
-    if (unwanted !== undefined) refuse(unwanted);
+    if (earlyError !== undefined) startDiscarding(earlyError);
     incoming.on("data", onData).on("end", onEnd).on("close", onBroken).on("error", onBroken);
   });
 }
 
 /**
- * The body that came in one piece with its headers, as nearly all do: it is there when this turn's promises go on, and needs neither
- * listeners nor a timer. (That the message is complete the parser says only later.) Undefined for any other.
+ * Fast path for a body that arrived with its headers, as nearly all do: it needs no listeners and no timer. The length is compared because
+ * the parser sets `complete` only later. Undefined for any other body.
  */
 function wholeBody(incoming: IncomingMessage, bytesMax: number): Uint8Array | undefined {
   const { headers, readableLength } = incoming;
   if (readableLength > bytesMax || headers["content-length"] !== String(readableLength)) return undefined;
   const bytes = incoming.read() as Uint8Array | null;
-  // So that the end is read as well.
+  // Lets the stream reach its end.
   incoming.resume();
   return bytes ?? new Uint8Array(0);
 }
 
 const broken: BodyError = { ok: false, status: 400, problem: "the connection broke before the body was complete", close: true };
 
-function signed(incoming: IncomingMessage, bytes: Uint8Array): BodyBytes | BodyError {
+function checkDigest(incoming: IncomingMessage, bytes: Uint8Array): BodyBytes | BodyError {
   return isExpectedBody(incoming, bytes) ? { ok: true, bytes } : notSigned;
 }
 
 const notSigned: BodyError = { ok: false, status: 400, problem: "the body is not the one that was signed", close: false };
 
-function late(timeMs: number): BodyError {
+function timedOut(timeMs: number): BodyError {
   return { ok: false, status: 408, problem: `the body took longer than ${timeMs} ms`, close: true };
 }
 
@@ -260,48 +254,46 @@ function tooLarge(bytesMax: number): BodyError {
   return { ok: false, status: 413, problem: `the body is larger than ${bytesMax} bytes`, close: true };
 }
 
-/** What the headers alone rule out. */
-function refuseEarly({ headers }: IncomingMessage, bytesMax: number): BodyError | undefined {
+function checkHeaders({ headers }: IncomingMessage, bytesMax: number): BodyError | undefined {
   if (Number(headers["content-length"] ?? 0) > bytesMax) return tooLarge(bytesMax);
   const framing = headers["transfer-encoding"]?.trim().toLowerCase() ?? "chunked";
-  // Node takes an empty one for none, and so for no body; what follows is then read as the next request.
+  // Node treats an empty Transfer-Encoding as no body, and would parse the body as the next request.
   if (framing !== "chunked")
     return {
       ok: false,
       status: 400,
-      problem: `the body's Transfer-Encoding is ${JSON.stringify(framing)}; only chunked is known`,
+      problem: `the body's Transfer-Encoding is ${JSON.stringify(framing)}; only chunked is supported`,
       close: true,
     };
   const encoding = headers["content-encoding"]?.trim().toLowerCase() ?? "identity";
   if (encoding === "identity" || encoding === "") return undefined;
-  return { ok: false, status: 415, problem: `the body is encoded as ${JSON.stringify(encoding)}; send it plain`, close: true };
+  return { ok: false, status: 415, problem: `the body is encoded as ${JSON.stringify(encoding)}; send it uncompressed`, close: true };
 }
 
-/** Text is UTF-8 here; whoever says that theirs is not would have it stored as something else. */
-function refuseCharset({ headers }: IncomingMessage): BodyError | undefined {
+/** Text in another charset would be misread as UTF-8. */
+function checkCharset({ headers }: IncomingMessage): BodyError | undefined {
   const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(headers["content-type"] ?? "")?.[1];
   if (charset === undefined || /^(utf-?8|us-ascii)$/i.test(charset)) return undefined;
   return { ok: false, status: 415, problem: `the body's charset is ${JSON.stringify(charset)}; send it as UTF-8`, close: true };
 }
 
 /**
- * The first chunk is taken as it is. Then there is room for what was declared, or room that doubles; a body that has outgrown
- * `doubledBytesMax` has room for the largest at once. Memory that nothing was written to yet costs nothing, but each smaller room is
- * garbage until the collector comes, and without end that is as much as the body again.
+ * The first chunk is used without copying. After that the buffer has the declared length, or doubles. Beyond `doubledBytesMax` it grows to
+ * the limit at once: untouched pages cost no memory, whereas the outgrown buffers would add up to the body's size in garbage.
  */
-function append(held: Uint8Array, size: number, chunk: Uint8Array, declared: number, bytesMax: number): Uint8Array {
+function append(buffer: Uint8Array, size: number, chunk: Uint8Array, declared: number, bytesMax: number): Uint8Array {
   if (size === 0) return chunk;
-  let room = held;
-  if (size + chunk.length > held.length) {
-    const wanted = Math.max(size + chunk.length, declared, held.length * 2);
-    room = new Uint8Array(declared === 0 && wanted > doubledBytesMax ? bytesMax : Math.min(bytesMax, wanted));
-    room.set(held.subarray(0, size));
+  let grown = buffer;
+  if (size + chunk.length > buffer.length) {
+    const wanted = Math.max(size + chunk.length, declared, buffer.length * 2);
+    grown = new Uint8Array(declared === 0 && wanted > doubledBytesMax ? bytesMax : Math.min(bytesMax, wanted));
+    grown.set(buffer.subarray(0, size));
   }
-  room.set(chunk, size);
-  return room;
+  grown.set(chunk, size);
+  return grown;
 }
 
-/** The digests of bodies that were signed, from the moment when the signature was checked (access.ts) to the one when the body has come. */
+/** Digests from verified signatures (access.ts), kept until the body has arrived. */
 const expected = new WeakMap<IncomingMessage, string>();
 
 export function expectBody(incoming: IncomingMessage, digest: string): void {

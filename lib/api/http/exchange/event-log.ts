@@ -1,33 +1,33 @@
 /**
- * The latest events of one kind, in order, so that a reader whose connection broke can go on where it was. It is limited in number and in
- * bytes; a reader whose place is forgotten is told so (event-stream.ts).
+ * A bounded log of recent events, from which a disconnected reader can resume. A reader whose position has been evicted gets a `reset`
+ * event (event-stream.ts).
  *
- * An event's id names this process and its number there, because another node has seen the same things in another order.
+ * An event id consists of a random epoch and a sequence number, because another node or run sees the same events in another order.
  */
 import { randomBytes } from "node:crypto";
 
 export interface LoggedEvent {
   readonly number: number;
-  /** As it travels. */
+  /** The event in its wire format. */
   readonly bytes: Uint8Array;
 }
 
-/** What readers see of it. */
+/** The read side of the log. */
 export interface EventLog<E extends LoggedEvent = LoggedEvent> {
   /** The id of the last event, or of the moment before the first one. */
   readonly lastId: string;
-  /** All that are known, oldest first. */
+  /** All retained events, oldest first. */
   readonly remembered: readonly E[];
-  /** Events after this id, oldest first; undefined when it is not known here, or no longer. */
+  /** Events after this id, oldest first. Undefined if the id is unknown or evicted. */
   since(id: string): readonly E[] | undefined;
-  /** Hears of every event from now on. Returns how to stop. */
+  /** Subscribes to new events. Returns a function that unsubscribes. */
   listen(listener: (event: E) => void): () => void;
 }
 
 export interface WritableEventLog<E extends LoggedEvent> extends EventLog<E> {
   /** `make` is given the new event's id and number. */
   add(make: (id: string, number: number) => E): void;
-  /** Events will be missing from now on: nobody can go on from an earlier one. */
+  /** Marks a gap in the events, so that no reader can resume from an earlier id. */
   interrupt(): void;
 }
 
@@ -39,13 +39,13 @@ export interface EventLogLimits {
 export function createEventLog<E extends LoggedEvent>({ eventsMax, bytesMax }: EventLogLimits): WritableEventLog<E> {
   const epoch = randomBytes(6).toString("hex");
   const listeners = new Set<(event: E) => void>();
-  /** A queue whose head moves, and which is cut off behind it now and then. */
+  /** A queue. Evicted entries before `head` are removed from time to time. */
   let ring: E[] = [];
   let head = 0;
   let bytesKept = 0;
   let last = 0;
 
-  const forgetOldest = (): void => {
+  const evictOldest = (): void => {
     while (ring.length - head > eventsMax || bytesKept > bytesMax) bytesKept -= ring[head++]!.bytes.length;
     if (head > eventsMax) {
       ring = ring.slice(head);
@@ -76,11 +76,11 @@ export function createEventLog<E extends LoggedEvent>({ eventsMax, bytesMax }: E
       const event = make(`${epoch}-${number}`, number);
       ring.push(event);
       bytesKept += event.bytes.length;
-      forgetOldest();
+      evictOldest();
       for (const listener of listeners) listener(event);
     },
     interrupt() {
-      // A number that no event has: whoever read the last one is not up to date.
+      // Skip a number, so that even a reader of the last event sees the gap.
       last++;
       ring = [];
       head = bytesKept = 0;
@@ -88,7 +88,7 @@ export function createEventLog<E extends LoggedEvent>({ eventsMax, bytesMax }: E
   };
 }
 
-/** One event as server-sent events have it. A line break within JSON text becomes a new line of data, which its reader puts back. */
+/** Formats a server-sent event. Each line of the data gets its own `data:` field, and the reader joins them again. */
 export function renderEvent(id: string, name: string, data: string): string {
   const lines = data.split(/\r\n|\r|\n/).map((line) => `data: ${line}`);
   return `id: ${id}\nevent: ${name}\n${lines.join("\n")}\n\n`;

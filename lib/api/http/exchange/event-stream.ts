@@ -10,40 +10,40 @@ import { answer, type Answer } from "./answer.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
 import { ApiError } from "./problem.ts";
 
-/** Shorter than what proxies take for silence, and than the server's own deadline (server.ts), which counts from the last byte. */
+/** Shorter than the idle timeout of proxies and the listener's own stall timeout. */
 const HEARTBEAT_MS = 5_000;
 
-/** How long a client is to wait before it comes back. */
+/** The client's reconnection delay. */
 const RETRY_MS = 1_000;
 
 export interface StreamLimits {
-  /** Readers at the same time. */
+  /** Concurrent readers. */
   readonly watchersMax: number;
-  /** Bytes that wait for one reader. */
+  /** Bytes queued for one reader. */
   readonly queueBytesMax: number;
   readonly heartbeatMs: number;
 }
 
 export const STREAM_LIMITS: StreamLimits = {
-  /** A fourth of the connections that the server takes, so that they cannot shut everybody else out. */
+  /** About a quarter of the connection limit, so that watchers cannot lock out other clients. */
   watchersMax: 200,
-  /** For all of them together: under a gigabyte in the worst case, and next to nothing in the usual one. */
+  /** Under a gigabyte for all readers in the worst case, and normally almost nothing. */
   queueBytesMax: 4 * 1024 * 1024,
   heartbeatMs: HEARTBEAT_MS,
 };
 
 export interface StreamOptions<E extends LoggedEvent> {
-  /** Made when the first reader is there. */
+  /** A function, so that the log can be created for the first reader. */
   readonly log: () => EventLog<E>;
   /** The last event that the reader has read. */
   readonly lastEventId: string | undefined;
-  /** A reader that does not go on from somewhere is sent all that is remembered first. */
+  /** Send all retained events first to a reader that is not resuming. */
   readonly fromOldest?: boolean;
-  /** What this reader is sent of an event; undefined for one that it did not ask for. */
+  /** The bytes to send for an event, or undefined to skip it. */
   readonly pick: (event: E) => Uint8Array | undefined;
-  /** What to do when events are missing. */
+  /** The hint in a `reset` event. */
   readonly resetHint: string;
-  /** For a reader that does not go on from somewhere: events of its own, after which the log's follow. */
+  /** Initial events for a reader that is not resuming. */
   readonly greeting?: ((lastId: string) => string) | undefined;
 }
 
@@ -52,7 +52,7 @@ export interface EventStreams {
   open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): Answer;
 }
 
-/** `stopping`: readers are let go then, or a stop would wait for them. */
+/** All streams end when `stopping` is aborted, so that they do not delay the shutdown. */
 export function createEventStreams(stopping: AbortSignal, limits: StreamLimits): EventStreams {
   const closers = new Set<() => void>();
   stopping.addEventListener("abort", () => {
@@ -63,7 +63,7 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
       if (c.req.method === "HEAD") return answer(undefined, headers);
       if (stopping.aborted) throw new ApiError("stopping", "this node is stopping");
-      if (closers.size >= limits.watchersMax) throw new ApiError("overloaded", `${limits.watchersMax} watch already`);
+      if (closers.size >= limits.watchersMax) throw new ApiError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
       return answer(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },
@@ -98,7 +98,7 @@ async function sendEvents<E extends LoggedEvent>(
     const bytes = pick(event);
     if (bytes === undefined) return;
     if (queuedBytes < limits.queueBytesMax) return write(bytes);
-    write(`event: overrun\ndata: {"hint":"what is read comes slower than what changes; come back with the id of the last event"}\n\n`);
+    write(`event: overrun\ndata: {"hint":"the client reads too slowly; reconnect with the id of the last event"}\n\n`);
     close();
   };
   closers.add(close);

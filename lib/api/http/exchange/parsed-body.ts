@@ -1,14 +1,13 @@
 /**
- * Reads a body that the program's own server has read before the node.
+ * Recovers a request body that the embedding program's server has already read.
  *
- * Servers often parse bodies for all their routes (`app.use(express.json())`). Then the stream is at its end, and `request.body` has what
- * the parser made of it. We build a message with the same body again. JSON may be spaced differently afterwards. What a parser has changed
- * for good is refused, with a hint what to do: forms (curl's -d claims to send one), and whole numbers with more digits than JavaScript
- * keeps.
+ * After middleware such as `express.json()` the stream has ended, and `request.body` holds the parsed result. This file builds a new
+ * message from it; JSON whitespace may differ. Bodies that the parser may have changed are rejected with a hint: forms (the default type of
+ * `curl -d`) and integers beyond JavaScript's precision.
  */
 import { IncomingMessage } from "node:http";
 
-/** Where parsers leave what they have read; `rawBody` where the platform or the program keeps the bytes as well. */
+/** Parsers put their result in `body`. Some platforms also keep the bytes in `rawBody`. */
 interface Parsed {
   readonly body?: unknown;
   readonly rawBody?: unknown;
@@ -27,23 +26,23 @@ export function readAgain(source: IncomingMessage): Reread {
   if (length === "0" && framing === undefined) return { ok: true, incoming: withBody(source, new Uint8Array(0)) };
   if (body instanceof Uint8Array) return { ok: true, incoming: withBody(source, body) };
   if (typeof body === "string") return { ok: true, incoming: withBody(source, Buffer.from(body)) };
-  if (body === undefined) return refuse("something in the program has read this request's body before the node");
+  if (body === undefined) return failure("something in the program has read this request's body before the node");
   if (/^application\/x-www-form-urlencoded/i.test(source.headers["content-type"] ?? "")) {
-    return refuse(
-      "the program's parser for forms has read this request's body before the node: send it with Content-Type: application/json",
+    return failure(
+      "the program's form parser has read this request's body before the node: send it with Content-Type: application/json",
     );
   }
   let text: string;
   try {
     text = JSON.stringify(body, checkNumber);
   } catch (error) {
-    return refuse(`the program's parser has read this request's body before the node, and ${(error as Error).message}`);
+    return failure(`the program's parser has read this request's body before the node, and ${(error as Error).message}`);
   }
   return { ok: true, incoming: withBody(source, Buffer.from(text)) };
 }
 
-function refuse(problem: string): Reread {
-  return { ok: false, problem: `${problem}; or mount the node before what reads bodies` };
+function failure(problem: string): Reread {
+  return { ok: false, problem: `${problem}; or mount the node before the body parser` };
 }
 
 /** Throws for a number that the parser may have rounded. */
@@ -52,14 +51,14 @@ function checkNumber(_name: string, value: unknown): unknown {
   return value;
 }
 
-/** Its length is another than was sent, and what was compressed is not any more. */
+/** The new body may have another length than the original, and is no longer compressed. */
 function withBody(source: IncomingMessage, bytes: Uint8Array): IncomingMessage {
   const incoming = new IncomingMessage(source.socket);
   const { "transfer-encoding": _chunked, "content-encoding": _compressed, ...headers } = source.headers;
   const { method, url, httpVersion, httpVersionMajor, httpVersionMinor, rawHeaders } = source;
   Object.assign(incoming, { method, url, httpVersion, httpVersionMajor, httpVersionMinor, rawHeaders });
   incoming.headers = { ...headers, "content-length": String(bytes.length) };
-  // Otherwise its end would be taken for that of the connection.
+  // Otherwise Node would treat the end of this stream as an aborted connection.
   incoming.complete = true;
   if (bytes.length > 0) incoming.push(bytes);
   incoming.push(null);

@@ -1,7 +1,7 @@
 /**
  * Errors of the /v1 API as RFC 9457 problem documents: the kind, the details, the field at fault, and a hint.
  *
- * The kinds are one closed table. Each has its place on the docs page, to which `type` leads.
+ * All kinds are listed in one table. A document's `type` links to its kind on the /docs page.
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
 import { answer, HttpError, errorAnswer, RETRY, type Answer } from "./answer.ts";
@@ -10,63 +10,55 @@ export interface ProblemKind {
   readonly status: number;
   /** The same for every problem of this kind. */
   readonly title: string;
-  /** What to do, where the one who refuses knows nothing better. */
+  /** The default hint, used when the error has no specific one. */
   readonly hint: string;
 }
 
 export const PROBLEM_KINDS = {
-  invalid: { status: 400, title: "The request cannot be understood", hint: "GET /openapi.json and /docs say what is taken here." },
-  "no-token": { status: 401, title: "The node does not know who asks", hint: "Send Authorization: Bearer and a token of this node." },
+  invalid: { status: 400, title: "Invalid request", hint: "See /docs or /openapi.json for what this route accepts." },
+  "no-token": { status: 401, title: "Authentication required", hint: "Send Authorization: Bearer with one of this node's tokens." },
   "not-allowed": {
     status: 403,
-    title: "Who asks may not do this",
-    hint: "It takes a token that may write, asking on the node's own machine, or a page whose origin the node allows.",
+    title: "Permission denied",
+    hint: "Use a token with write access, a client on the node's own machine, or a page from an allowed origin.",
   },
-  "no-such-route": { status: 404, title: "There is nothing at this path", hint: "/docs lists the paths that there are." },
-  "key-not-found": { status: 404, title: "The key is not there", hint: "It was never written here, was deleted, or has expired." },
-  "wrong-method": { status: 405, title: "The path does not take this method", hint: "The Allow header says which it takes." },
-  timeout: { status: 408, title: "The request came too slowly", hint: "Send it again in one go." },
-  "condition-failed": {
-    status: 412,
-    title: "The key is not as the request demands",
-    hint: "Read the key again, decide anew, and send the ETag of that answer.",
-  },
+  "no-such-route": { status: 404, title: "Unknown path", hint: "See /docs for the list of paths." },
+  "key-not-found": { status: 404, title: "Key not found", hint: "The key has not reached this node, was deleted, or has expired." },
+  "wrong-method": { status: 405, title: "Method not allowed", hint: "The Allow header lists the methods for this path." },
+  timeout: { status: 408, title: "The request arrived too slowly", hint: "Send it again without pauses." },
+  "condition-failed": { status: 412, title: "Precondition failed", hint: "Read the key again, and retry with its current ETag." },
   "too-large": {
     status: 413,
     title: "Too large",
-    hint: "Split it: a key has 1,024 bytes, a value 1 MiB unless the node was started with another --max-value.",
+    hint: "Split it. The limits are 1,024 bytes for a key and 1 MiB for a value, unless the node was started with another --max-value.",
   },
   "url-too-long": { status: 414, title: "The URL is too long", hint: "A key has 1,024 bytes at most." },
-  encoded: {
-    status: 415,
-    title: "The body is in a form that is not read here",
-    hint: "Send it plain, without Content-Encoding, and text as UTF-8.",
-  },
-  internal: { status: 500, title: "A fault of the node", hint: "The node's log says more." },
-  "peer-failed": { status: 502, title: "Another node did not answer as it should", hint: "Try again." },
-  damaged: { status: 503, title: "What is stored is damaged", hint: "Ask another node, or try again when a peer has sent it." },
-  overloaded: { status: 503, title: "Too much at once", hint: "Try again a little later." },
-  stopping: { status: 503, title: "The node is stopping", hint: "Ask another node." },
-  "storage-failed": { status: 503, title: "The node's storage failed", hint: "Ask another node, and look at this one's log." },
+  encoded: { status: 415, title: "Unsupported body encoding", hint: "Send the body without Content-Encoding, and text as UTF-8." },
+  internal: { status: 500, title: "Internal error", hint: "See the node's log." },
+  "peer-failed": { status: 502, title: "A request to a peer failed", hint: "Try again." },
+  damaged: { status: 503, title: "The stored value is damaged", hint: "Use another node, or retry after a peer has repaired it." },
+  overloaded: { status: 503, title: "The node is overloaded", hint: "Try again a little later." },
+  stopping: { status: 503, title: "The node is stopping", hint: "Use another node." },
+  "storage-failed": { status: 503, title: "The node's storage failed", hint: "Use another node, and check this node's log." },
   "too-few-copies": {
     status: 503,
-    title: "Too few nodes answered",
+    title: "Too few nodes responded",
     hint:
-      "Ask for fewer with w or r, or try again when the others are back. What was written stays where it is: send the same write with the " +
-      "Concord-Token of this answer, and it counts as the same.",
+      "Lower w or r, or retry when the other nodes are back. The write is not rolled back: repeat it with the Concord-Token of this " +
+      "response, so that it replaces the first attempt.",
   },
   behind: {
     status: 503,
-    title: "This node has not seen yet what the token names",
-    hint: "Try again, ask the node that gave the token, or leave the token away.",
+    title: "This node has not received the writes in the token yet",
+    hint: "Try again, use the node that issued the token, or omit the token.",
   },
-  "disk-full": { status: 507, title: "The node's disk is full", hint: "Make room on its disk, or ask another node." },
+  "disk-full": { status: 507, title: "The node's disk is full", hint: "Free some disk space, or use another node." },
 } as const satisfies Readonly<Record<string, ProblemKind>>;
 
 export type ProblemName = keyof typeof PROBLEM_KINDS;
 
 export interface ProblemDetails {
-  /** The query parameter, header, or place in the body that is at fault. */
+  /** The query parameter, header or body path that is at fault. */
   readonly field?: string | undefined;
   readonly hint?: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;

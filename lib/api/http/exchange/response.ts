@@ -1,4 +1,4 @@
-/** Turns a handler's answer into the `Response` that Hono returns, and bounds the memory of responses that clients have not read yet. */
+/** Turns a handler's result into the `Response` that Hono returns, and bounds the memory of responses that clients have not read yet. */
 import type { ServerResponse } from "node:http";
 import type { Context } from "hono";
 import { HttpError, RETRY, type Answer } from "./answer.ts";
@@ -74,7 +74,7 @@ export class UnreadBudget {
     // A destroyed response emits no further "close" event.
     if (bytes < LARGE_BYTES || outgoing.destroyed) return;
     if (this.#bytes > 0 && this.#bytes + bytes > UNREAD_BYTES_MAX) {
-      throw new HttpError(503, "too many large answers are being read; try again", RETRY);
+      throw new HttpError(503, "too many large responses are being read; try again", RETRY);
     }
     this.#bytes += bytes;
     outgoing.once("close", () => (this.#bytes -= bytes));

@@ -1,8 +1,8 @@
 /**
- * Keys and values on their way in and out: bytes with a media type over HTTP, in the store JSON text or bytes with a media type.
+ * Validates keys and values in requests, and formats values for JSON responses.
  *
- * What was sent as application/json is stored as JSON, byte for byte, and is what the base protocol calls a value. Anything else keeps
- * its type, and JSON answers show it beside its type.
+ * A value sent as application/json is stored as JSON, byte for byte; these are the values of the base protocol. Any other value keeps its
+ * media type, which JSON responses include.
  */
 import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
@@ -14,7 +14,7 @@ import { ApiError } from "./problem.ts";
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
 
-/** type/subtype and parameters, as RFC 9110 has them, in the characters that a header may hold. */
+/** type/subtype and parameters (RFC 9110), limited to the characters that are valid in a header. */
 const MEDIA_TYPE = /^[!#$%&'*+.^_`|~\w-]+\/[!#$%&'*+.^_`|~\w-]+(?:\s*;[\x20-\x7e]*)?$/;
 
 /** "" for JSON. Throws ApiError. */
@@ -31,10 +31,10 @@ export function contentTypeOf(header: string | undefined, field = "content-type"
   throw new ApiError("invalid", `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
 }
 
-/** Throws ApiError. What else there is to say of JSON, the store says. */
+/** Throws ApiError. The store validates the JSON syntax. */
 export function checkUtf8(contentType: string, bytes: Uint8Array): void {
   if (contentType !== "" || isUtf8(bytes)) return;
-  throw new ApiError("invalid", `${notUtf8("the body", bytes)}, which JSON has to be`, {
+  throw new ApiError("invalid", `${notUtf8("the body", bytes)}; JSON must be UTF-8`, {
     field: "body",
     hint: "Send another Content-Type for bytes.",
   });
@@ -44,18 +44,18 @@ export function mediaTypeOf({ contentType }: KvValue): string {
   return contentType === "" ? JSON_TYPE : contentType;
 }
 
-/** Seconds until the value is gone, as a header and an answer say it; undefined when it stays. */
+/** Seconds until the value expires; undefined if it has no TTL. */
 export function expiresIn({ expiresInMs }: KvValue): number | undefined {
   return expiresInMs === undefined ? undefined : expiresInMs / 1000;
 }
 
-/** The value as members of a JSON answer: JSON as it is; text as text beside its media type; anything else as base64, and `encoding` says so. */
+/** The value as fields of a JSON response: JSON unchanged, text as a string with `contentType`, anything else as base64 with `encoding`. */
 export function valueField(value: Pick<KvValue, "contentType" | "value">): string {
   const text = value.contentType === "" ? undefined : textOfType(value.contentType, value.value);
   return text === undefined ? exactField(value) : `"value":${JSON.stringify(text)},"contentType":${JSON.stringify(value.contentType)}`;
 }
 
-/** The same with text as base64 too. */
+/** Like valueField, but text is base64 too. */
 export function exactField({ contentType, value }: Pick<KvValue, "contentType" | "value">): string {
   if (contentType === "") return `"value":${textOf(value, "utf8")}`;
   return `"value":"${textOf(value, "base64")}","contentType":${JSON.stringify(contentType)},"encoding":"base64"`;
@@ -65,29 +65,29 @@ function textOf({ buffer, byteOffset, byteLength }: Uint8Array, encoding: "utf8"
   return Buffer.from(buffer, byteOffset, byteLength).toString(encoding);
 }
 
-/** Buffer.from skips what is not base64: what does not come out again as it went in was something else. */
+/** Undefined for invalid base64. Buffer.from skips invalid characters, so the result is checked by encoding it again. */
 export function base64Bytes(value: unknown): Buffer | undefined {
   const bytes = typeof value === "string" ? Buffer.from(value, "base64") : undefined;
   return bytes?.toString("base64") === value ? bytes : undefined;
 }
 
-/** Throws HttpError. The text of a value, as it will be stored. */
+/** Throws HttpError if the JSON text is over the size limit. */
 export function checkValue(text: string, bytesMax: number): void {
   if (text.length * 3 <= bytesMax) return;
   const bytes = bytesOver(Buffer.from(text, "utf8"), true, bytesMax);
-  if (bytes !== undefined) throw new HttpError(413, `"value" has ${bytes} bytes; ${bytesMax} are the most here`);
+  if (bytes !== undefined) throw new HttpError(413, `"value" has ${bytes} bytes; the limit is ${bytesMax}`);
 }
 
-/** Throws HttpError: `status` is 414 for a key that came in the URL. */
+/** Throws HttpError. Pass 414 as `tooLong` for a key from the URL. */
 export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
   if (key === "") throw new HttpError(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
-  // No character takes more than three bytes of UTF-8 for each of its code units.
+  // A UTF-16 code unit takes at most three bytes of UTF-8.
   if (key.length * 3 <= KEY_BYTES_MAX) return;
   const bytes = Buffer.byteLength(key);
-  if (bytes > KEY_BYTES_MAX) throw new HttpError(tooLong, `"key" has ${bytes} bytes; ${KEY_BYTES_MAX} are the most`);
+  if (bytes > KEY_BYTES_MAX) throw new HttpError(tooLong, `"key" has ${bytes} bytes; the limit is ${KEY_BYTES_MAX}`);
 }
 
-/** Some three hundred years, of which the store takes the first hundred. */
+/** About 300 years. The store accepts up to 100. */
 export const SECONDS_MAX = 1e10;
 
 /** Throws HttpError. */
@@ -95,5 +95,5 @@ export function millisecondsOf(ttl: unknown): number {
   const seconds = typeof ttl === "number" || (typeof ttl === "string" && /^\d+(?:\.\d+)?$/.test(ttl)) ? Number(ttl) : NaN;
   if (seconds > 0 && seconds < SECONDS_MAX) return seconds * 1000;
   const shown = (JSON.stringify(ttl) ?? "").slice(0, 60);
-  throw new HttpError(400, `"ttl" is ${shown}; it says in how many seconds the value expires, such as 60 or 0.5`);
+  throw new HttpError(400, `"ttl" is ${shown}; it must be the number of seconds until the value expires, such as 60 or 0.5`);
 }

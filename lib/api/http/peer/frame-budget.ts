@@ -1,29 +1,29 @@
 /**
- * Limits the memory that messages of peers take while they are worked on: decoded, a message can be eighty times as large as its frame. One
- * message is always taken, however large, or it would never be.
+ * Limits the memory of peer messages that are being processed. A decoded message can be 80 times as large as its frame. A single message is
+ * always accepted, or a large one could never get through.
  */
 import type { Context } from "../../../core/data/context.ts";
 import { claimedKind } from "../../../core/wire/frame.ts";
 import type { Message } from "../../../core/wire/message.ts";
 import { CLOSE, HttpError, RETRY } from "../exchange/answer.ts";
 
-/** Some forty pushes of the usual size, which take half a megabyte each when they are decoded. */
+/** About 40 typical pushes, at half a megabyte each when decoded. */
 const HELD_BYTES_MAX = 24 * 1024 * 1024;
 
-/** A request of a repair that is larger than this names gaps by the ten thousand: one at a time. */
+/** A larger repair request lists tens of thousands of gaps. Only one of those is processed at a time. */
 const HEAVY_BYTES = 128 * 1024;
 
-/** What the parts of a message take in memory, measured on Node 20. */
+/** Memory per part of a decoded message, measured on Node 20. */
 const [ENTRY_BYTES, DOT_BYTES, IDENTITY_BYTES, RANGE_BYTES] = [300, 56, 200, 16];
 
-/** A cell of a sketch that is asked for: twelve bytes that are copied, folded, encoded and put into a frame, and lie about until they are collected. */
+/** Per requested sketch cell: its 12 bytes are copied, folded, encoded and framed, and the copies stay until garbage collection. */
 const CELL_BYTES = 128;
 
 export class FrameBudget {
   #held = 0;
   #heavy = 0;
 
-  /** Before a frame is decoded. Returns what to call when it is answered. Throws HttpError. */
+  /** Call before decoding a frame. Returns a function to call after the reply. Throws HttpError. */
   enter(frame: Uint8Array): () => void {
     const isHeavy = frame.length > HEAVY_BYTES && claimedKind(frame) === "repair-request";
     if (!isHeavy) return () => undefined;
@@ -32,7 +32,7 @@ export class FrameBudget {
     return () => void this.#heavy--;
   }
 
-  /** Keeps room for a message while it is worked on. Throws HttpError. */
+  /** Reserves memory for a message while `work` runs. Throws HttpError. */
   async hold<T>(message: Message, frameBytes: number, work: () => Promise<T>): Promise<T> {
     const bytes = frameBytes + weightOf(message);
     if (this.#held > 0 && this.#held + bytes > HELD_BYTES_MAX) throw busy();

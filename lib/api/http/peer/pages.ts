@@ -1,58 +1,58 @@
 /**
- * Answers a repair request with several pages, one after the other, so that the peer does not have to ask for each.
+ * Streams several pages in reply to one repair request, which saves the peer a round trip per page.
  *
- * The next page is made while the last one is on its way, and only when the socket has taken that. When there is no next page, because the
- * node is busy or stops, the answer just ends: the peer then asks for the rest, and is told why.
+ * The next page is built while the previous one is in transit, but only after the socket has accepted it (backpressure). If the node is
+ * busy or stopping, the response just ends. The peer then requests the rest and gets the error.
  */
 import { inTurns } from "../../../core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../core/wire/message.ts";
 import { framePartSteps, pagePartSteps, PageSender } from "../../../core/wire/pages.ts";
 import { HttpError } from "../exchange/answer.ts";
 
-/** What this node answers. Rejects with HttpError. */
-export type Ask = (request: RepairRequest) => Promise<Message | undefined>;
+/** Passes a request to this node and returns its reply. Rejects with HttpError. */
+export type FetchPage = (request: RepairRequest) => Promise<Message | undefined>;
 
 interface Part {
   readonly bytes: Buffer;
   readonly isLast: boolean;
 }
 
-/** `first`: the answer to the request, which others may follow. `ended` is called once, however it ends. */
-export function pagesOf(request: RepairRequest, first: RepairAnswer, ask: Ask, ended: () => void): ReadableStream<Uint8Array> {
-  const telling = new PageSender(request, first);
-  const make = async (): Promise<Part | undefined> => {
-    const answer = await ask(telling.nextRequest).catch(orNothing);
-    if (answer?.kind !== "repair-answer") return undefined;
-    const told = telling.partFor(answer);
-    if ("last" in told) return { bytes: await inTurns(framePartSteps(told.last), setImmediate), isLast: true };
-    const steps = "page" in told ? pagePartSteps(told.page) : framePartSteps(told.frame, true);
+/** `first` is the first page. `ended` is called exactly once, however the stream ends. */
+export function pagesOf(request: RepairRequest, first: RepairAnswer, fetchPage: FetchPage, ended: () => void): ReadableStream<Uint8Array> {
+  const sender = new PageSender(request, first);
+  const buildNext = async (): Promise<Part | undefined> => {
+    const reply = await fetchPage(sender.nextRequest).catch(ignoreHttpError);
+    if (reply?.kind !== "repair-answer") return undefined;
+    const part = sender.partFor(reply);
+    if ("last" in part) return { bytes: await inTurns(framePartSteps(part.last), setImmediate), isLast: true };
+    const steps = "page" in part ? pagePartSteps(part.page) : framePartSteps(part.frame, true);
     return { bytes: await inTurns(steps, setImmediate), isLast: false };
   };
-  let coming: Promise<Part | undefined> = inTurns(framePartSteps(first), setImmediate).then((bytes) => ({ bytes, isLast: false }));
+  let nextPart: Promise<Part | undefined> = inTurns(framePartSteps(first), setImmediate).then((bytes) => ({ bytes, isLast: false }));
   let isOpen = true;
   const end = (): void => {
     if (isOpen) ended();
     isOpen = false;
   };
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    const part = await coming.catch((error: unknown) => {
+    const part = await nextPart.catch((error: unknown) => {
       end();
       throw error;
     });
-    // Whoever was to have it may have gone.
+    // The peer may have disconnected.
     if (!isOpen) return;
     if (part !== undefined) controller.enqueue(part.bytes);
     if (part === undefined || part.isLast) {
       end();
       return controller.close();
     }
-    coming = make();
-    // It may fail when nobody waits for it any more.
-    coming.catch(() => undefined);
+    nextPart = buildNext();
+    // Avoids an unhandled rejection if the stream is cancelled first.
+    nextPart.catch(() => undefined);
   };
   return new ReadableStream<Uint8Array>({ pull, cancel: end }, { highWaterMark: 0 });
 }
 
-function orNothing(error: unknown): undefined {
+function ignoreHttpError(error: unknown): undefined {
   if (!(error instanceof HttpError)) throw error;
 }

@@ -1,7 +1,7 @@
 /**
- * POST /peer: takes messages of other nodes, each as one binary frame, and answers with frames.
+ * POST /peer: receives a message from another node as one binary frame, and replies with frames.
  *
- * It does not wait for the first round with the peers, as clients' routes do, because that round consists of these messages.
+ * Unlike client routes it does not wait for the first round of pings, because that round consists of these messages.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { decodeFrame, encodeSteps, FRAME_BYTES_MAX, inTurns } from "../../../core/wire/frame.ts";
@@ -15,51 +15,51 @@ import type { Handler } from "../exchange/call.ts";
 import { FrameBudget } from "./frame-budget.ts";
 import { pagesOf } from "./pages.ts";
 
-/** Where messages go: a node. */
+/** The part of a node that receives messages. */
 export interface PeerInbox {
-  /** Why it takes nothing more; undefined while it does. */
+  /** The reason why the node has stopped, or undefined while it runs. */
   readonly stopped: Error | undefined;
   readonly backlog: {
-    /** So much waits that it takes nothing now. */
+    /** The queue is full, so new messages are rejected. */
     readonly isFull: boolean;
   };
   receive(from: string, message: Message, reply: (message: Message | undefined) => void): void;
-  /** For peers that this node cannot reach (node/visits.ts). */
+  /** Reverse polling, for peers that this node cannot reach (lib/cluster/node/reverse-poll.ts). */
   readonly visits?: VisitDesk | undefined;
 }
 
 export interface VisitDesk {
-  /** The peer waits for what this node has to say to it. Returns what to call when it waits no longer. */
-  wait(ping: Ping, answer: (message: Message | undefined) => void): () => void;
-  /** A reply to that. False when it was not asked for. */
+  /** The peer waits for this node's next message to it. Returns a function that cancels the wait. */
+  wait(ping: Ping, respond: (message: Message | undefined) => void): () => void;
+  /** Accepts the peer's reply to such a message. False if no request matches it. */
   take(reply: Message): boolean;
 }
 
 const FRAME_TYPE = "application/octet-stream";
 
-/** What a peer may begin with. The others are replies, which only travel as answers to requests of ours. */
+/** The kinds that a peer may initiate. All others are replies. */
 const REQUESTS: ReadonlySet<Message["kind"]> = new Set(["ping", "push", "repair-request", "read-request", "publish"]);
 
-/** Answers that go on at once: each holds two pages, also for a peer that has stopped reading. Whoever comes beside them asks page by page. */
+/** Limit on concurrent multi-page responses. Each buffers two pages, even for a stalled peer. Further peers get one page per request. */
 const PAGES_OPEN_MAX = 8;
 
-/** An answer of several pages. */
+/** A multi-page response. */
 interface Pages {
   readonly pages: ReadableStream<Uint8Array>;
 }
 
-/** What is signed is signed as a whole, and would have to be held until the end. */
+/** A signature covers the whole response, so a signed one cannot be streamed. */
 function wantsPages({ authorization, prefer }: IncomingHttpHeaders): boolean {
   return authorization === undefined && prefer === PAGES_WANTED.prefer;
 }
 
-/** Answers have extras only for those that read them (core/extras.ts). */
+/** Replies carry extras only for peers that understand them. */
 function readsExtras({ extras }: Message, headers: IncomingHttpHeaders): boolean {
   return extras !== undefined || headers[EXTRAS_HEADER] !== undefined;
 }
 
-function asReadBy<M extends Message>(isReader: boolean, reply: M): M {
-  return isReader ? { ...reply, extras: reply.extras ?? {} } : withoutExtras(reply);
+function adaptExtras<M extends Message>(supportsExtras: boolean, reply: M): M {
+  return supportsExtras ? { ...reply, extras: reply.extras ?? {} } : withoutExtras(reply);
 }
 
 export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
@@ -67,75 +67,75 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   let pagesOpen = 0;
 
   /** Throws HttpError. */
-  const checkRoom = (): void => {
+  const checkCapacity = (): void => {
     if (inbox.stopped !== undefined) throw new HttpError(503, inbox.stopped.message);
-    if (inbox.backlog.isFull) throw new HttpError(503, "too many messages wait; try again", RETRY);
+    if (inbox.backlog.isFull) throw new HttpError(503, "too many messages are queued; try again", RETRY);
   };
 
   /** Rejects with HttpError. */
-  const ask = async (from: string, message: Message, frameBytes: number): Promise<Message | undefined> => {
-    checkRoom();
+  const deliver = async (from: string, message: Message, frameBytes: number): Promise<Message | undefined> => {
+    checkCapacity();
     return budget.hold(message, frameBytes, () => new Promise((resolve) => inbox.receive(from, message, resolve)));
   };
 
-  /** A peer that this node cannot reach waits for what there is to say, or brings the reply to it. Throws HttpError; null for any other message. */
-  const answerVisit = (message: Message, { headers }: IncomingMessage, outgoing: ServerResponse): Promise<Message | undefined> | null => {
+  /** Handles a reverse poll, or the reply that a polling peer delivers. Returns null for any other message. Throws HttpError. */
+  const handleReversePoll = (message: Message, { headers }: IncomingMessage, outgoing: ServerResponse): Promise<Message | undefined> | null => {
     const { visits } = inbox;
     if (visits === undefined) return null;
     if (message.kind === "ping" && headers.prefer === VISIT.prefer) {
-      checkRoom();
+      checkCapacity();
       return new Promise((resolve) => {
-        const tell = (said: Message | undefined): void => {
-          // How long the answer takes is counted (meter.ts), and not how long there was nothing to say.
+        const onMessage = (result: Message | undefined): void => {
+          // The latency metric should not include the wait for a message.
           Object.assign(outgoing, { startedMs: performance.now() });
-          resolve(said);
+          resolve(result);
         };
-        outgoing.once("close", visits.wait(message, tell));
+        outgoing.once("close", visits.wait(message, onMessage));
       });
     }
     if (REQUESTS.has(message.kind)) return null;
-    checkRoom();
+    checkCapacity();
     return visits.take(message) ? Promise.resolve(undefined) : null;
   };
 
-  /** The frame is decoded, and what it holds is kept, only while there is room for it. Throws HttpError. */
-  const answerTo = async (incoming: IncomingMessage, frame: Uint8Array, outgoing: ServerResponse): Promise<Message | Pages | undefined> => {
+  /** Decodes and processes the frame within the memory budget. Throws HttpError. */
+  const handleFrame = async (incoming: IncomingMessage, frame: Uint8Array, outgoing: ServerResponse): Promise<Message | Pages | undefined> => {
     const { headers } = incoming;
-    const leave = budget.enter(frame);
+    const release = budget.enter(frame);
     try {
       const decoded = decodeFrame(frame);
       if (!decoded.ok) throw new HttpError(400, decoded.problem);
       const { message } = decoded;
-      const visited = answerVisit(message, incoming, outgoing);
-      if (visited !== null) return await visited;
-      if (!REQUESTS.has(message.kind)) throw new HttpError(400, `a ${message.kind} that nobody asked for`);
+      const polled = handleReversePoll(message, incoming, outgoing);
+      if (polled !== null) return await polled;
+      if (!REQUESTS.has(message.kind)) throw new HttpError(400, `unexpected ${message.kind}: it matches no request`);
       const from = message.kind === "ping" ? message.address : (headers.from ?? "");
-      const isReader = readsExtras(message, headers);
-      const answered = await ask(from, message, frame.length);
-      const reply = answered && asReadBy(isReader, answered);
+      const supportsExtras = readsExtras(message, headers);
+      const rawReply = await deliver(from, message, frame.length);
+      const reply = rawReply && adaptExtras(supportsExtras, rawReply);
       if (message.kind !== "repair-request" || reply?.kind !== "repair-answer" || !wantsPages(headers)) return reply;
       if (!mayGoOn(message, reply) || pagesOpen >= PAGES_OPEN_MAX) return reply;
       pagesOpen++;
-      const askOn = async (next: RepairRequest): Promise<Message | undefined> => {
-        const said = await ask(from, next, 0);
-        return said && asReadBy(isReader, said);
+      const fetchPage = async (next: RepairRequest): Promise<Message | undefined> => {
+        const result = await deliver(from, next, 0);
+        return result && adaptExtras(supportsExtras, result);
       };
-      return { pages: pagesOf(message, reply, askOn, () => void pagesOpen--) }; // prettier-ignore
+      return { pages: pagesOf(message, reply, fetchPage, () => void pagesOpen--) }; // prettier-ignore
     } finally {
-      leave();
+      release();
     }
   };
 
   return async ({ incoming, outgoing }) => {
-    // No page in a browser may send this type to another site without asking first.
+    // A web page cannot send this type to another origin without a preflight.
     if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
-    const said = await answerTo(incoming, await bodies.frame(incoming, FRAME_BYTES_MAX), outgoing);
-    // Nodes ping each other day and night: what no frame needs is not sent with each.
+    const result = await handleFrame(incoming, await bodies.frame(incoming, FRAME_BYTES_MAX), outgoing);
+    // Nodes ping each other constantly, so unneeded headers are left out.
     outgoing.sendDate = false;
     outgoing.removeHeader("connection");
-    if (said === undefined) return answer(undefined, {}, 204);
-    if ("pages" in said) return answer(said.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
+    if (result === undefined) return answer(undefined, {}, 204);
+    if ("pages" in result) return answer(result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
     outgoing.omitsContentType = true;
-    return answer(await inTurns(encodeSteps(said), setImmediate));
+    return answer(await inTurns(encodeSteps(result), setImmediate));
   };
 }

@@ -1,9 +1,8 @@
 /**
- * The routes /key, as programs know them that were written for a store with agreement: POST makes a key that must not exist yet, GET reads
- * it, DELETE removes it. What is refused elsewhere as `{"error":…}` is `{"message":…}` here.
+ * The /key routes, for programs written for a consensus-based store: POST creates a key that must not exist, GET reads it, DELETE removes
+ * it. Errors are `{"message":…}` instead of `{"error":…}`.
  *
- * Without agreement, for now: that a key is new is judged by the node that is asked, in the step that writes it. Two nodes that are asked
- * at the same moment may both accept.
+ * The node that receives a POST checks that the key is new in the same step that writes it. Two nodes may both accept the same key at once.
  */
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv } from "../../../core/interface/kv.ts";
@@ -58,7 +57,7 @@ function missing(key: string): HttpError {
   return new HttpError(404, `key '${key}' not found`);
 }
 
-/** Undefined when it is not exactly one. Throws `invalid` for what is no JSON. */
+/** Undefined unless the object has exactly one member. Throws `invalid` if the text is not JSON. */
 function pairIn(text: string): readonly [key: string, valueText: string] | undefined {
   const checked = validateJson(text);
   if (!checked.ok) throw new ConcordError("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`);

@@ -15,7 +15,7 @@ import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
 import { handedOver, type Placed } from "../../../net/listener/pipelining.ts";
 import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
 
-/** Merges pairs that came by POST /replicate. */
+/** Merges pairs received by POST /replicate. */
 export type TakePairs = (pairs: readonly Pair[]) => Promise<void>;
 
 export interface StoreRoutes {
@@ -28,16 +28,16 @@ export interface StoreRoutes {
   readonly ping: Handler;
 }
 
-/** Pairs that become durable together: some ten milliseconds of this thread. */
-const TOGETHER_MAX = 1_000;
+/** Pairs per write. One write blocks the thread for about 10 ms. */
+const BATCH_PAIRS_MAX = 1_000;
 
-/** Rows of one look at the store: even with values of the largest size they fit into memory. */
+/** Rows per read from the store. They fit in memory even with values of the maximum size. */
 const PAGE_ROWS = 100;
 
-/** Text that is made before the socket is given some. */
+/** Characters to collect before writing to the socket. */
 const CHUNK_CHARS = 64 * 1024;
 
-/** Parameters that say something. */
+/** The query parameters that each request uses. */
 const PAIR_QUERY: ReadonlySet<string> = new Set(["w", "ttl", "token"]);
 const LIST_QUERY: ReadonlySet<string> = new Set(["w", "ttl"]);
 const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
@@ -46,16 +46,16 @@ const NOTHING: ReadonlySet<string> = new Set();
 
 const NOT_FOUND = errorAnswer(404, "Key not found");
 
-/** A value of this many bytes or more is put into its answer without becoming a string on the way. */
+/** Values of at least this size go into the response as bytes, without conversion to a string. */
 const TEXT_MAX = 16 * 1024;
 
 const VALUE_BEGIN = Buffer.from('{"value":');
 const VALUE_END = Buffer.from("}");
 
 export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies): StoreRoutes {
-  const answerKey = (key: string): Answer => {
+  const respondWithKey = (key: string): Answer => {
     const value = kv.get(key);
-    return value === undefined ? NOT_FOUND : valueAnswer(value);
+    return value === undefined ? NOT_FOUND : valueResponse(value);
   };
 
   const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Placed): Promise<Answer> => {
@@ -89,9 +89,9 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
     // GET /store/key
     readKey({ incoming, query }) {
       const inQuery = query.get("key");
-      if (inQuery === undefined) return keyInBody(bodies, incoming).then(answerKey);
+      if (inQuery === undefined) return keyInBody(bodies, incoming).then(respondWithKey);
       checkKey(inQuery, 414);
-      return answerKey(inQuery);
+      return respondWithKey(inQuery);
     },
 
     // DELETE /store/key
@@ -117,12 +117,12 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
 }
 
 /** `{"value":…}`. */
-function valueAnswer(value: KvValue): Answer {
+function valueResponse(value: KvValue): Answer {
   if (value.contentType === "" && value.value.length >= TEXT_MAX) return json(Buffer.concat([VALUE_BEGIN, value.value, VALUE_END]));
   return json(`{${valueField(value)}}`);
 }
 
-/** Each property by its name: what a spread makes is read more slowly, in the path of every write. */
+/** Lists each property, because objects built with a spread are slower to read and this runs for every write. */
 function withToken({ key, value, contentType = "", validated = false, ttlMs }: KvOperation, token: string | undefined): KvOperation {
   return { key, value, contentType, validated, ttlMs, token };
 }
@@ -130,28 +130,28 @@ function withToken({ key, value, contentType = "", validated = false, ttlMs }: K
 /** Returns how many nodes hold all of them. */
 async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Placed): Promise<number> {
   let copies = Infinity;
-  for (let from = 0; from < all.length; from += TOGETHER_MAX) {
-    const written = writeSome(kv, all.slice(from, from + TOGETHER_MAX), options, from);
-    const isLast = from + TOGETHER_MAX >= all.length;
+  for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
+    const written = writeSome(kv, all.slice(from, from + BATCH_PAIRS_MAX), options, from);
+    const isLast = from + BATCH_PAIRS_MAX >= all.length;
     const receipt = await (isLast ? handedOver(outgoing, written) : written);
     copies = Math.min(copies, receipt.copies);
   }
   return copies === Infinity ? 1 : copies;
 }
 
-/** A list is not written as a whole: when it stops on the way, the client has to know at which pair, and how far it came. */
+/** A list is not atomic, so an error must tell the client which pair failed and how many were stored. */
 async function writeSome(kv: Kv, some: readonly KvOperation[], options: KvWriteOptions, before: number): Promise<KvReceipt> {
   try {
     return await kv.write(some, options);
   } catch (error) {
     if (!(error instanceof ConcordError) || (before === 0 && error.operation === undefined)) throw error;
     const { code, message, operation: at } = error;
-    const problem = at === undefined ? message : inPair(message, before + at, some[at]?.key);
-    throw new ConcordError(code, before === 0 ? problem : `${problem} (the first ${before} pairs are stored)`, { cause: error });
+    const detail = at === undefined ? message : inPair(message, before + at, some[at]?.key);
+    throw new ConcordError(code, before === 0 ? detail : `${detail} (the first ${before} pairs are stored)`, { cause: error });
   }
 }
 
-/** `,"ignored":[…]`, or nothing: what was sent and has changed nothing. */
+/** `,"ignored":[…]` with the ignored properties and parameters, or "". */
 function ignoredField(properties: ReadonlySet<string>, query: ReadonlyMap<string, string>, known: ReadonlySet<string>): string {
   if (properties.size === 0 && query.size === 0) return "";
   const ignored = new Set(properties);
@@ -172,11 +172,11 @@ function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
   const w = query.get("w");
   if (w === undefined) return {};
   if (!/^[1-9][0-9]{0,3}$/.test(w))
-    throw new HttpError(400, `"w" is ${JSON.stringify(w)}; it says how many nodes must hold the write: 1 or more`);
+    throw new HttpError(400, `"w" is ${JSON.stringify(w)}; it must be the number of nodes that have to store the write: 1 or more`);
   return { copies: Number(w) };
 }
 
-/** The store as one array. Each pull reads some pages and waits for the socket: memory stays the same whatever the store's size. */
+/** Streams the store as one array. Each pull reads a few pages, so memory use does not depend on the store's size. */
 function streamAll(kv: Kv): ReadableStream<Uint8Array> {
   let cursor: string | undefined;
   let separator = "[";
@@ -185,7 +185,7 @@ function streamAll(kv: Kv): ReadableStream<Uint8Array> {
     do {
       const page: KvListing = kv.list({ limit: PAGE_ROWS, ...(cursor === undefined ? {} : { after: cursor }) });
       for (const { key, value } of page.entries) {
-        text += `${separator}{"key":${JSON.stringify(key)},${valueField(value)}${lifeField(value)}}`;
+        text += `${separator}{"key":${JSON.stringify(key)},${valueField(value)}${ttlField(value)}}`;
         separator = ",\n";
       }
       cursor = page.cursor;
@@ -197,7 +197,7 @@ function streamAll(kv: Kv): ReadableStream<Uint8Array> {
   return new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 1 });
 }
 
-/** What is left of its life, as POST /store takes it back. */
-function lifeField({ expiresInMs }: KvValue): string {
+/** The remaining TTL, in the format that POST /store accepts. */
+function ttlField({ expiresInMs }: KvValue): string {
   return expiresInMs === undefined ? "" : `,"ttl":${Math.max(1, expiresInMs) / 1000}`;
 }

@@ -1,8 +1,8 @@
 /**
- * POST /v1/batch: several operations that become durable together on this node, or not at all.
+ * POST /v1/batch: several operations that become durable on this node atomically.
  *
- * All conditions are judged against what the node holds before the batch, in the same step that carries it out. The other nodes hear of the
- * operations as of any writes, and may show some before the others.
+ * All conditions are checked against the state before the batch, in the step that applies it. Other nodes receive the operations as
+ * ordinary writes, and may show some before the others.
  */
 import * as v from "valibot";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
@@ -16,10 +16,10 @@ import { createOperation, parse, type Operation, type OperationDeps } from "./op
 import * as schemas from "./schemas.ts";
 import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
 
-/** Some ten milliseconds of the node's one thread. */
+/** A full batch blocks the thread for about 10 ms. */
 const OPERATIONS_MAX = 1_000;
 
-const demands = {
+const conditions = {
   ifMatch: v.optional(schemas.ifMatch),
   ifNoneMatch: v.optional(schemas.ifNoneMatch),
 };
@@ -28,26 +28,26 @@ const seconds = v.pipe(v.number(), v.gtValue(0, "more than 0 seconds"), v.maxVal
 const putOperation = v.strictObject({
   op: v.literal("put"),
   key: v.string(),
-  value: v.pipe(v.unknown(), v.description("Any JSON; with a media type, a text; with encoding, bytes as base64.")),
-  contentType: v.optional(v.pipe(v.string(), v.description("The media type of a text, or of the bytes."))),
+  value: v.pipe(v.unknown(), v.description("Any JSON. With contentType: a string. With encoding: base64.")),
+  contentType: v.optional(v.pipe(v.string(), v.description("The media type of the text or the bytes."))),
   encoding: v.optional(v.literal("base64")),
-  ttl: v.optional(v.pipe(seconds, v.description("Seconds until the value is gone."))),
+  ttl: v.optional(v.pipe(seconds, v.description("Seconds until the value expires."))),
   token: v.optional(schemas.token),
-  ...demands,
+  ...conditions,
 });
-const deleteOperation = v.strictObject({ op: v.literal("delete"), key: v.string(), token: v.optional(schemas.token), ...demands });
+const deleteOperation = v.strictObject({ op: v.literal("delete"), key: v.string(), token: v.optional(schemas.token), ...conditions });
 const touchOperation = v.strictObject({
   op: v.literal("touch"),
   key: v.string(),
-  ttl: v.optional(v.pipe(seconds, v.description("Seconds from now until the value is gone; absent for never."))),
-  ...demands,
+  ttl: v.optional(v.pipe(seconds, v.description("Seconds from now until the value expires; omit it for no expiry."))),
+  ...conditions,
 });
 const incrementOperation = v.strictObject({
   op: v.literal("increment"),
   key: v.string(),
   by: v.optional(schemas.by, 1),
-  ttl: v.optional(v.pipe(seconds, v.description("Seconds until the counter is gone; absent for never."))),
-  ...demands,
+  ttl: v.optional(v.pipe(seconds, v.description("Seconds until the counter expires; omit it for no expiry."))),
+  ...conditions,
 });
 const operation = v.variant(
   "op",
@@ -75,12 +75,12 @@ export function createBatch({ kv, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Several writes at once",
     description:
-      "All of them are durable on this node or none is, and no read on this node sees a part. Conditions are judged against what the node " +
-      `holds before the batch; when one is not met, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB.`,
+      "The batch is atomic on this node, for durability and for reads. Conditions are checked against the state " +
+      `before the batch; if one fails, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB.`,
     query: { w: v.optional(schemas.w, "1") },
     headers: {},
     body: { "application/json": batch },
-    answers: { 200: { description: "All of it is written.", content: { "application/json": batchReceipt } } },
+    answers: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
     problems: [400, 412, 413, 503, 507],
     example: `curl localhost:8001/v1/batch -d '{"operations":[{"op":"put","key":"a","value":1},{"op":"delete","key":"b"}]}'`,
     async handle({ query, incoming, outgoing }) {
@@ -110,10 +110,10 @@ function operationsIn(text: string): KvOperation[] {
   const list = elementsOf(members?.get("operations") ?? "");
   if (list === undefined || members?.size !== 1) {
     const hint = 'Such as {"operations":[{"op":"put","key":"a","value":1}]}.';
-    throw new ApiError("invalid", "the body is to be an object with operations, and nothing else", { field: "operations", hint });
+    throw new ApiError("invalid", "the body must be an object whose only field is operations", { field: "operations", hint });
   }
   if (list.length === 0 || list.length > OPERATIONS_MAX) {
-    throw new ApiError(list.length === 0 ? "invalid" : "too-large", `${list.length} operations where 1 to ${OPERATIONS_MAX} are taken`, {
+    throw new ApiError(list.length === 0 ? "invalid" : "too-large", `${list.length} operations; a batch must have 1 to ${OPERATIONS_MAX}`, {
       field: "operations",
     });
   }
@@ -142,12 +142,12 @@ function operationOf(text: string, at: string): KvOperation {
   return { key, value, contentType: type, token, ttlMs, condition };
 }
 
-/** Of a text, or of base64. Throws ApiError. */
+/** Decodes a string as UTF-8 or base64. Throws ApiError. */
 function bytesOf(value: unknown, encoding: "base64" | undefined, at: string): Buffer {
   if (encoding === undefined) {
     if (typeof value === "string") return Buffer.from(value, "utf8");
-    const hint = 'Leave the type away for JSON; bytes are sent as base64, with "encoding":"base64".';
-    throw new ApiError("invalid", "a content type, and a value that is no text", { field: `${at}.contentType`, hint });
+    const hint = 'Omit contentType for JSON. Send bytes as base64, with "encoding":"base64".';
+    throw new ApiError("invalid", "a value with a content type must be a string", { field: `${at}.contentType`, hint });
   }
   const bytes = base64Bytes(value);
   if (bytes !== undefined) return bytes;

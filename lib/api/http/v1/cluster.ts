@@ -1,4 +1,4 @@
-/** GET /v1/cluster: every node's status, through the one that is asked. */
+/** GET /v1/cluster: the status of every node, collected by this one. */
 import * as v from "valibot";
 import { json } from "../exchange/answer.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -7,22 +7,22 @@ import * as schemas from "./schemas.ts";
 const node = v.object({
   name: v.string(),
   address: v.string(),
-  state: v.pipe(v.picklist(["up", "slow", "down", "unknown"]), v.description("As the node that was asked sees it.")),
-  asked: v.optional(v.pipe(v.literal(true), v.description("It is the node that was asked."))),
-  sinceMs: v.optional(v.pipe(v.number(), v.description("Since when it is up or down."))),
+  state: v.pipe(v.picklist(["up", "slow", "down", "unknown"]), v.description("As seen by the responding node.")),
+  asked: v.optional(v.pipe(v.literal(true), v.description("Marks the responding node."))),
+  sinceMs: v.optional(v.pipe(v.number(), v.description("When the node last went up or down."))),
   roundTripMs: v.optional(v.number()),
   lagMs: v.optional(
-    v.pipe(v.number(), v.description("For how long it has held other data than the node that was asked; 0 while it holds the same.")),
+    v.pipe(v.number(), v.description("How long its data has differed from the responding node's; 0 if it is the same.")),
   ),
-  status: v.optional(v.pipe(v.record(v.string(), v.unknown()), v.description("What its GET /status answers; absent when it did not."))),
+  status: v.optional(v.pipe(v.record(v.string(), v.unknown()), v.description("Its response to GET /status; absent if the request failed."))),
   why: v.optional(v.pipe(v.string(), v.description("Why there is no status."))),
 });
 
 export function createClusterView({ cluster }: OperationDeps): Operation {
   return createOperation({
     summary: "Every node's status",
-    description: "The node asks its peers, and answers within two seconds. One that does not answer is told by what this node knows of it.",
-    query: { history: v.optional(schemas.flag("Whether each status has the history of the last hour."), "false") },
+    description: "The node queries its peers and responds within two seconds. For a peer that does not respond, it reports what it last knew.",
+    query: { history: v.optional(schemas.flag("Includes the history of the last hour in each status."), "false") },
     headers: {},
     answers: { 200: { description: "The nodes.", content: { "application/json": v.object({ nowMs: v.number(), nodes: v.array(node) }) } } },
     problems: [400],

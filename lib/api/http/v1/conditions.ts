@@ -1,12 +1,12 @@
-/** Entity tags: the headers If-Match and If-None-Match as conditions of a write, and what they say of a read. */
+/** Entity tags: If-Match and If-None-Match, for conditional writes and reads. */
 import type { Condition } from "../../../core/data/condition.ts";
 
-/** A tag is opaque and quoted; ours are never weak: each names exact bytes. */
+/** Our tags are always strong: each identifies exact bytes. */
 export function etagOf(tag: string): string {
   return `"${tag}"`;
 }
 
-/** Both when both are sent. */
+/** If both headers are sent, both conditions must hold. */
 export function conditionOf(ifMatch: string | undefined, ifNoneMatch: string | undefined): Condition | undefined {
   const matches = ifMatch === undefined ? undefined : matchCondition(ifMatch);
   const differs = ifNoneMatch === undefined ? undefined : noneMatchCondition(ifNoneMatch);
@@ -22,18 +22,18 @@ function noneMatchCondition(ifNoneMatch: string): Condition {
   return ifNoneMatch.trim() === "*" ? { kind: "absent" } : { kind: "unmatched", tags: tagsIn(ifNoneMatch) };
 }
 
-/** What a read has found is among these tags: what its client holds already, or what it asks for. */
+/** Whether the header's list contains the tag, or is `*`. */
 export function isAmong(header: string | undefined, tag: string): boolean {
   if (header === undefined) return false;
   return header.trim() === "*" || tagsIn(header).includes(tag);
 }
 
 /**
- * The tags of a list that its schema has checked, as the node gave them.
+ * The tags in a validated header, as the node issued them.
  *
- * A proxy that compresses an answer changes its tag: it makes it weak (W/"…"), or adds the name of the encoding ("…-gzip"). RFC 9110 (13.1.1) lets no weak tag
- * match in If-Match, because it may stand for several values. Ours never do: a node gives strong ones only, so a weak one is one of them, changed on its
- * way, and still names one value. Without this, whoever reads through such a proxy could never write under a condition.
+ * A compressing proxy changes a tag: it makes it weak (W/"…") or appends the encoding ("…-gzip"). RFC 9110 (13.1.1) forbids weak matches in
+ * If-Match, because a weak tag may stand for several values. A node only issues strong tags, so a weak one still identifies one value.
+ * Without this exception, clients behind such a proxy could never write conditionally.
  */
 function tagsIn(header: string): string[] {
   return Array.from(header.matchAll(/"([^"]*)"/g), ([, tag = ""]) => tag).flatMap((tag) => [tag, ...withoutEncoding(tag)]);

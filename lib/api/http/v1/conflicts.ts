@@ -10,19 +10,19 @@ const page = v.object({
     v.object({
       key: v.string(),
       siblings: v.pipe(v.number(), v.description("How many different values it holds.")),
-      rule: v.pipe(v.string(), v.description("The merge policy that made or chose what the key shows.")),
-      token: v.pipe(v.string(), v.description("Names all of them: a write with it replaces them.")),
+      rule: v.pipe(v.string(), v.description("The merge policy that produced the visible value.")),
+      token: v.pipe(v.string(), v.description("Covers all siblings: a write with this token replaces them.")),
     }),
   ),
-  cursor: v.optional(v.pipe(v.string(), v.description("Asks for the next page; absent on the last one."))),
+  cursor: v.optional(v.pipe(v.string(), v.description("Requests the next page; absent on the last one."))),
 });
 
 export function createConflicts({ kv }: OperationDeps): Operation {
   return createOperation({
     summary: "Lists the keys that hold several values",
     description:
-      "Values that were written without knowledge of each other, until a write that has seen them. It costs what it lists, however many keys there " +
-      "are. GET /v1/kv/<key>?siblings shows the values. A page may be shorter than asked for and not be the last: follow the cursor.",
+      "A key keeps concurrent values until a client reads them and writes a replacement. The cost depends on the number of conflicts, not on the number of " +
+      "keys. GET /v1/kv/<key>?siblings shows the values. A short page is not necessarily the last: follow the cursor.",
     query: {
       prefix: v.optional(schemas.prefix, ""),
       limit: v.optional(schemas.limit, String(schemas.LIMIT_DEFAULT)),

@@ -1,19 +1,19 @@
 /**
- * GET /v1/count: how many keys begin with a prefix.
+ * GET /v1/count: the number of keys with a prefix.
  *
- * They are counted a part at a time, and other requests are served in between. The count is that of a moment only where nobody writes meanwhile.
+ * Keys are counted in steps, and other requests run in between. The count is exact only if there are no concurrent writes.
  */
 import * as v from "valibot";
 import { json } from "../exchange/answer.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
-/** Half of what a client, or the node's own deadline, waits for an answer. In that time some millions are counted. */
+/** About half of the timeouts of the client and the listener. Enough for a few million keys. */
 const TIME_MS = 4_000;
 
-const answer = v.object({
+const responseSchema = v.object({
   count: v.number(),
-  more: v.optional(v.pipe(v.literal(true), v.description(`There are more: so many were counted in ${TIME_MS / 1_000} seconds.`))),
+  more: v.optional(v.pipe(v.literal(true), v.description(`The count is incomplete: counting stopped after ${TIME_MS / 1_000} seconds.`))),
 });
 
 export function createCount({ kv, stopping }: OperationDeps): Operation {
@@ -22,7 +22,7 @@ export function createCount({ kv, stopping }: OperationDeps): Operation {
     description: "It reads no values, so it takes milliseconds where a list would take seconds.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: {},
-    answers: { 200: { description: "How many keys there are.", content: { "application/json": answer } } },
+    answers: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
     problems: [400],
     example: "curl 'localhost:8001/v1/count?prefix=user/'",
     async handle({ query: { prefix }, outgoing }) {

@@ -1,23 +1,20 @@
-/**
- * The changes of this node as events, for those who watch keys. We only begin to remember them with the first watcher: a node that nobody
- * watches pays nothing.
- */
+/** The change feed for watchers. Recording starts with the first watcher, so it costs nothing on a node without any. */
 import type { Kv, KvEvent } from "../../../core/interface/kv.ts";
 import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
 
 export interface FeedLimits extends EventLogLimits {
-  /** A value of more bytes is named in its event and not sent with it. */
+  /** A larger value is left out of its event. */
   readonly valueBytesMax: number;
 }
 
 export const FEED_LIMITS: FeedLimits = {
-  /** Half a minute of a busy node, and hours of a quiet one. */
+  /** Half a minute on a busy node, hours on a quiet one. */
   eventsMax: 16_384,
-  /** What one node may spend on those who were away for a moment. */
+  /** Memory for watchers that disconnect briefly. */
   bytesMax: 16 * 1024 * 1024,
-  /** A quarter of what may wait for one watcher (http/event-stream.ts). */
+  /** A quarter of a watcher's queue (exchange/event-stream.ts). */
   valueBytesMax: 1024 * 1024,
 };
 

@@ -1,8 +1,8 @@
 /**
- * GET /v1/kv: keys in the order of their bytes, page by page.
+ * GET /v1/kv: lists keys in byte order, page by page.
  *
- * A page ends after so many keys or so many bytes, whichever comes first, so that no answer is large whatever the values are. The cursor
- * is opaque and holds what was asked for as well: with another prefix it would silently begin somewhere else.
+ * A page is limited in keys and in bytes, so no response is large. The cursor is opaque and tied to its query, because with another prefix
+ * it would silently start in the wrong place.
  */
 import { createHash } from "node:crypto";
 import * as v from "valibot";
@@ -14,20 +14,20 @@ import { createOperation, type Operation, type OperationDeps } from "./operation
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
 
-/** Of keys and values in one page, less its last entry: some ten milliseconds of work, and half a second on a slow line. */
+/** Keys and values per page, not counting the last entry: about 10 ms of work, and half a second on a slow link. */
 export const PAGE_BYTES = 1024 * 1024;
 
 export const cursor = v.pipe(
   v.string(),
-  v.regex(/^[\w-]{1,2048}$/, "a cursor as an earlier page gave it"),
-  v.description("The cursor of the page before."),
+  v.regex(/^[\w-]{1,2048}$/, "a cursor from an earlier page"),
+  v.description("The cursor of the previous page."),
 );
 
 const keyText = (description: string) => v.pipe(v.string(), v.minLength(1, "one character or more"), v.description(description));
 
 const reversed = v.pipe(
   v.picklist(["", "true", "1", "false", "0"], "true or false"),
-  v.description("The last key first."),
+  v.description("Lists in descending order."),
   v.transform((text) => text === "" || text === "true" || text === "1"),
 );
 
@@ -35,7 +35,7 @@ export const entry = v.object({
   key: v.string(),
   bytes: v.pipe(v.number(), v.description("The value's size.")),
   siblings: v.optional(v.pipe(v.number(), v.description("How many values the key holds, when there are several."))),
-  expiresIn: v.optional(v.pipe(v.number(), v.description("Seconds until the value is gone."))),
+  expiresIn: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
   ...schemas.valueMembers,
   etag: v.optional(v.string()),
   token: v.optional(v.string()),
@@ -46,12 +46,12 @@ const page = v.object({
   folders: v.optional(
     v.pipe(
       v.array(v.string()),
-      v.description("With separator: what keys begin with that have it after the prefix, each once, up to and with it."),
+      v.description("With separator: the distinct key prefixes up to and including the first separator after the requested prefix."),
     ),
   ),
-  cursor: v.optional(v.pipe(v.string(), v.description("Asks for the next page; absent on the last one."))),
+  cursor: v.optional(v.pipe(v.string(), v.description("Requests the next page; absent on the last one."))),
   waiting: v.optional(
-    v.pipe(v.array(v.string()), v.description("Keys left out because this node's disk has lost what they held; they are not deleted.")),
+    v.pipe(v.array(v.string()), v.description("Keys left out because this node's disk has lost their values. They are not deleted.")),
   ),
 });
 
@@ -59,14 +59,14 @@ export function createList({ kv }: OperationDeps): Operation {
   return createOperation({
     summary: "Lists keys",
     description:
-      "In the order of their bytes. A page may have fewer keys than asked for, or none, and still not be the last: follow the cursor. With separator=/ " +
-      "keys are shown as files and folders are, one level of them.",
+      "Keys are in byte order. A short or empty page is not necessarily the last: follow the cursor. With separator=/ " +
+      "the keys are listed like one level of files and folders.",
     query: {
       prefix: v.optional(schemas.prefix, ""),
-      separator: v.optional(keyText("Keys that have it after the prefix are not listed one by one, but as folders.")),
-      separators: v.optional(keyText("The same, with each character of it as a separator: the first in the key ends the folder.")),
-      start: v.optional(keyText("Keys from this one on, whether it is there or not.")),
-      end: v.optional(keyText("Keys before this one.")),
+      separator: v.optional(keyText("Keys that contain it after the prefix are grouped into folders.")),
+      separators: v.optional(keyText("Like separator, but each character is a separator. The first one in the key ends the folder.")),
+      start: v.optional(keyText("The first key of the range, inclusive. It need not exist.")),
+      end: v.optional(keyText("The end of the range, exclusive.")),
       reverse: v.optional(reversed, "false"),
       limit: v.optional(schemas.limit, String(schemas.LIMIT_DEFAULT)),
       cursor: v.optional(cursor),
@@ -94,10 +94,10 @@ function charactersOf(text: string | undefined): readonly string[] | undefined {
   return text === undefined ? undefined : [...text];
 }
 
-/** What a cursor belongs to: the prefix, and the rest where there is some. */
+/** The query that a cursor is tied to: the prefix, and any other range options. */
 function scopeOf({ prefix = "", separator, start, end, reverse }: Omit<KvRangeOptions, "limit">): string {
-  const isPlain = separator === undefined && start === undefined && end === undefined && reverse !== true;
-  return isPlain ? prefix : JSON.stringify([prefix, separator ?? null, start ?? null, end ?? null, reverse]);
+  const isPrefixOnly = separator === undefined && start === undefined && end === undefined && reverse !== true;
+  return isPrefixOnly ? prefix : JSON.stringify([prefix, separator ?? null, start ?? null, end ?? null, reverse]);
 }
 
 export function entryText(key: string, value: KvValue, withValue: boolean): string {
@@ -108,13 +108,13 @@ export function entryText(key: string, value: KvValue, withValue: boolean): stri
   return `${JSON.stringify(about).slice(0, -1)},${valueField(value)},${names.slice(1)}`;
 }
 
-/** What tells cursors of different prefixes apart: four bytes, against mistakes and not against anybody. */
-function markOf(prefix: string): Buffer {
+/** A four-byte checksum of the query. It catches mistakes, and is not a security measure. */
+function checksumOf(prefix: string): Buffer {
   return createHash("sha256").update(`cursor ${prefix}`).digest().subarray(0, 4);
 }
 
 export function encodeCursor(key: string, prefix: string): string {
-  return Buffer.concat([markOf(prefix), Buffer.from(key, "utf8")]).toString("base64url");
+  return Buffer.concat([checksumOf(prefix), Buffer.from(key, "utf8")]).toString("base64url");
 }
 
 /** Throws ApiError. */
@@ -122,8 +122,8 @@ export function decodeCursor(text: string, prefix: string): string {
   const bytes = Buffer.from(text, "base64url");
   const key = bytes.toString("utf8", 4);
   if (key !== "" && encodeCursor(key, prefix) === text) return key;
-  throw new ApiError("invalid", "the cursor is not one of a page of this list", {
+  throw new ApiError("invalid", "the cursor does not belong to this listing", {
     field: "cursor",
-    hint: "Send the cursor of the page before, and the same prefix and range; without a cursor the list begins anew.",
+    hint: "Send the cursor of the previous page with the same prefix and range, or omit it to start again.",
   });
 }

@@ -1,16 +1,15 @@
-/** What a node tells of itself as events: made by whoever puts the node together (serve/observer.ts), and given out by GET /v1/events. */
+/** The source of the events that GET /v1/events streams. lib/server/ implements it. */
 import type { EventLog, LoggedEvent } from "../exchange/event-log.ts";
 
 export interface NodeEvent extends LoggedEvent {
-  /** The same with the first keys and their values, where the event has them. */
+  /** The same event including the first keys and their values, if it has any. */
   readonly withKeys: Uint8Array | undefined;
 }
 
-/** What the node tells. */
 export interface NodeEvents {
   readonly log: EventLog<NodeEvent>;
-  /** Somebody is about to listen: from now on notes are taken. */
+  /** Starts recording, because a reader is about to connect. */
   expect(): void;
-  /** What the node holds now, as the first event for a new listener. */
+  /** The node's current state, as the first event for a new reader. */
   begin(withKeys: boolean, lastId: string): string;
 }

@@ -1,9 +1,8 @@
 /**
- * One operation of the API under /v1: what it takes, as schemas, and what it does. The schemas are what a request is checked against and what
- * the OpenAPI document is made of (openapi.ts), so that the two cannot say different things. At which path it is, and who may call it, says the
- * table of routes (../routes.ts).
+ * An operation of the /v1 API: its schemas and its handler. The same schemas validate requests and generate the OpenAPI document, so the
+ * two cannot disagree. The route table (../routes.ts) gives its path and who may call it.
  *
- * What an operation does not know in a query is refused: a mistyped `ttl` would otherwise be a value that stays for ever.
+ * Unknown query parameters are rejected. Otherwise a mistyped `ttl` would store a value that never expires.
  */
 import * as v from "valibot";
 import type { Kv, SeparateWrites } from "../../../core/interface/kv.ts";
@@ -20,17 +19,17 @@ export interface OperationDeps {
   /** Which keys have which merge policy. */
   readonly policies: Policies;
   readonly events: NodeEvents;
-  /** The status of every node, each with the history of the last hour if that is wanted. */
+  /** The status of every node, optionally with the history of the last hour. */
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberDesk;
-  /** Aborted when the node begins to stop: whoever watches is let go, or the stop would wait for them. */
+  /** Aborted when the node begins to stop. Watchers are then disconnected, so that they do not delay the shutdown. */
   readonly stopping: AbortSignal;
 }
 
-/** The list of members, and what changes it. What cannot be done throws or rejects with ConcordError. */
+/** Reads and changes the member list. Methods throw or reject with ConcordError. */
 export interface MemberDesk {
   list(): object;
-  /** Without a name: this node. False while it is still about to. */
+  /** Without a name, this node leaves. Resolves with false while leaving is still in progress. */
   leave(name: string | undefined): Promise<boolean>;
   forget(name: string): void;
 }
@@ -38,13 +37,13 @@ export interface MemberDesk {
 export type Fields = Readonly<Record<string, v.GenericSchema<unknown, unknown>>>;
 type Output<T extends Fields> = { readonly [K in keyof T]: v.InferOutput<T[K]> };
 
-/** A request whose query and headers are what the schemas make of them. */
+/** A request with validated and parsed query and headers. */
 export interface Checked<Q extends Fields, H extends Fields> extends Omit<Call, "query"> {
   readonly query: Output<Q>;
   readonly headers: Output<H>;
 }
 
-/** One answer, for the document: what it is, which headers it has, and its body. */
+/** Describes one response for the OpenAPI document. */
 export interface AnswerAbout {
   readonly description: string;
   readonly headers?: Fields;
@@ -59,12 +58,12 @@ export interface OperationOptions<Q extends Fields, H extends Fields> {
   /** Names in lower case, as Node gives them. */
   readonly headers: H;
   readonly body?: AnswerAbout["content"];
-  /** It does something without one as well. */
+  /** The request is also valid without a body. */
   readonly isBodyOptional?: boolean;
   readonly answers: Readonly<Record<number, AnswerAbout>>;
-  /** The problems that are its own; those that every operation may answer with need no mention. */
+  /** Error statuses specific to this operation. Those common to all operations need not be listed. */
   readonly problems: readonly number[];
-  /** What to type. */
+  /** A curl command. */
   readonly example: string;
   /** Throws ApiError. */
   handle(request: Checked<Q, H>): Answer | Promise<Answer>;
@@ -88,13 +87,13 @@ export function createOperation<const Q extends Fields, const H extends Fields>(
   };
 }
 
-/** The place of a fault in the words of the client, and a better hint than the usual one where there is one. */
-interface Place {
+/** The invalid field as the client names it, and optionally a specific hint. */
+interface ErrorLocation {
   readonly field: string;
   readonly hint?: string;
 }
 
-function queryField(name: string, known: Fields): Place {
+function queryField(name: string, known: Fields): ErrorLocation {
   if (Object.hasOwn(known, name)) return { field: name };
   const names = Object.keys(known);
   return { field: name, hint: names.length === 0 ? "This route takes no query parameters." : `This route takes ${names.join(", ")}.` };
@@ -104,18 +103,18 @@ function queryField(name: string, known: Fields): Place {
 export function parse<T extends v.GenericSchema<unknown, unknown>>(
   schema: T,
   input: unknown,
-  placeOf: (path: string) => Place,
+  locationOf: (path: string) => ErrorLocation,
 ): v.InferOutput<T> {
   const result = v.safeParse(schema, input, { abortEarly: true });
   if (result.success) return result.output;
   const [issue] = result.issues;
   const path = v.getDotPath(issue) ?? "";
-  const place = placeOf(path);
-  const name = JSON.stringify(place.field);
-  throw new ApiError("invalid", detailOf(name, issue), place);
+  const location = locationOf(path);
+  const name = JSON.stringify(location.field);
+  throw new ApiError("invalid", detailOf(name, issue), location);
 }
 
 function detailOf(name: string, { type, expected, message }: v.BaseIssue<unknown>): string {
   if (type !== "strict_object") return `${name}: ${message}`;
-  return expected === "never" ? `${name} is not known here` : `${name} is missing`;
+  return expected === "never" ? `${name} is unknown` : `${name} is missing`;
 }

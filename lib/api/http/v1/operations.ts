@@ -1,4 +1,4 @@
-/** All operations of the API under /v1, by the names that the table of routes has for them, and the document that is made of both. */
+/** All /v1 operations, by the names that the route table uses, and the OpenAPI document built from both. */
 import { answer, json, type Answer } from "../exchange/answer.ts";
 import { createBatch } from "./batch.ts";
 import { createClusterView } from "./cluster.ts";
@@ -47,17 +47,16 @@ export type OperationName =
 
 export type Operations = Readonly<Record<OperationName, Operation>>;
 
-/** A row of the table, as far as the document tells of it. */
+/** The parts of a route table row that the document needs. */
 export interface TableRow extends Omit<DescribedRoute, "operation"> {
   readonly operation?: OperationName;
 }
 
 export interface DocumentDeps {
-  /** The table of routes. */
   readonly routes: readonly TableRow[];
-  /** Of the program. */
+  /** Concord's version. */
   readonly version: string;
-  /** Clients show a token. */
+  /** Clients must send a token. */
   readonly needsToken: boolean;
 }
 
@@ -88,21 +87,21 @@ export function createOperations(deps: OperationDeps, { routes, version, needsTo
     document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (mount) =>
       json(JSON.stringify({ ...document(), servers: [{ url: mount === "" ? "/" : mount }] })),
     ),
-    docs: createPage("This API as a page for people", "text/html", "/docs", () => answer(renderDocs(document()), DOCS_HEADERS)),
+    docs: createPage("This API as a web page", "text/html", "/docs", () => answer(renderDocs(document()), DOCS_HEADERS)),
   };
   return operations;
 }
 
-/** Those under /v1 first, then the others that are for clients. */
+/** The /v1 routes first, then the other client routes. */
 function describeRoutes(routes: readonly TableRow[], operations: Operations): readonly DescribedRoute[] {
-  const under = routes.flatMap(({ operation, ...route }) =>
+  const v1Routes = routes.flatMap(({ operation, ...route }) =>
     operation === undefined ? [] : [{ ...route, operation: operations[operation] }],
   );
   const others = Object.entries(PLAIN_ROUTES).flatMap(([name, operation]) => {
     const route = routes.find(({ method, path }) => name === `${method} ${path}`);
     return route === undefined ? [] : [{ ...route, operation, refusesWith: route.refusesWith ?? ("error" as const) }];
   });
-  return [...under, ...others];
+  return [...v1Routes, ...others];
 }
 
 function createPage(summary: string, type: string, path: string, make: (mount: string) => Answer): Operation {

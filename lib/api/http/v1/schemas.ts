@@ -1,4 +1,4 @@
-/** The schemas that several routes share: what may stand in a query, a header and a body, and what answers consist of. */
+/** Schemas that several routes share, for queries, headers, bodies and responses. */
 import * as v from "valibot";
 
 const SECONDS = /^\d{1,10}(?:\.\d{1,9})?$/;
@@ -13,7 +13,7 @@ export const ttl = v.pipe(
   v.string(),
   v.regex(SECONDS, "a number of seconds, such as 30 or 0.5"),
   v.check((text) => Number(text) > 0, "more than 0 seconds"),
-  v.description("Seconds until the value is gone, fractions allowed. The node's clock counts them."),
+  v.description("Seconds until the value expires, by the node's clock. Fractions are allowed."),
   v.transform(millisecondsOf),
 );
 
@@ -21,15 +21,15 @@ export const touchTtl = v.pipe(
   v.string(),
   v.regex(/^(?:none|\d{1,10}(?:\.\d{1,9})?)$/, 'a number of seconds, such as 30 or 0.5, or "none"'),
   v.check((text) => text === "none" || Number(text) > 0, "more than 0 seconds"),
-  v.description("Seconds from now until the value is gone, or none for never."),
+  v.description("Seconds from now until the value expires, or none for no expiry."),
   v.transform((text) => (text === "none" ? undefined : millisecondsOf(text))),
 );
 
 const count = (description: string) =>
   v.pipe(v.string(), v.regex(COUNT, "a number of nodes: 1 or more"), v.description(description), v.transform(Number));
 
-export const w = count("How many nodes must hold the write on their disks before it is answered.");
-export const r = count("How many nodes are read, this one included. What they hold is merged, and repaired where it was stale.");
+export const w = count("How many nodes must store the write before the response is sent.");
+export const r = count("How many nodes are read, including this one. Their values are merged, and stale copies are repaired.");
 
 export const flag = (description: string) =>
   v.pipe(
@@ -38,15 +38,15 @@ export const flag = (description: string) =>
     v.transform((text) => text === "" || text === "true" || text === "1"),
   );
 
-export const siblings = flag("Answers 300 with all values when the key holds several.");
+export const siblings = flag("Responds with 300 and all values if the key holds several.");
 export const values = flag("Whether values are listed too.");
 
-export const prefix = v.pipe(v.string(), v.description("Keys that begin with it; all by default."));
+export const prefix = v.pipe(v.string(), v.description("Only keys with this prefix. Default: all keys."));
 
 export const lastEventId = v.optional(v.pipe(v.string(), v.description("The id of the last event that the client has read.")));
 
 const LIMIT_MAX = 1_000;
-/** A page on a screen, or a batch of work; what programs want is said. */
+/** About a screenful. Programs that want more can pass a limit. */
 export const LIMIT_DEFAULT = 100;
 export const limit = v.pipe(
   v.string(),
@@ -58,8 +58,8 @@ export const limit = v.pipe(
 
 export const token = v.pipe(
   v.string(),
-  v.regex(/^[\w-]{1,4096}$/, "a token as a node gave it"),
-  v.description("What the caller has seen of the key: the Concord-Token of an earlier answer for the same key."),
+  v.regex(/^[\w-]{1,4096}$/, "a token issued by a node"),
+  v.description("The Concord-Token of an earlier response for the same key. It records which values the client has seen."),
 );
 
 export const by = v.pipe(v.number(), v.safeInteger("a whole number"), v.description("How much is added; may be negative."));
@@ -71,32 +71,31 @@ const tags = (description: string) =>
     v.description(description),
   );
 
-export const ifMatch = tags("412 unless the key holds what one of these ETags names; * unless it holds anything.");
-export const ifNoneMatch = tags("412 when the key holds what one of these ETags names; * when it holds anything.");
-export const ifMatchRead = tags("412 when the key holds something else than one of these ETags names.");
-export const ifNoneMatchRead = tags("304 when the key still holds what one of these ETags names.");
+export const ifMatch = tags("412 unless the key's ETag is one of these. With *: 412 unless the key exists.");
+export const ifNoneMatch = tags("412 if the key's ETag is one of these. With *: 412 if the key exists.");
+export const ifMatchRead = tags("412 unless the key's ETag is one of these.");
+export const ifNoneMatchRead = tags("304 if the key's ETag is one of these.");
 
-/** Headers of answers. */
 export const answerHeaders = {
-  etag: v.pipe(v.string(), v.description("Names what the key holds; another after each write. Equal on all nodes that hold the same.")),
-  token: v.pipe(v.string(), v.description("Names all values that the key holds, for a write that has seen them.")),
+  etag: v.pipe(v.string(), v.description("Identifies the key's state and changes with each write. Equal on all nodes that are in sync.")),
+  token: v.pipe(v.string(), v.description("Covers all values of the key. Send it with a write that replaces them.")),
   siblings: v.pipe(
     v.string(),
     v.description("How many different values the key holds, when there are several; its merge policy decides what is shown."),
   ),
-  expiresIn: v.pipe(v.string(), v.description("Seconds until the value is gone; absent when it stays.")),
+  expiresIn: v.pipe(v.string(), v.description("Seconds until the value expires; absent if it has no TTL.")),
 } as const;
 
 export const receipt = v.object({
   key: v.string(),
-  copies: v.pipe(v.number(), v.description("Nodes that are known to hold it on their disks.")),
-  token: v.pipe(v.string(), v.description("Names what was written.")),
-  etag: v.optional(v.pipe(v.string(), v.description("The key's ETag while nothing else is written to it; absent for a deletion."))),
+  copies: v.pipe(v.number(), v.description("Nodes that are known to have stored the write.")),
+  token: v.pipe(v.string(), v.description("Covers this write.")),
+  etag: v.optional(v.pipe(v.string(), v.description("The key's ETag until the next write; absent for a deletion."))),
 });
 
-/** A value inside a JSON answer. */
+/** A value inside a JSON response. */
 export const valueMembers = {
-  value: v.optional(v.pipe(v.unknown(), v.description("JSON as it was stored, text as text; anything else as base64."))),
+  value: v.optional(v.pipe(v.unknown(), v.description("JSON as it was stored, text as a string, anything else as base64."))),
   contentType: v.optional(v.pipe(v.string(), v.description("The media type; absent for JSON."))),
   encoding: v.optional(v.pipe(v.literal("base64"), v.description("Absent for JSON and for text."))),
 } as const;

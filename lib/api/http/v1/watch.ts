@@ -1,4 +1,4 @@
-/** GET /v1/watch: changes of keys as server-sent events, each when it is on this node's disk. */
+/** GET /v1/watch: changes of keys as server-sent events. Each is sent once it is durable on this node. */
 import * as v from "valibot";
 import type { EventLog } from "../exchange/event-log.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
@@ -8,10 +8,10 @@ import * as schemas from "./schemas.ts";
 
 const eventData = v.object({
   key: v.string(),
-  token: v.pipe(v.string(), v.description("Names what the key holds after the change, for a write that has seen it.")),
+  token: v.pipe(v.string(), v.description("Covers the key's values after the change. Send it with a write that replaces them.")),
   etag: v.optional(v.string()),
   siblings: v.optional(v.number()),
-  bytes: v.optional(v.pipe(v.number(), v.description("The value's size. Values over 1 MiB are not sent along."))),
+  bytes: v.optional(v.pipe(v.number(), v.description("The value's size. Values over 1 MiB are left out."))),
   expiresIn: v.optional(v.number()),
   ...schemas.valueMembers,
 });
@@ -22,12 +22,12 @@ export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimit
   return createOperation({
     summary: "Watches keys",
     description:
-      "Server-sent events: put, delete and expire, each with an id. With Last-Event-ID it goes on after that event; when the place is no longer " +
-      "known, or was another node's, a reset event comes first: list the keys again. overrun: the reader is too slow; come back with the last id. " +
-      "To begin with what is there, open the watch and then list.",
+      "Server-sent events: put, delete and expire, each with an id. Last-Event-ID resumes after that event. If the id is too old or " +
+      "from another node, a reset event comes first: list the keys again. After an overrun event the reader was too slow: reconnect with the last id. " +
+      "To start from the current state, open the watch first and then list the keys.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: { "last-event-id": schemas.lastEventId },
-    answers: { 200: { description: "Events without an end.", content: { "text/event-stream": eventData } } },
+    answers: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     problems: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
@@ -35,7 +35,7 @@ export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimit
         log: () => (feed ??= createFeed(kv)),
         lastEventId,
         pick: ({ key, bytes }) => (key.startsWith(prefix) ? bytes : undefined),
-        resetHint: "what was missed is not known here; list the keys again",
+        resetHint: "the missed events are not available; list the keys again",
       }),
   });
 }

@@ -1,4 +1,4 @@
-/** GET /v1/why/<key>: which writes made a key what it is. */
+/** GET /v1/why/<key>: explains which writes produced a key's value. */
 import * as v from "valibot";
 import type { KvValue, KvWhyGone, KvWhyWrite } from "../../../core/interface/kv.ts";
 import { json } from "../exchange/answer.ts";
@@ -7,28 +7,28 @@ import { createOperation, type Operation, type OperationDeps } from "./operation
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
 
-/** Values over this are named by their size: an explanation is for a person. */
+/** Larger values are reported by size only, because a person reads the explanation. */
 const VALUE_BYTES_MAX = 64 * 1024;
 
 const dots = (description: string) => v.pipe(v.array(v.string()), v.description(description));
 
-const answer = v.object({
+const responseSchema = v.object({
   key: v.string(),
-  rule: v.optional(v.pipe(v.string(), v.description("The merge policy that made or chose what is shown; absent when nothing is shown."))),
-  because: v.pipe(v.string(), v.description("The same in a sentence.")),
+  rule: v.optional(v.pipe(v.string(), v.description("The merge policy that produced the visible value; absent if there is none."))),
+  because: v.pipe(v.string(), v.description("The explanation as a sentence.")),
   bytes: v.optional(v.number()),
   ...schemas.valueMembers,
   token: v.optional(v.string()),
   etag: v.optional(v.string()),
   writes: v.array(
     v.object({
-      dot: v.pipe(v.string(), v.description("The write: the incarnation of the node that took it, and its number there.")),
+      dot: v.pipe(v.string(), v.description("The id of the write: the incarnation of the node that accepted it, and a counter.")),
       node: v.string(),
-      time: v.pipe(v.string(), v.isoTimestamp(), v.description("When, by that node's clock.")),
+      time: v.pipe(v.string(), v.isoTimestamp(), v.description("The time of the write, by that node's clock.")),
       expired: v.optional(v.boolean()),
       expiresIn: v.optional(v.number()),
-      replaced: dots("What it is known to have replaced."),
-      seen: v.optional(dots("For a value that merges by its parts: up to which write of each incarnation it holds what was written.")),
+      replaced: dots("The writes that it is known to have replaced."),
+      seen: v.optional(dots("For a merged value: the latest write of each incarnation that it includes.")),
       bytes: v.number(),
       ...schemas.valueMembers,
     }),
@@ -40,7 +40,7 @@ const answer = v.object({
         ...schemas.valueMembers,
       }),
     ),
-    v.description("What this node lately saw replaced or deleted. What is older, or from before its start, is not known any more."),
+    v.description("Writes that this node recently saw replaced or deleted. Older ones, and those from before its start, are not known."),
   ),
   holders: v.array(
     v.object({
@@ -48,7 +48,7 @@ const answer = v.object({
       address: v.string(),
       holds: v.pipe(
         v.picklist(["here", "same", "other", "nothing", "unknown", "away"]),
-        v.description("As the node answered just now: the same writes, other ones, or nothing; unknown when it did not answer within 2 s."),
+        v.description("Whether the node currently holds the same writes, other writes or nothing. unknown if it did not respond within 2 s."),
       ),
       writes: v.optional(dots("Which writes it holds.")),
     }),
@@ -57,13 +57,13 @@ const answer = v.object({
 
 export function createWhy({ kv }: OperationDeps): Operation {
   return createOperation({
-    summary: "Says why a key shows what it shows",
+    summary: "Explains a key's value",
     description:
-      "Which writes the key holds, what they are known to have replaced, which rule made the answer of them, and which of them each node holds now: " +
-      "the peers are asked. Also for a key that is not there, or no longer.",
+      "Returns the key's writes, what they replaced, the merge policy that produced the value, and which writes each node holds now. " +
+      "It queries the peers, and also works for a missing or deleted key.",
     query: {},
     headers: {},
-    answers: { 200: { description: "What this node knows.", content: { "application/json": answer } } },
+    answers: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
     problems: [400, 503],
     example: "curl localhost:8001/v1/why/hello",
     async handle({ key }) {

@@ -1,4 +1,4 @@
-/** PUT, DELETE and touch of one key. Conditions are checked in the same step that writes, so that no other write comes between. */
+/** PUT, DELETE and touch for one key. Conditions are checked in the same step as the write, so no other write can intervene. */
 import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
@@ -14,9 +14,9 @@ import * as schemas from "./schemas.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
 
 const conditions = { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) };
-const taken = { ...conditions, "concord-token": v.optional(schemas.token) };
+const writeHeaders = { ...conditions, "concord-token": v.optional(schemas.token) };
 const stored = {
-  description: "Done, and on the disks of as many nodes as asked for.",
+  description: "Stored on the requested number of nodes.",
   headers: { etag: schemas.answerHeaders.etag, "concord-token": schemas.answerHeaders.token },
   content: { "application/json": schemas.receipt },
 };
@@ -26,10 +26,10 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
   const put = createOperation({
     summary: "Writes a value",
     description:
-      "Any bytes with any media type. application/json is checked, and is what the base protocol calls a value. With a Concord-Token exactly " +
-      "what that answer showed is replaced, and what has come since stays beside it; without, what the node holds is replaced.",
+      "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
+      "only the values that the token covers are replaced, and newer ones stay as siblings. Without a token, all values on this node are replaced.",
     query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
-    headers: { ...taken, "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; bytes without one."))) },
+    headers: { ...writeHeaders, "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; application/octet-stream by default."))) },
     body: { "*/*": undefined },
     answers: { 200: stored },
     problems: [400, 412, 413, 503, 507],
@@ -37,7 +37,7 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     async handle({ key, query, headers, incoming, outgoing }) {
       const contentType = contentTypeOf(headers["content-type"]);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      // JSON is larger than what it says, which is what counts (core/json/text.ts).
+      // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
       const sent = await bodies.bytes(incoming, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
       const value = contentType === "" ? withoutMark(sent) : sent;
       checkUtf8(contentType, value);
@@ -49,12 +49,12 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
   const remove = createOperation({
     summary: "Deletes a key",
     query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
-    headers: taken,
+    headers: writeHeaders,
     answers: { 200: deleted },
     problems: [404, 412, 503, 507],
     example: "curl -X DELETE localhost:8001/v1/kv/hello",
     handle({ key, query, headers, incoming, outgoing }) {
-      refuseBody(incoming);
+      rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       return write(kv, { key, value: undefined, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
     },
@@ -62,14 +62,14 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
 
   const touch = createOperation({
     summary: "Sets when a key expires",
-    description: "What the key holds stays as it is, siblings included, and expires ttl seconds from now; with ttl=none never.",
+    description: "The key's values, including siblings, stay unchanged and expire ttl seconds from now. ttl=none removes the expiry.",
     query: { ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
     headers: conditions,
     answers: { 200: stored },
     problems: [404, 412, 503, 507],
     example: "curl -X POST 'localhost:8001/v1/kv/hello/touch?ttl=30'",
     handle({ key, query, headers, incoming, outgoing }) {
-      refuseBody(incoming);
+      rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       return write(kv, { key, value: undefined, touch: true, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
@@ -80,10 +80,10 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
 async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Placed): Promise<Answer> {
   const { key, condition } = operation;
   const receipt = await handedOver(outgoing, kv.write([operation], { copies })).catch((error: unknown) => {
-    const problem = problemOf(error, () => fieldOf(condition));
-    // What could not be done without the condition either is refused for that (RFC 9110, 13.2.1).
-    if (problem?.kind === "condition-failed" && operation.value === undefined && kv.get(key) === undefined) throw missing(key);
-    throw problem ?? error;
+    const apiError = problemOf(error, () => fieldOf(condition));
+    // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
+    if (apiError?.kind === "condition-failed" && operation.value === undefined && kv.get(key) === undefined) throw missing(key);
+    throw apiError ?? error;
   });
   if (receipt.changed[0] !== true) throw missing(key);
   const token = receipt.tokens[0]!;
@@ -94,18 +94,18 @@ async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: P
 }
 
 function missing(key: string): ApiError {
-  return new ApiError("key-not-found", `${JSON.stringify(key)} is not there`);
+  return new ApiError("key-not-found", `${JSON.stringify(key)} does not exist`);
 }
 
-/** The header that a condition came by; undefined for both. */
+/** The header that a condition came from; undefined if both were sent. */
 function fieldOf(condition: Condition | undefined): string | undefined {
   if (condition === undefined || condition.kind === "all") return undefined;
   return condition.kind === "matching" || condition.kind === "present" ? "if-match" : "if-none-match";
 }
 
-/** A body where none belongs is a request that means something else than it says. Throws ApiError. */
-function refuseBody({ headers }: IncomingMessage): void {
+/** A body here means that the client intended something else. Throws ApiError. */
+function rejectBody({ headers }: IncomingMessage): void {
   if (headers["transfer-encoding"] === undefined && Number(headers["content-length"] ?? 0) === 0) return;
-  const hint = "The key is in the path and the rest in the query.";
-  throw new ApiError("invalid", "a body does not belong here", { field: "body", hint, headers: { connection: "close" } });
+  const hint = "Put the key in the path and the options in the query.";
+  throw new ApiError("invalid", "this request must not have a body", { field: "body", hint, headers: { connection: "close" } });
 }

@@ -1,6 +1,6 @@
 /**
- * Ends requests of HTTP/2 that make no progress, and connections that have had none for long. As over HTTP/1.1 (http/deadlines.ts), what counts is progress, not the time
- * that has passed. But many requests share a connection here, and each is looked at by itself.
+ * Ends HTTP/2 requests that make no progress, and idle connections. The rules are those of HTTP/1.1 (../deadlines.ts), but each stream is
+ * checked separately.
  */
 import { constants, type Http2Session } from "node:http2";
 import { arrivalMsMax } from "../../../api/http/exchange/body.ts";
@@ -9,74 +9,74 @@ import type { Http2Request, Http2Response } from "./messages.ts";
 export interface Http2Deadlines {
   begin(session: Http2Session): void;
   watch(incoming: Http2Request, outgoing: Http2Response): void;
-  /** Breaks off these requests. */
-  cut(isOut: (incoming: Http2Request) => boolean): void;
+  /** Aborts the matching requests. */
+  cut(matches: (incoming: Http2Request) => boolean): void;
   /** Open connections. */
   readonly connections: number;
-  /** Requests that are not answered to their end. */
+  /** Requests whose response has not finished. */
   readonly requests: number;
   readonly sessions: Iterable<Http2Session>;
 }
 
 export interface Http2DeadlinesOptions {
-  /** How long an answer may take to begin. */
+  /** Time allowed until the response starts. */
   readonly handlerMsMax: number;
-  /** There are so many clients that those who do nothing make room. */
+  /** The listener is full, so idle connections are closed early. */
   readonly isCrowded: () => boolean;
-  /** Answers in the place of the app. */
-  readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, problem: string) => void;
+  /** Sends an error response instead of the app. */
+  readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
 }
 
-/** Who has to do something next: the client, with its body or by reading; the node; or nobody, because there is nothing to tell yet. */
-type Turn = "sender" | "reader" | "node" | "nobody";
+/** The side that must act next: the client (sending or reading), the node, or neither on an open stream with nothing to send. */
+type Actor = "sender" | "reader" | "node" | "none";
 
-interface Watched {
+interface StreamState {
   readonly incoming: Http2Request;
   readonly outgoing: Http2Response;
-  turn: Turn;
-  /** Bytes that wait for the client to take them. */
-  waiting: number;
+  nextActor: Actor;
+  /** Buffered bytes that the client has not read yet. */
+  bufferedBytes: number;
   checks: number;
 }
 
-interface Connected {
-  /** Checks in a row at which it had no request. */
+interface SessionState {
+  /** Consecutive checks without a request. */
   idleChecks: number;
-  /** And those at which it had one. */
+  /** Checks with a request. */
   busyChecks: number;
-  /** The client has answered the last ping. */
-  isThere: boolean;
+  /** The client has acknowledged the last ping. */
+  isAlive: boolean;
 }
 
 const CHECK_EVERY_MS = 1_000;
 
-/** As over HTTP/1.1 (http/deadlines.ts). */
+/** The same as for HTTP/1.1. */
 const STALLED_MS = 8_000;
 const ARRIVAL_MS = 10_500;
 
-/** Clients of gRPC keep their connection for the next call. Being told that it ends costs them nothing but a new one. */
+/** gRPC clients keep their connection between calls, and reconnect after a GOAWAY. */
 const IDLE_MS = 300_000;
 
-/** Checks between two pings. A client may have gone without a word, with its line, and calls that stay open would wait for it. */
+/** Checks between two pings. Pings detect a client that vanished while its streams are open. */
 const PING_CHECKS = 30;
 
-/** Checks in a row at which a connection has no request, after which it makes room for others when there is a crowd. */
+/** When the listener is full, a connection is closed after this many checks without a request. */
 const IDLE_CHECKS_MAX = 2;
 
 export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2DeadlinesOptions): Http2Deadlines {
-  const sessions = new Map<Http2Session, Connected>();
-  const open = new Set<Watched>();
+  const sessions = new Map<Http2Session, SessionState>();
+  const open = new Set<StreamState>();
   let timer: NodeJS.Timeout | undefined;
 
-  const checkRequest = (watched: Watched): void => {
+  const checkRequest = (watched: StreamState): void => {
     const { incoming, outgoing } = watched;
-    const [turn, waiting] = [turnOf(watched), outgoing.stream.writableLength];
-    if (turn !== watched.turn || waiting !== watched.waiting) return void Object.assign(watched, { turn, waiting, checks: 0 });
+    const [nextActor, bufferedBytes] = [nextActorOf(watched), outgoing.stream.writableLength];
+    if (nextActor !== watched.nextActor || bufferedBytes !== watched.bufferedBytes) return void Object.assign(watched, { nextActor, bufferedBytes, checks: 0 });
     const ms = ++watched.checks * CHECK_EVERY_MS;
-    if (turn === "reader" && ms > STALLED_MS) outgoing.stream.close(constants.NGHTTP2_CANCEL);
-    if (turn === "node" && ms > handlerMsMax)
+    if (nextActor === "reader" && ms > STALLED_MS) outgoing.stream.close(constants.NGHTTP2_CANCEL);
+    if (nextActor === "node" && ms > handlerMsMax)
       refuse(incoming, outgoing, 503, "the request took too long; what it wrote, if anything, may be stored");
-    if (turn === "sender" && ms > arrivalMsMax(ARRIVAL_MS, incoming.bytesCome)) {
+    if (nextActor === "sender" && ms > arrivalMsMax(ARRIVAL_MS, incoming.bytesCome)) {
       if (outgoing.headersSent) outgoing.stream.close(constants.NGHTTP2_CANCEL);
       else refuse(incoming, outgoing, 408, "the request took too long to arrive");
     }
@@ -90,7 +90,7 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
     for (const [session, connected] of sessions) {
       if (busy.has(session)) {
         connected.idleChecks = 0;
-        if (++connected.busyChecks % PING_CHECKS === 0) askWhetherThere(session, connected);
+        if (++connected.busyChecks % PING_CHECKS === 0) pingClient(session, connected);
         continue;
       }
       const checks = ++connected.idleChecks;
@@ -99,7 +99,7 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
   };
   return {
     begin(session) {
-      sessions.set(session, { idleChecks: 0, busyChecks: 0, isThere: true });
+      sessions.set(session, { idleChecks: 0, busyChecks: 0, isAlive: true });
       timer ??= setInterval(check, CHECK_EVERY_MS);
       session.once("close", () => {
         sessions.delete(session);
@@ -109,13 +109,13 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
       });
     },
     watch(incoming, outgoing) {
-      const watched: Watched = { incoming, outgoing, turn: "node", waiting: 0, checks: 0 };
+      const watched: StreamState = { incoming, outgoing, nextActor: "node", bufferedBytes: 0, checks: 0 };
       open.add(watched);
       outgoing.stream.on("drain", () => (watched.checks = 0));
       outgoing.stream.once("close", () => open.delete(watched));
     },
-    cut(isOut) {
-      for (const { incoming, outgoing } of open) if (isOut(incoming)) outgoing.stream.close(constants.NGHTTP2_CANCEL);
+    cut(matches) {
+      for (const { incoming, outgoing } of open) if (matches(incoming)) outgoing.stream.close(constants.NGHTTP2_CANCEL);
     },
     get connections() {
       return sessions.size;
@@ -129,16 +129,16 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
   };
 }
 
-function askWhetherThere(session: Http2Session, connected: Connected): void {
-  if (!connected.isThere) return session.destroy();
-  connected.isThere = false;
-  session.ping(() => (connected.isThere = true));
+function pingClient(session: Http2Session, connected: SessionState): void {
+  if (!connected.isAlive) return session.destroy();
+  connected.isAlive = false;
+  session.ping(() => (connected.isAlive = true));
 }
 
-function turnOf({ outgoing }: Watched): Turn {
+function nextActorOf({ outgoing }: StreamState): Actor {
   const { stream, isConversation } = outgoing;
   if (stream.writableLength > 0) return "reader";
-  if (isConversation) return "nobody";
+  if (isConversation) return "none";
   if (stream.state.remoteClose === 0) return "sender";
-  return outgoing.headersSent ? "nobody" : "node";
+  return outgoing.headersSent ? "none" : "node";
 }

@@ -14,20 +14,20 @@ import type { ReadableOptions } from "node:stream";
 import type { Meter, Routed, RouteMeter } from "../meter.ts";
 
 export class Http2Request extends Http2ServerRequest {
-  /** Of the body, so far. */
+  /** Body bytes received so far. */
   bytesCome = 0;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, options: ReadableOptions, rawHeaders: readonly string[]) {
     const { ":authority": authority } = headers;
     if (authority !== undefined) headers.host = authority;
-    // Without a declared length there may be a body all the same. HTTP/1.1 says so with this header, which HTTP/2 does not have.
+    // A request without a declared length may still have a body. HTTP/1.1 signals that with this header.
     if (!stream.endAfterHeaders && headers["content-length"] === undefined) headers["transfer-encoding"] = "chunked";
     super(stream, headers, options, rawHeaders);
-    // Node would say that a body ends where it was broken off.
+    // Node would report an aborted body as complete.
     stream.on("aborted", () => this.destroy());
   }
 
-  /** Of the URL and the headers. */
+  /** Size of the URL and the headers. */
   get headersBytes(): number {
     return this.rawHeaders.reduce((sum, text) => sum + text.length, 0);
   }
@@ -38,14 +38,14 @@ export class Http2Request extends Http2ServerRequest {
   }
 }
 
-/** How long, once it is answered, a client may go on sending a body that nobody reads. */
-const REST_MS = 500;
+/** How long a client may keep sending an unread body after the response. */
+const UPLOAD_GRACE_MS = 500;
 
 export class Http2Response extends Http2ServerResponse<Http2Request> implements Routed {
   meter: Meter | undefined = undefined;
   route: RouteMeter | undefined = undefined;
   startedMs = 0;
-  /** Its client may be silent for as long as it likes. */
+  /** A streaming call, whose client may stay silent indefinitely. */
   isConversation = false;
 
   constructor(stream: ServerHttp2Stream) {
@@ -60,16 +60,16 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
     return super.writeHead(status, headers);
   }
 
-  /** A client that is answered and goes on sending is told to stop. */
+  /** Resets the stream of a client that keeps sending after the response. */
   #stopUpload(stream: ServerHttp2Stream): void {
     if (stream.closed || stream.readableEnded) return;
     this.req.resume();
-    const timer = setTimeout(() => stream.close(constants.NGHTTP2_NO_ERROR), REST_MS).unref();
+    const timer = setTimeout(() => stream.close(constants.NGHTTP2_NO_ERROR), UPLOAD_GRACE_MS).unref();
     stream.once("close", () => clearTimeout(timer));
   }
 }
 
-/** Node's class says that it has them, and has not. */
+/** Node's types declare these properties, but the class lacks them. */
 Object.defineProperties(Http2Response.prototype, {
   closed: {
     get(this: Http2Response): boolean {

@@ -1,6 +1,5 @@
 /**
- * HTTP/2 on the port of HTTP/1.1, with and without TLS, for the same app. Node does the protocol and limits what a client may do to it: headers without end, resets by
- * the thousand, frames that make no sense.
+ * The HTTP/2 server, with or without TLS. Node implements the protocol and its limits on endless headers, reset floods and invalid frames.
  */
 import { constants, createServer, type Http2Session } from "node:http2";
 import type { Socket } from "node:net";
@@ -10,35 +9,35 @@ import { Http2Request, Http2Response } from "./messages.ts";
 
 export interface Http2Options extends Http2DeadlinesOptions {
   readonly headersBytesMax: number;
-  /** Requests of all connections together, beyond which there are too many. */
+  /** Limit on concurrent requests over all connections. */
   readonly requestsMax: number;
-  /** There were too many connections when this one came, and there still are. */
-  readonly isOver: (socket: Socket) => boolean;
-  /** `isTooMuch`: there are too many clients, or requests. */
-  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, isTooMuch: boolean) => void;
+  /** The connection arrived over the connection limit, which is still exceeded. */
+  readonly isOverLimit: (socket: Socket) => boolean;
+  /** `isOverloaded`: the listener has too many connections or requests. */
+  readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
 }
 
 export interface Http2Server {
   /** Serves a connection whose first bytes, already read, are the HTTP/2 preface. */
   take(first: Buffer, socket: Socket): void;
-  /** Open ones. */
+  /** Open connections. */
   readonly connections: number;
-  /** Clients finish what they have asked for, and ask elsewhere from now on. */
+  /** Sends GOAWAY: clients finish their requests and send new ones elsewhere. */
   beginShutdown(): void;
-  /** Cuts the answers under way to these requests. */
-  cut(isOut: (incoming: Http2Request) => boolean): void;
-  /** Ends what has not ended. */
+  /** Aborts the responses in progress for the matching requests. */
+  cut(matches: (incoming: Http2Request) => boolean): void;
+  /** Destroys the remaining sessions. */
   end(): void;
 }
 
-/** What a client may ask for at once on one connection. */
+/** Concurrent requests per connection. */
 const STREAMS_MAX = 100;
 
-/** The highest there is: none is refused yet. */
+/** The highest stream id, so that the first GOAWAY rejects no stream. */
 const LAST_STREAM = 2 ** 31 - 1;
 
 export function createHttp2(options: Http2Options): Http2Server {
-  const { headersBytesMax, requestsMax, isOver, onRequest } = options;
+  const { headersBytesMax, requestsMax, isOverLimit, onRequest } = options;
   const deadlines = createHttp2Deadlines(options);
   const sockets = new WeakMap<Http2Session, Socket>();
   let isShuttingDown = false;
@@ -61,7 +60,7 @@ export function createHttp2(options: Http2Options): Http2Server {
       return options.refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
     }
     const socket = sockets.get(incoming.stream.session!);
-    onRequest(incoming, outgoing, deadlines.requests > requestsMax || (socket !== undefined && isOver(socket)));
+    onRequest(incoming, outgoing, deadlines.requests > requestsMax || (socket !== undefined && isOverLimit(socket)));
   });
   return {
     take(first, socket) {
@@ -81,14 +80,14 @@ export function createHttp2(options: Http2Options): Http2Server {
       isShuttingDown = true;
       for (const session of deadlines.sessions) closeAfterResponse(session);
     },
-    cut: (isOut) => deadlines.cut(isOut),
+    cut: (matches) => deadlines.cut(matches),
     end() {
       for (const session of deadlines.sessions) session.destroy();
     },
   };
 }
 
-/** In two steps (RFC 9113, section 6.8), so that a request which is on its way now is still answered. */
+/** Two GOAWAY frames (RFC 9113, section 6.8), so that a request already in flight is still served. */
 function closeAfterResponse(session: Http2Session): void {
   if (session.closed || session.destroyed) return;
   session.goaway(constants.NGHTTP2_NO_ERROR, LAST_STREAM);

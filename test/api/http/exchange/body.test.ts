@@ -1,4 +1,4 @@
-/** Bodies over real sockets: whole, chunked, too large, too slow, broken, not text. After each, no listener is left behind. */
+/** Request bodies over real sockets: complete, chunked, too large, too slow, aborted and not text. No listener may be left behind. */
 import test, { type ExecutionContext } from "ava";
 import { once } from "node:events";
 import { createServer, request, type IncomingMessage } from "node:http";
@@ -10,7 +10,7 @@ type Outcome = Awaited<ReturnType<typeof readBody>> | Awaited<ReturnType<typeof 
 
 interface Served {
   readonly port: number;
-  /** What the reader made of the next request. */
+  /** The reader's result for the next request. */
   readonly next: () => Promise<Outcome>;
 }
 
@@ -20,7 +20,7 @@ function countListeners(incoming: IncomingMessage): readonly number[] {
   return events.map((event) => incoming.listenerCount(event));
 }
 
-/** A server that reads each body and answers with what came of it. */
+/** A server that reads each body and responds with the result. */
 async function serve(
   t: ExecutionContext,
   limits: Partial<BodyLimits> = {},
@@ -56,7 +56,7 @@ async function serve(
 interface Sent {
   readonly method?: string;
   readonly headers?: Record<string, string>;
-  /** Each is written by itself. Without Content-Length they are sent as chunks. */
+  /** Written separately. Without Content-Length they are sent as chunks. */
   readonly parts?: readonly (string | Uint8Array)[];
 }
 
@@ -70,7 +70,7 @@ async function send(port: number, { method = "POST", headers = {}, parts = [] }:
   return `${incoming.statusCode} ${Buffer.concat(chunks).toString()}`;
 }
 
-/** A connection to write on by hand. */
+/** A raw connection. */
 async function open(t: ExecutionContext, port: number): Promise<Socket> {
   const socket = connect(port, "127.0.0.1");
   socket.on("error", () => undefined);
@@ -79,7 +79,7 @@ async function open(t: ExecutionContext, port: number): Promise<Socket> {
   return socket;
 }
 
-/** Also when it broke: an error is one way to close. */
+/** Also resolves after an error. */
 async function closed(stream: Socket | IncomingMessage): Promise<void> {
   if (!stream.closed) await new Promise<void>((resolve) => stream.once("close", () => resolve()));
 }
@@ -90,7 +90,7 @@ function length(text: string | Uint8Array): Record<string, string> {
 
 const post = "POST / HTTP/1.1\r\nHost: a\r\n";
 
-test("a GET has a body too", async (t) => {
+test("the body of a GET is read", async (t) => {
   const { port } = await serve(t);
   const body = '{"key":"hello"}';
   t.is(await send(port, { method: "GET", headers: length(body), parts: [body] }), `200 ${body}`);
@@ -119,7 +119,7 @@ test("megabytes without a declared length arrive as they were sent, up to the li
   t.like(await next(), { ok: false, status: 413 });
 });
 
-test("exactly the limit is taken, one byte more is not", async (t) => {
+test("a body at the limit is accepted, and one byte more is rejected", async (t) => {
   const { port } = await serve(t);
   t.is(await send(port, { parts: ["x".repeat(1_000)] }), `200 ${"x".repeat(1_000)}`);
   t.is(await send(port, { parts: ["x".repeat(1_001)] }), "413 the body is larger than 1000 bytes");
@@ -130,7 +130,7 @@ test("exactly the limit is taken, one byte more is not", async (t) => {
   );
 });
 
-test("a client that sends far too much still reads why, and its connection is closed", async (t) => {
+test("a client that sends far too much can still read the error, and is disconnected", async (t) => {
   const { port, next } = await serve(t);
   const megabyte = "x".repeat(1024 * 1024);
   for (const headers of [{}, { "Content-Length": String(3 * megabyte.length) }]) {
@@ -139,7 +139,7 @@ test("a client that sends far too much still reads why, and its connection is cl
   }
 });
 
-test("a body without end is given up after a bounded number of bytes", async (t) => {
+test("an endless body is abandoned after a bounded number of bytes", async (t) => {
   const { port, next } = await serve(t);
   const socket = await open(t, port);
   socket.write(`${post}Transfer-Encoding: chunked\r\n\r\n`);
@@ -155,7 +155,7 @@ test("a body without end is given up after a bounded number of bytes", async (t)
   t.true(socket.bytesWritten < 64 * 1024 * 1024, `${socket.bytesWritten} bytes were taken`);
 });
 
-test("a declared length over the limit is refused before the body has come", async (t) => {
+test("a declared length over the limit is rejected before the body arrives", async (t) => {
   const { port, next } = await serve(t);
   const socket = await open(t, port);
   socket.write(`${post}Content-Length: 1001\r\n\r\n`);
@@ -164,7 +164,7 @@ test("a declared length over the limit is refused before the body has come", asy
   await closed(socket);
 });
 
-test("a body that trickles is given up at the deadline, however regularly it comes", async (t) => {
+test("a trickling body times out, even if bytes keep arriving", async (t) => {
   const { port, next } = await serve(t, { timeMs: 200 });
   const socket = await open(t, port);
   socket.write(`${post}Content-Length: 900\r\n\r\n`);
@@ -175,7 +175,7 @@ test("a body that trickles is given up at the deadline, however regularly it com
   clearInterval(timer);
 });
 
-test("a body that comes slowly and steadily is taken, long after the deadline", async (t) => {
+test("a slow body above the minimum rate is accepted long after the base timeout", async (t) => {
   const { port, next } = await serve(t, { timeMs: 500, bytesMax: 1_000_000 });
   const socket = await open(t, port);
   socket.resume();
@@ -188,7 +188,7 @@ test("a body that comes slowly and steadily is taken, long after the deadline", 
   t.deepEqual(await next(), { ok: true, text: "x".repeat(parts * 10_000) });
 });
 
-test("a client that leaves, politely or not, is noticed at once", async (t) => {
+test("a closed or reset connection is noticed at once", async (t) => {
   const { port, next } = await serve(t);
   for (const leave of [
     (socket: Socket) => socket.destroy(),
@@ -202,7 +202,7 @@ test("a client that leaves, politely or not, is noticed at once", async (t) => {
   }
 });
 
-test("a client that leaves while its body is thrown away, or when nobody listens any more, harms nothing", async (t) => {
+test("a disconnect during or after discarding the body is harmless", async (t) => {
   const { port, next } = await serve(t, { timeMs: 100 });
   const large = await open(t, port);
   large.write(`${post}Content-Length: 5000\r\n\r\nsome`);
@@ -215,7 +215,7 @@ test("a client that leaves while its body is thrown away, or when nobody listens
   t.is(await send(port, { parts: ["still here"] }), "200 still here");
 });
 
-test("broken chunks are a broken body", async (t) => {
+test("invalid chunk framing is an error", async (t) => {
   const { port, next } = await serve(t);
   const socket = await open(t, port);
   socket.write(`${post}Transfer-Encoding: chunked\r\n\r\n4\r\nsome\r\nzz\r\n`);
@@ -223,7 +223,7 @@ test("broken chunks are a broken body", async (t) => {
   t.like(await next(), { ok: false, status: 400, close: true });
 });
 
-test("a request that has broken before it is read is refused at once", async (t) => {
+test("a request that was aborted before reading is rejected at once", async (t) => {
   const server = createServer();
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -236,7 +236,7 @@ test("a request that has broken before it is read is refused at once", async (t)
   t.like(await readBody(incoming, { bytesMax: 10, timeMs: 1_000 }), { ok: false, status: 400, close: true });
 });
 
-test("a body that somebody else has read is a mistake of ours", async (t) => {
+test("reading a body twice fails an assertion", async (t) => {
   const server = createServer();
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -250,7 +250,7 @@ test("a body that somebody else has read is a mistake of ours", async (t) => {
   socket.destroy();
 });
 
-test("text is strict UTF-8, less the byte order mark at its begin, and the connection stays good", async (t) => {
+test("text must be UTF-8, a byte order mark is removed, and the connection stays usable", async (t) => {
   const { port, next } = await serve(t);
   for (const bytes of [[0xff], [0xc3], [0xc0, 0xaf], [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80], [0x61, 0x80]]) {
     t.is(await send(port, { parts: [Uint8Array.from(bytes)] }), "400 the body is not valid UTF-8");
@@ -260,7 +260,7 @@ test("text is strict UTF-8, less the byte order mark at its begin, and the conne
   t.is(await send(port, { parts: ["{}\ufeff\u0000"] }), "200 {}\ufeff\u0000");
 });
 
-test("a compressed body is refused", async (t) => {
+test("a compressed body is rejected", async (t) => {
   const { port } = await serve(t);
   for (const encoding of ["gzip", "br", "identity, gzip", "x-unknown"]) {
     const outcome = await send(port, { headers: { "Content-Encoding": encoding }, parts: [gzipSync("{}")] });
@@ -268,7 +268,7 @@ test("a compressed body is refused", async (t) => {
   }
 });
 
-test("raw bytes come as they are", async (t) => {
+test("raw bytes are returned unchanged", async (t) => {
   const { port, next } = await serve(t, {}, readBodyBytes);
   const bytes = Uint8Array.from({ length: 1_000 }, (_, index) => index % 256);
   await send(port, { parts: [bytes.subarray(0, 1), bytes.subarray(1, 3), bytes.subarray(3, 700), bytes.subarray(700)] });
@@ -276,7 +276,7 @@ test("raw bytes come as they are", async (t) => {
   t.true(outcome.ok && "bytes" in outcome && Buffer.compare(outcome.bytes, bytes) === 0);
 });
 
-test("a refused request leaves a kept connection in step when the whole body was read", async (t) => {
+test("a keep-alive connection stays usable after a rejected body was read completely", async (t) => {
   const { port } = await serve(t);
   const socket = await open(t, port);
   const refused = `${post}Content-Encoding: gzip\r\nContent-Length: 4\r\n\r\nGET `;

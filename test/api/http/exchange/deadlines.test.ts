@@ -1,4 +1,4 @@
-/** The one look a second that cuts what makes no progress, and leaves alone what does. */
+/** The periodic check ends requests that make no progress, and no others. */
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
@@ -36,8 +36,8 @@ async function startWith(t: ExecutionContext, handler: RequestListener, limitMs:
   return { url: `http://127.0.0.1:${port}`, port, deadlines };
 }
 
-/** Sends these requests at once, and returns what has come when each is answered or the connection has ended. */
-async function sendAhead(port: number, targets: readonly string[]): Promise<string> {
+/** Pipelines the requests, and returns the received text once all responses have arrived or the connection has ended. */
+async function sendPipelined(port: number, targets: readonly string[]): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   socket.write(targets.map((target) => `GET ${target} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(""));
   let text = "";
@@ -52,7 +52,7 @@ for (const [when, leavesAt] of [
   ["before its requests came", undefined],
   ["between its two requests and their answers", "/2"],
 ] as const) {
-  test(`a server that began to leave ${when} answers all that a client has sent ahead`, async (t) => {
+  test(`all pipelined requests get a response when the shutdown begins ${when}`, async (t) => {
     const { port, url, deadlines } = await startWith(
       t,
       (incoming, outgoing) => {
@@ -62,21 +62,21 @@ for (const [when, leavesAt] of [
       5_000,
     );
     if (leavesAt === undefined) deadlines.beginShutdown();
-    const text = await sendAhead(port, ["/1", "/2"]);
+    const text = await sendPipelined(port, ["/1", "/2"]);
     t.regex(text, /answer to \/1.*answer to \/2/s);
     const { headers } = await send(url, "GET", "/");
     t.is(headers.connection, "close");
   });
 }
 
-test("a handler that never answers is answered for", async (t) => {
+test("a handler that never responds results in 503", async (t) => {
   const url = await start(t, () => undefined);
   const { status, json, headers } = await send(url, "GET", "/");
   t.deepEqual([status, headers.connection], [503, "close"]);
   t.regex((json as { error: string }).error, /took too long/);
 });
 
-test("a handler that comes back after it was answered for does no harm", async (t) => {
+test("a handler that responds after its timeout is harmless", async (t) => {
   let late: (() => void) | undefined;
   const url = await start(t, (incoming, outgoing) => {
     if (incoming.url === "/hang") late = () => void outgoing.writeHead(200, { "x-late": "1" }).end("late");
@@ -88,7 +88,7 @@ test("a handler that comes back after it was answered for does no harm", async (
   t.is((await send(url, "GET", "/")).text, "fine");
 });
 
-test("an answer that keeps coming is not cut, however long it takes", async (t) => {
+test("a response that makes progress is never aborted", async (t) => {
   const url = await start(t, (_incoming, outgoing) => {
     let left = 12;
     const timer = setInterval(() => {
@@ -101,7 +101,7 @@ test("an answer that keeps coming is not cut, however long it takes", async (t) 
   t.is((await send(url, "GET", "/")).text.length, 12);
 });
 
-test("a client that reads a large answer slowly is not cut, although its handler returned it in one piece", async (t) => {
+test("a slow reader of a large, unstreamed response is not disconnected", async (t) => {
   const bytes = 24 * 1024 * 1024;
   const app = appAnswering(() => answer(Buffer.alloc(bytes)));
   const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
@@ -123,7 +123,7 @@ test("a client that reads a large answer slowly is not cut, although its handler
   t.deepEqual([received, pauses], [bytes, 8]);
 });
 
-test("a request that comes slowly is waited for, and its handler has its time when it is there", async (t) => {
+test("the handler's timeout starts when a slow request has arrived", async (t) => {
   const url = await start(t, (incoming, outgoing) => {
     incoming.on("end", () => outgoing.end("all here")).resume();
   });
@@ -143,7 +143,7 @@ test("a request that comes slowly is waited for, and its handler has its time wh
   t.is(await reply, "all here");
 });
 
-test("a client that stops reading is cut", async (t) => {
+test("a client that stops reading is disconnected", async (t) => {
   let cut: () => void;
   const closed = new Promise<void>((resolve) => (cut = resolve));
   const url = await start(t, (_incoming, outgoing) => {
@@ -157,5 +157,5 @@ test("a client that stops reading is cut", async (t) => {
   request.on("error", () => undefined);
   t.teardown(() => request.destroy());
   await closed;
-  t.false(request.destroyed, "it was the server that let go");
+  t.false(request.destroyed, "the server closed the connection");
 });

@@ -1,4 +1,4 @@
-/** Requests that are sent ahead on one connection do what they would have done one after the other, wherever the bytes are cut. */
+/** Pipelined requests have the same results as sequential ones, however their bytes are split. */
 import assert from "node:assert/strict";
 import { createServer, type ServerResponse } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
@@ -20,7 +20,7 @@ interface Call {
   readonly headers?: string;
 }
 
-/** What a body's length is told by. */
+/** How a body's length is declared. */
 type Framing = "declared" | "chunked";
 
 function bytesOf({ method, path, body, headers = "" }: Call, framing: Framing): string {
@@ -32,7 +32,7 @@ function bytesOf({ method, path, body, headers = "" }: Call, framing: Framing): 
   return `${head}transfer-encoding: chunked\r\n\r\n${chunks.map((chunk) => `${chunk.length.toString(16)}\r\n${chunk}\r\n`).join("")}0\r\n\r\n`;
 }
 
-/** Sends the pieces one after the other, and reads as many answers as requests were sent. All bodies are of one line. */
+/** Sends the pieces in order and reads `count` responses. Every body is a single line. */
 function exchange(port: number, pieces: readonly string[], count: number): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1");
@@ -40,13 +40,13 @@ function exchange(port: number, pieces: readonly string[], count: number): Promi
     socket.setNoDelay(true).setEncoding("latin1");
     socket.on("data", (text: string) => {
       received += text;
-      const answers = answersIn(received);
+      const answers = responsesIn(received);
       if (answers.length < count) return;
       socket.destroy();
       resolve(answers);
     });
     socket.on("error", reject);
-    socket.on("close", () => reject(new Error(`closed after ${answersIn(received).length} of ${count} answers: ${received}`)));
+    socket.on("close", () => reject(new Error(`closed after ${responsesIn(received).length} of ${count} answers: ${received}`)));
     const sendNext = (at: number): void => {
       if (at < pieces.length) socket.write(pieces[at]!, "latin1", () => setTimeout(sendNext, 1, at + 1));
     };
@@ -54,8 +54,8 @@ function exchange(port: number, pieces: readonly string[], count: number): Promi
   });
 }
 
-/** Status and body of each answer that is complete. */
-function answersIn(received: string): string[] {
+/** Status and body of each complete response. */
+function responsesIn(received: string): string[] {
   const answers: string[] = [];
   for (let from = 0; ;) {
     const headEnd = received.indexOf("\r\n\r\n", from);
@@ -72,7 +72,7 @@ function answersIn(received: string): string[] {
 const LARGE = "x".repeat(100_000);
 const json = "content-type: application/json\r\n";
 
-/** Each writes, reads or counts the same few keys: `~` stands for what tells two runs apart. */
+/** All use the same few keys. `~` is replaced with a prefix that separates two runs. */
 const CALLS: readonly ((value: string) => Call)[] = [
   (value) => ({ method: "POST", path: "/store", body: `{"key":"~a","value":"${value}"}` }),
   (value) => ({ method: "POST", path: "/store?w=1", body: `{"key":"~a","value":"${value}"}` }),
@@ -110,11 +110,11 @@ const CALLS: readonly ((value: string) => Call)[] = [
 const call = fc.record({
   make: fc.constantFrom(...CALLS),
   framing: fc.constantFrom<Framing>("declared", "chunked"),
-  /** Where its bytes are cut, from the beginning or from the end. */
+  /** Offsets at which the request is split, from its start or its end. */
   cuts: fc.array(fc.oneof(fc.integer({ min: 0, max: 120 }), fc.integer({ min: -8, max: -1 })), { maxLength: 2 }),
 });
 
-/** Without what differs from one run to the next, and the number that an increment shows: that of the moment when it is answered. */
+/** Removes what differs between runs, and an increment's result, which is read when the response is sent. */
 function comparable(answer: string): string {
   return answer
     .replace(/"value":\d+,"copies"/, '"copies"')
@@ -122,7 +122,7 @@ function comparable(answer: string): string {
     .replace(/"expiresIn":[\d.]+/g, "");
 }
 
-test("sent ahead, they are answered as if each had waited for the one before it, and leave the same", async (t) => {
+test("pipelined requests give the same responses and data as sequential ones", async (t) => {
   const { port } = await startTestNode(t);
   let run = 0;
   const property = fc.asyncProperty(fc.array(call, { minLength: 2, maxLength: 8 }), async (calls) => {
@@ -155,7 +155,7 @@ test("sent ahead, they are answered as if each had waited for the one before it,
   await holdsAsync(t, property, { numRuns: 60 });
 });
 
-test("the same under a path of a program's own server", async (t) => {
+test("pipelining works for a node mounted in another server", async (t) => {
   const node = await createNode({
     address: "http://localhost:1/kv",
     log: { silent: true },
@@ -173,7 +173,7 @@ test("the same under a path of a program's own server", async (t) => {
   t.deepEqual([answers[1], answers[4]], ['200 {"value":1}', '200 {"value":3}']);
 });
 
-/** A storage that counts what it is given, and writes when it is told to. */
+/** A storage that counts its writes and can block them. */
 function watchedStorage(isHeld = false) {
   const inner = createMemoryStorage();
   let release: () => void = () => undefined;
@@ -183,7 +183,7 @@ function watchedStorage(isHeld = false) {
   return { storage, watched };
 }
 
-test("writes sent ahead share their way to the disk, whatever the route", async (t) => {
+test("pipelined writes share a group commit, on every route", async (t) => {
   const { storage, watched } = watchedStorage();
   const { port } = await startTestNode(t, { storage });
   const writes = CALLS.map((make) => make("v")).filter(
@@ -191,7 +191,7 @@ test("writes sent ahead share their way to the disk, whatever the route", async 
   );
   for (const made of writes) {
     const text = bytesOf(made, "declared").replaceAll("~", "k");
-    // The first one may have to wait for its route to be loaded.
+    // The first request may wait for its route's module to load.
     await exchange(port, [text], 1);
     const before = watched.batches;
     await exchange(port, [text.repeat(100)], 100);
@@ -199,7 +199,7 @@ test("writes sent ahead share their way to the disk, whatever the route", async 
   }
 });
 
-test("requests wait behind a write that is not durable yet, and all are answered", async (t) => {
+test("requests wait behind a write that is not durable yet, and all get a response", async (t) => {
   const { storage, watched } = watchedStorage(true);
   const { port } = await startTestNode(t, { storage });
   const write = bytesOf({ method: "POST", path: "/store", body: '{"key":"a","value":1}' }, "declared");
@@ -212,7 +212,7 @@ test("requests wait behind a write that is not durable yet, and all are answered
   t.deepEqual(new Set((await answers).slice(1)), new Set(['200 {"value":1}']));
 });
 
-test("of a client whose requests wait no more is read than fits, until they have begun", (t) => {
+test("the socket is paused while too many requests are queued", (t) => {
   const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++, once: () => socket };
   const pipelines = createPipelines();
   let begun = 0;

@@ -1,4 +1,4 @@
-/** Answers on their way to the socket: whole, in parts, to who asks for the head alone, and to who leaves. */
+/** Sending responses: whole, streamed, for HEAD, and to a client that disconnects. */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { connect } from "node:net";
@@ -13,7 +13,7 @@ function serve(t: ExecutionContext, answerTo: (path: string) => Answer): Promise
   return serveApp(t, appAnswering(answerTo));
 }
 
-/** So many parts of this size, and what becomes of them. */
+/** A stream of `count` parts that records how it is consumed. */
 function parts(count: number, bytes: number) {
   const seen = { made: 0, isCancelled: false };
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
@@ -24,7 +24,7 @@ function parts(count: number, bytes: number) {
   return { seen, stream };
 }
 
-test("a text says its length in bytes, also to who asks for the head alone; no body has none", async (t) => {
+test("Content-Length counts bytes, is sent for HEAD too, and is absent without a body", async (t) => {
   const url = await serve(t, (path) => (path === "/none" ? answer(undefined, { etag: '"x"' }, 304) : json('"é"', 201)));
   const whole = await send(url, "GET", "/");
   t.deepEqual([whole.status, whole.text, whole.headers["content-length"]], [201, '"é"', "4"]);
@@ -34,7 +34,7 @@ test("a text says its length in bytes, also to who asks for the head alone; no b
   t.deepEqual([none.status, none.text, none.headers.etag], [304, "", '"x"']);
 });
 
-test("a stream arrives whole, is not begun for the head alone, and ends when the client leaves", async (t) => {
+test("a stream arrives completely, is not read for HEAD, and is cancelled when the client disconnects", async (t) => {
   const few = parts(100, 100_000);
   const endless = parts(Infinity, 1_000_000);
   const url = await serve(t, (path) => answer((path === "/few" ? few : endless).stream()));
@@ -47,11 +47,11 @@ test("a stream arrives whole, is not begun for the head alone, and ends when the
   const [incoming] = (await once(asked, "response")) as [IncomingMessage];
   await once(incoming, "data");
   incoming.destroy();
-  await until(t, "nothing more is made", () => endless.seen.isCancelled);
+  await until(t, "the stream is cancelled", () => endless.seen.isCancelled);
   t.true(endless.seen.made < 100, `${endless.seen.made} parts for a client that has read one`);
 });
 
-test("a stream that fails breaks off: its client does not take it for whole", async (t) => {
+test("a failing stream aborts the connection, so the client sees that it is incomplete", async (t) => {
   const pull = (): never => {
     throw new Error("the disk is gone");
   };
@@ -59,7 +59,7 @@ test("a stream that fails breaks off: its client does not take it for whole", as
   await t.throwsAsync(send(url, "GET", "/"));
 });
 
-test("who goes on sending what nobody reads gets the answer, and is cut a moment later", async (t) => {
+test("a client that keeps sending an unread body gets the response and is then disconnected", async (t) => {
   const url = await serve(t, () => json('"no"', 404));
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   t.teardown(() => socket.destroy());
@@ -70,7 +70,7 @@ test("who goes on sending what nobody reads gets the answer, and is cut a moment
   t.regex(text, /^HTTP\/1\.1 404 .*"no"$/s);
 });
 
-test("for other servers an answer is a Response that says the same", async (t) => {
+test("other servers get an equivalent Response object", async (t) => {
   const env = { incoming: { url: "/", socket: {} }, outgoing: {} } as Bindings;
   const toResponse = async (given: Answer) => appAnswering(() => given).fetch(new Request("http://inside/"), env);
   const given = await toResponse(json('{"a":"é"}', 202));

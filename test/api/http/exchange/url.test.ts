@@ -1,4 +1,4 @@
-/** Targets that name one key, targets that name none or two, and a round trip of any key through path and query. */
+/** Valid, invalid and ambiguous request targets, and a round trip of any key through path and query. */
 import test from "ava";
 import fc from "fast-check";
 import { createServer } from "node:http";
@@ -43,7 +43,7 @@ const accepted: readonly (readonly [string, readonly string[], Readonly<Record<s
 ];
 
 for (const [target, segments, query] of accepted) {
-  test(`takes ${target}`, (t) => t.deepEqual(read(target), [segments, query]));
+  test(`accepts ${target}`, (t) => t.deepEqual(read(target), [segments, query]));
 }
 
 const refused = [
@@ -82,7 +82,7 @@ const refused = [
 ] as const;
 
 for (const [index, [target, problem]] of refused.entries()) {
-  test(`refuses target ${index}: ${target}`, (t) => t.is(read(target), problem));
+  test(`rejects target ${index}: ${target}`, (t) => t.is(read(target), problem));
 }
 
 test("the length is limited, also when an escape would make the text shorter", (t) => {
@@ -92,7 +92,7 @@ test("the length is limited, also when an escape would make the text shorter", (
   t.deepEqual(read(`/k/${"%C3%A9".repeat(512)}`), [["k", "é".repeat(512)], {}]);
 });
 
-test("any printable key comes back from a segment, from the query, and from URLSearchParams", (t) => {
+test("any printable key survives a round trip through a segment, the query and URLSearchParams", (t) => {
   const text = fc.string({ unit: anyCharacter, maxLength: 50 }).filter((one) => !/[\u0000-\u001f\u007f]/.test(one));
   fc.assert(
     fc.property(text, fc.array(text, { minLength: 1, maxLength: 3 }), (key, path) => {
@@ -103,7 +103,7 @@ test("any printable key comes back from a segment, from the query, and from URLS
   );
 });
 
-test("a segment holds exactly the bytes that its escapes name, so that two targets are one key only if they say so", (t) => {
+test("a segment decodes to exactly its escaped bytes, so different keys never collide", (t) => {
   const pieces = ["%", "2", "5", "e", "F", "/", ".", "%2F", "%2e", "%ff", "%c3%a9", "%25", "+", "a", "?", "&", "=", "#", "\u00e9", " "];
   let taken = 0;
   fc.assert(
@@ -128,7 +128,7 @@ test("a segment holds exactly the bytes that its escapes name, so that two targe
   t.true(taken > 300, `${taken} targets were taken`);
 });
 
-test("node:http hands over the target as it stood on the wire", async (t) => {
+test("node:http passes on the raw target", async (t) => {
   const seen: string[] = [];
   const server = createServer((incoming, answer) => {
     seen.push(incoming.url ?? "");
@@ -140,7 +140,7 @@ test("node:http hands over the target as it stood on the wire", async (t) => {
   const targets = ["/k/%2e%2e/x", "/k/../x", "//a//?x=%ff&x", "http://host/a", "/a\\b"];
   const socket = connect(port, "127.0.0.1");
   for (const target of targets) socket.write(`GET ${target} HTTP/1.1\r\nHost: a\r\n\r\n`);
-  // Bytes over 127 it refuses by itself.
+  // Node itself rejects bytes over 127.
   socket.write("GET /\u00e9 HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n", "latin1");
   socket.resume();
   await once(socket, "close");

@@ -1,4 +1,4 @@
-/** Answers of several pages, as a node gives them: to how many at once, to whom not, and what becomes of them when the node stops. */
+/** Multi-page repair responses: the concurrency limit, which peers get them, and shutdown. */
 import { request, type ClientRequest, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../../lib/core/data/context.ts";
@@ -8,7 +8,7 @@ import { startTestNode, until, type TestNode } from "../../../support/nodes.ts";
 
 const VALUE = Buffer.from(JSON.stringify("v".repeat(1_000)));
 
-/** So many pages of a megabyte that sockets and the node together do not take them all. */
+/** Stores more 1 MB pages than the socket and the node can buffer. */
 async function startFilled(t: ExecutionContext): Promise<TestNode> {
   const node = await startTestNode(t);
   await node.ready;
@@ -16,13 +16,13 @@ async function startFilled(t: ExecutionContext): Promise<TestNode> {
   return node;
 }
 
-interface Asked {
+interface OpenResponse {
   readonly outgoing: ClientRequest;
   readonly incoming: IncomingMessage;
 }
 
-/** Asks for everything and reads only the headers of the answer. */
-function ask(t: ExecutionContext, { url }: TestNode, headers: Record<string, string> = PAGES_WANTED): Promise<Asked> {
+/** Requests a full repair and reads only the response headers. */
+function requestRepair(t: ExecutionContext, { url }: TestNode, headers: Record<string, string> = PAGES_WANTED): Promise<OpenResponse> {
   const body = encodeFrame({ kind: "repair-request", exchange: 1, seen: new Context(), bytesMax: 1024 * 1024, count: 0, cells: 0 });
   const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {
@@ -37,26 +37,26 @@ function ask(t: ExecutionContext, { url }: TestNode, headers: Record<string, str
   });
 }
 
-const goesOn = ({ incoming }: Asked): boolean => incoming.headers["preference-applied"] === "pages";
+const isStreamed = ({ incoming }: OpenResponse): boolean => incoming.headers["preference-applied"] === "pages";
 
-test("eight at once; whoever comes beside them gets one page, until one of them has gone", async (t) => {
+test("eight streams run at once; further peers get one page until a stream ends", async (t) => {
   const node = await startFilled(t);
-  const asked = await Promise.all(Array.from({ length: 10 }, () => ask(t, node)));
-  t.is(asked.filter(goesOn).length, 8);
-  t.false(goesOn(await ask(t, node)));
-  asked.find(goesOn)?.outgoing.destroy();
-  await until(t, "another has its turn", async () => goesOn(await ask(t, node)));
+  const asked = await Promise.all(Array.from({ length: 10 }, () => requestRepair(t, node)));
+  t.is(asked.filter(isStreamed).length, 8);
+  t.false(isStreamed(await requestRepair(t, node)));
+  asked.find(isStreamed)?.outgoing.destroy();
+  await until(t, "another peer gets a stream", async () => isStreamed(await requestRepair(t, node)));
 });
 
-test("one page for those that do not ask for more, and for those that sign", async (t) => {
+test("peers that do not request a stream, or that sign, get one page", async (t) => {
   const node = await startFilled(t);
-  t.false(goesOn(await ask(t, node, {})));
-  t.false(goesOn(await ask(t, node, { ...PAGES_WANTED, authorization: "Concord x" })));
+  t.false(isStreamed(await requestRepair(t, node, {})));
+  t.false(isStreamed(await requestRepair(t, node, { ...PAGES_WANTED, authorization: "Concord x" })));
 });
 
-test("a node that stops makes no more pages: the answer ends before its time", async (t) => {
+test("a stopping node ends the stream early", async (t) => {
   const node = await startFilled(t);
-  const { incoming } = await ask(t, node);
+  const { incoming } = await requestRepair(t, node);
   const stopped = node.stop();
   let bytes = 0;
   for await (const chunk of incoming) bytes += (chunk as Buffer).length;

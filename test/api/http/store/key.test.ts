@@ -1,9 +1,9 @@
-/** The table of the routes /key, row by row, over real sockets. */
+/** The /key routes, over real sockets. */
 import test from "ava";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 
-test("the table", async (t) => {
+test("create, read and delete a key", async (t) => {
   const { url } = await startTestNode(t);
   const ask = async (method: string, path: string, body?: string): Promise<[number, string]> => {
     const { status, text } = await send(url, method, path, { body });
@@ -30,7 +30,7 @@ test("anything but exactly one pair is 400 with a message", async (t) => {
   t.deepEqual((await send(url, "GET", "/store")).json, []);
 });
 
-test("it is the same store, whatever a key is called and whatever a value is", async (t) => {
+test("/key and /store share their data, for any key and value", async (t) => {
   const { url } = await startTestNode(t);
   await send(url, "POST", "/key", { body: '{"a/b":{"x":1}}' });
   t.is((await send(url, "GET", "/v1/kv/a/b")).text, '{"x":1}');
@@ -42,7 +42,7 @@ test("it is the same store, whatever a key is called and whatever a value is", a
   t.deepEqual([wrong.status, wrong.headers.allow], [405, "GET, HEAD, DELETE"]);
 });
 
-test("of many who make the same key at once, one does", async (t) => {
+test("exactly one of many concurrent creations of a key succeeds", async (t) => {
   const { url } = await startTestNode(t);
   const answers = await Promise.all(Array.from({ length: 20 }, (_, i) => send(url, "POST", "/key", { body: `{"k":${i}}` })));
   t.deepEqual(answers.map(({ status }) => status).sort(), [200, ...Array.from({ length: 19 }, () => 409)]); // prettier-ignore

@@ -1,11 +1,11 @@
-/** What GET /store gives, POST /store takes back: types, bytes and expiry; what it does not know it names; what it refuses it names too. */
+/** POST /store accepts the output of GET /store with types, bytes and TTLs, and reports ignored fields and invalid pairs. */
 import test from "ava";
 import { send, type Answer } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 
 const PNG = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00]);
 
-test("a store is posted to another one, as an array and as lines, and holds the same there", async (t) => {
+test("a store can be copied to another node, as an array or as lines", async (t) => {
   const one = await startTestNode(t);
   await one.kv.write([
     { key: "json", value: Buffer.from('{"a":[1.0,"é"]}') },
@@ -30,7 +30,7 @@ test("a store is posted to another one, as an array and as lines, and holds the 
   }
 });
 
-test("ttl: in the pair, for all pairs in the query, as text, and refused where it is no time", async (t) => {
+test("ttl works in a pair, in the query and as a string, and invalid ones are rejected", async (t) => {
   const { url, kv } = await startTestNode(t);
   const post = (path: string, body: string): Promise<Answer> => send(url, "POST", path, { body });
   const left = (key: string): number => Math.ceil((kv.get(key)?.expiresInMs ?? 0) / 100_000);
@@ -48,7 +48,7 @@ test("ttl: in the pair, for all pairs in the query, as text, and refused where i
   t.is(kv.get("x"), undefined);
 });
 
-test("what is not known is taken, and named as ignored", async (t) => {
+test("unknown fields are accepted and reported as ignored", async (t) => {
   const { url, kv } = await startTestNode(t);
   const ignored = async (path: string, pairs: unknown): Promise<unknown> => {
     const { status, json } = await send(url, "POST", path, { body: JSON.stringify(pairs) });
@@ -60,9 +60,9 @@ test("what is not known is taken, and named as ignored", async (t) => {
     { key: "app/port", flags: 42, value: "MQ==" },
   ];
   t.deepEqual(await ignored("/store", exported), ["flags"]);
-  t.is(Buffer.from(kv.get("app/host")!.value).toString(), '"ZGI="', "it does not say that it is base64");
+  t.is(Buffer.from(kv.get("app/host")!.value).toString(), '"ZGI="', "not declared as base64");
   t.deepEqual(await ignored("/store?pretty&w=1", { key: "a", value: 1, tags: [] }), ["tags", "pretty"]);
-  t.deepEqual(await ignored("/store?token=x", [{ key: "a", value: 1 }]), ["token"], "a token is of one key");
+  t.deepEqual(await ignored("/store?token=x", [{ key: "a", value: 1 }]), ["token"], "a token applies to a single key");
   t.deepEqual(await ignored("/store", { key: "a", value: { b: 1 }, contentType: "text/plain", encoding: "gzip" }), [
     "encoding",
     "contentType",
@@ -77,7 +77,7 @@ test("what is not known is taken, and named as ignored", async (t) => {
   t.deepEqual((await send(url, "DELETE", "/store/key?key=a&force=1")).json.ignored, ["force"]);
 });
 
-test("one bad pair of many is named, by its number and its key, and none is stored", async (t) => {
+test("an invalid pair is reported with its position and key, and no pair is stored", async (t) => {
   const { url, kv } = await startTestNode(t, { merge: [{ prefix: "n:", policy: "counter" }] });
   const cases: [pairs: string, error: RegExp][] = [
     ['{"key":"a","value":1},{"key":"","value":3}', /pair 1: "key" is empty.*its key is ""/],
@@ -99,7 +99,7 @@ test("one bad pair of many is named, by its number and its key, and none is stor
   t.regex((await send(url, "POST", "/store", { body: '{"key":"a","value":1}\n{"key":"b"}' })).json.error, /pair 1: "value" is missing/);
 });
 
-test("a byte order mark is left out, of a body and of JSON under /v1", async (t) => {
+test("a byte order mark is removed from a body, also from JSON under /v1", async (t) => {
   const { url, kv } = await startTestNode(t);
   t.is((await send(url, "POST", "/store", { body: '\ufeff[{"key":"a","value":1}]\n' })).json.stored, 1);
   await send(url, "PUT", "/v1/kv/b", { body: '\ufeff{"a":1}', headers: { "content-type": "application/json" } });

@@ -1,6 +1,4 @@
-/**
- * What a node tells of itself and the others over real sockets: its events, the status of all nodes through one, and the last hour.
- */
+/** A node's events, the cluster status, and the history of the last hour, over real sockets. */
 import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { readEvents } from "../../../../lib/client/sdk/watch.ts";
@@ -9,7 +7,7 @@ import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
 
-interface Told {
+interface ReceivedEvent {
   readonly id: string;
   readonly event: string;
   readonly data: Readonly<Record<string, any>>; // eslint-disable-line @typescript-eslint/no-explicit-any -- events of all shapes
@@ -21,43 +19,43 @@ async function listen(t: ExecutionContext, url: string, query = "", lastEventId?
     get(`${url}/v1/events${query}`, { agent: false, headers }, resolve).on("error", reject);
   });
   t.is(incoming.statusCode, 200);
-  const events: Told[] = [];
+  const events: ReceivedEvent[] = [];
   const collect = async (): Promise<void> => {
     for await (const { id, event, data } of readEvents(incoming))
-      if (data !== "") events.push({ id, event, data: JSON.parse(data) as Told["data"] });
+      if (data !== "") events.push({ id, event, data: JSON.parse(data) as ReceivedEvent["data"] });
   };
   const ended = collect().catch(() => undefined);
   t.teardown(() => incoming.destroy());
-  const find = (event: string, like: object = {}): Told | undefined =>
+  const find = (event: string, like: object = {}): ReceivedEvent | undefined =>
     events.find((one) => one.event === event && Object.entries(like).every(([name, value]) => one.data[name] === value));
   return { events, ended, find, stop: () => incoming.destroy() };
 }
 
 const put = (key: string, text: string) => ({ key, value: Buffer.from(text) });
 
-test("pings, pushes, and what the nodes hold, as it happens", async (t) => {
+test("pings, pushes and data changes are streamed as they happen", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   const [first, second] = [await listen(t, one.url), await listen(t, two.url, "?keys=true")];
-  await until(t, "the beginning", () => first.events.length > 0 && second.events.length > 0);
+  await until(t, "the first events arrive", () => first.events.length > 0 && second.events.length > 0);
   t.like(first.events[0], { event: "store", data: { keys: 0, values: 0, hash: one.kv.hash(), seen: {}, shown: undefined } });
   t.deepEqual(second.events[0]?.data["shown"], []);
 
   await one.kv.write([put("apple", "7"), put("pear", '"<b>green</b>"')]);
-  await until(t, "the push has come and is answered", () => second.find("push-ack") !== undefined && first.find("push-ack") !== undefined);
+  await until(t, "the push is acknowledged", () => second.find("push-ack") !== undefined && first.find("push-ack") !== undefined);
   const [sent, received] = [first.find("push"), second.find("push")];
   t.like(sent?.data, { way: "sent", peer: two.address, name: two.name, entries: 2, exchange: received?.data["exchange"] });
   t.like(received?.data, { way: "received", peer: one.address, name: one.name });
   t.deepEqual([received?.data["puts"], received?.data["deletes"]], [["apple", "pear"], []]);
-  t.true(sent!.data["machineMs"] < received!.data["machineMs"], "one clock for both: first said, then heard");
+  t.true(sent!.data["machineMs"] < received!.data["machineMs"], "sent before received, by the same clock");
   const held = second.events.findLast(({ event }) => event === "store")!.data;
   t.like(held, { keys: 2, hash: one.kv.hash(), writesAs: undefined });
   t.deepEqual(Object.values(held["seen"] as object), ["1-2"]);
   const { dot } = one.kv.get("apple")!;
   t.deepEqual(held["shown"][0], { key: "apple", values: [{ text: "7", dot, node: one.name, bytes: 1 }] });
   t.is(held["shown"][1].values[0].text, '"<b>green</b>"');
-  t.is(first.events.findLast(({ event }) => event === "store")!.data["shown"], undefined, "nobody asked for it here");
+  t.is(first.events.findLast(({ event }) => event === "store")!.data["shown"], undefined, "keys were not requested");
 
   await one.kv.write([{ key: "pear", value: undefined }]);
   await until(t, "the deletion is pushed", () =>
@@ -66,38 +64,38 @@ test("pings, pushes, and what the nodes hold, as it happens", async (t) => {
   await until(t, "a ping that found both equal", () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }), nodes); // prettier-ignore
 });
 
-test("a peer that goes and comes back, and the steps of its repair", async (t) => {
+test("events report a peer going down, coming back and being repaired", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   const first = await listen(t, one.url);
   await two.stop();
-  await until(t, "its end is noticed", () => first.find("peer-down"), [one]);
+  await until(t, "the peer is down", () => first.find("peer-down"), [one]);
   t.like(first.find("peer-down")?.data, { peer: two.address, name: two.name, why: "connection refused" });
   await one.kv.write([put("missed", "1")]);
   const again = await startTestNode(t, { port: two.port, peers: [one.address] });
   const second = await listen(t, again.url);
   await until(t, "it is repaired", () => again.kv.get("missed") !== undefined && second.find("store", { keys: 1 }), [one, again]);
-  await until(t, "all is told", () => first.find("peer-up") && first.find("in-sync"), [one, again]);
+  await until(t, "all events have arrived", () => first.find("peer-up") && first.find("in-sync"), [one, again]);
   t.deepEqual(first.find("repair-answer", { way: "sent" })?.data["puts"], ["missed"]);
   t.like(first.find("repair-request", { way: "received" })?.data, { peer: two.address, seen: {} });
 });
 
-test("after a break it goes on where it was; what is not known any more is a reset", async (t) => {
+test("a reader resumes after a disconnect, and gets a reset for an unknown id", async (t) => {
   const node = await startTestNode(t);
   const first = await listen(t, node.url);
   await node.kv.write([put("a", "1")]);
-  await until(t, "a is told", () => first.find("store", { keys: 1 }));
+  await until(t, "the event for a arrives", () => first.find("store", { keys: 1 }));
   first.stop();
   await node.kv.write([put("b", "1")]);
   const second = await listen(t, node.url, "", first.events.at(-1)!.id);
-  await until(t, "b is told", () => second.events.length > 0);
+  await until(t, "the event for b arrives", () => second.events.length > 0);
   t.like(second.events[0], { event: "store", data: { keys: 2, changed: ["b"] } });
   const recent = await listen(t, node.url, "?recent=true");
   await until(t, "all since the first reader", () => recent.events.length > 3);
   t.deepEqual(recent.events.map(({ data }) => data["changed"] as unknown), [undefined, ["a"], ["b"], undefined]); // prettier-ignore
   const lost = await listen(t, node.url, "", "0123456789ab-7");
-  await until(t, "the beginning", () => lost.events.length > 1);
+  await until(t, "the first events arrive", () => lost.events.length > 1);
   t.deepEqual(lost.events.map(({ event }) => event), ["reset", "store"]); // prettier-ignore
   const refused = await send(node.url, "GET", "/v1/events?key=a");
   t.like(refused.json, { status: 400, field: "key" });
@@ -105,7 +103,7 @@ test("after a break it goes on where it was; what is not known any more is a res
   await Promise.all([second.ended, lost.ended]);
 });
 
-test("every node's status through one, asked with the cluster key; a node that is down is told as down", async (t) => {
+test("/v1/cluster collects every status using the cluster key, and reports a node that is down", async (t) => {
   const nodes = await startCluster(t, 3, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [one, two, three] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
   const peersOf = ({ kv }: typeof one) => kv.status().peers;
@@ -113,13 +111,13 @@ test("every node's status through one, asked with the cluster key; a node that i
   const look = (query = "") => send(one.url, "GET", `/v1/cluster${query}`, { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.is((await send(one.url, "GET", "/v1/cluster")).status, 401);
   t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
-  const told = (await look()).json as { nodes: Told["data"][] };
+  const told = (await look()).json as { nodes: ReceivedEvent["data"][] };
   const shown = told.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
   t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]); // prettier-ignore
 
   await three.stop();
-  await until(t, "its end is noticed", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
-  const { nodes: now } = (await look("?history=true")).json as { nodes: Told["data"][] };
+  await until(t, "the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
+  const { nodes: now } = (await look("?history=true")).json as { nodes: ReceivedEvent["data"][] };
   t.like(
     now.find(({ name }) => name === three.name),
     { state: "down", why: "connection refused", status: undefined },
@@ -128,7 +126,7 @@ test("every node's status through one, asked with the cluster key; a node that i
   t.true(Array.isArray(now.find(({ name }) => name === two.name)!["status"].history.peers));
 });
 
-test("a node that takes the question and does not answer holds nobody up, and is not asked again meanwhile", async (t) => {
+test("a peer that does not respond blocks nothing, and gets no second request meanwhile", async (t) => {
   const nodes = await startCluster(t, 2);
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   let asked = 0;
@@ -144,7 +142,7 @@ test("a node that takes the question and does not answer holds nobody up, and is
   t.is(asked, 1);
 });
 
-test("what a peer says instead of its status is told", async (t) => {
+test("a peer's error is reported in place of its status", async (t) => {
   const answers = [
     [401, '{"error":"a token is needed here"}', "it answered 401: a token is needed here"],
     [200, "null", "what it answered is no status"],
@@ -162,22 +160,22 @@ test("what a peer says instead of its status is told", async (t) => {
   }
 });
 
-test("the last hour: who agreed with whom, what repairs moved and why, and what was refused", async (t) => {
+test("the history records agreement, repairs and rejections", async (t) => {
   const nodes = await startCluster(t, 2, { valueBytesMax: 100 });
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
   await until(t, "both agree", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   await two.stop();
-  await until(t, "its end is noticed", () => one.kv.status().peers[0]?.status === "dead", [one]);
+  await until(t, "the peer is down", () => one.kv.status().peers[0]?.status === "dead", [one]);
   const again = await startTestNode(t, { port: two.port, peers: [one.address], tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
   await again.kv.write([put("meanwhile", "1")], { local: true });
-  await until(t, "it has come", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [one, again]);
+  await until(t, "the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [one, again]);
   t.is((await send(one.url, "PUT", "/v1/kv/report%3A1", { body: "x".repeat(200) })).status, 413);
   const { history, requests, repairing } = (await send(one.url, "GET", "/status?history=true")).json;
   t.deepEqual([requests.writes, requests.refused, repairing], [1, 1, undefined]);
   const [{ peer, name, spans }] = history.peers as [{ peer: string; name: string; spans: readonly { is: string }[] }];
   t.deepEqual([peer, name], [again.address, again.name]);
   const seen = spans.map(({ is }) => is).filter((is) => is === "same" || is === "away");
-  t.deepEqual(seen.slice(-3), ["same", "away", "same"], "the first to start has found the other away");
+  t.deepEqual(seen.slice(-3), ["same", "away", "same"], "the node that started first saw the other as down");
   t.like(history.repairs[0], { peer: again.address, entriesIn: 1, cause: "away" });
   t.true(history.repairs[0].awayMs > 0);
   t.like((history.minutes as object[]).at(-1), { writes: 1, refused: 1 });

@@ -1,4 +1,4 @@
-/** GET /v1/export and POST /v1/import: what goes out of one node comes into another whole. */
+/** GET /v1/export and POST /v1/import copy keys between nodes without loss. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -9,7 +9,7 @@ import { send, type Answer } from "../../../support/http.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../../support/nodes.ts";
 import { anyCharacter, holdsAsync } from "../../../support/property.ts";
 
-interface Told {
+interface ImportResult {
   readonly new: number;
   readonly changed: number;
   readonly equal: number;
@@ -21,16 +21,16 @@ interface Told {
 const exported = async ({ url }: TestNode, query = ""): Promise<string> => (await send(url, "GET", `/v1/export${query}`)).text;
 const take = ({ url }: TestNode, body: string | Uint8Array, query = ""): Promise<Answer> =>
   send(url, "POST", `/v1/import${query}`, { body });
-const taken = async (node: TestNode, body: string, query = ""): Promise<Told> => (await take(node, body, query)).json as Told;
+const taken = async (node: TestNode, body: string, query = ""): Promise<ImportResult> => (await take(node, body, query)).json as ImportResult;
 
-/** Which have no order. */
+/** Sorted, because parts have no order. */
 function partsOf(value: Uint8Array): string[] {
   const text = Buffer.from(value).toString();
   return (text.startsWith("[") ? elementsOf(text)! : Array.from(membersOf(text)!, ([one, part]) => `${one}: ${part}`)).sort();
 }
 
-/** All that clients can see of a key, but for what every write changes. */
-function seen({ kv }: TestNode, key: string): unknown {
+/** Everything that clients can see of a key, except the fields that change with every write. */
+function visibleState({ kv }: TestNode, key: string): unknown {
   const about = ({ contentType, value, rule, expiresInMs, partsExpireInMs }: KvValue): unknown => ({
     ...{ contentType, rule, expires: expiresInMs !== undefined },
     value: rule === "union" || rule === "fields" ? partsOf(value) : Buffer.from(value).toString("latin1"),
@@ -66,12 +66,15 @@ const fields: fc.Arbitrary<readonly Write[]> = fc
 const union: fc.Arbitrary<readonly Write[]> = fc
   .array(fc.integer({ max: 9, min: 0 }))
   .map((value) => [{ value: Buffer.from(JSON.stringify(value)), parts: "union" }]);
-/** What a key holds, and what it holds elsewhere before. One that merges by itself goes on doing so: so it is there only where it is to. */
+/**
+ * A key's value in the source, and its earlier value in the target. A merging value keeps its policy, so the target only has one where the
+ * source does.
+ */
 const loose = fc.oneof(plain, several);
 const merging = fc.oneof(counter, fields, union);
 const entry = fc.oneof(fc.tuple(loose, fc.option(loose)), fc.tuple(merging, fc.option(fc.oneof(loose, merging))));
 
-test("whatever a key holds comes back whole, also over something else; once more, and nothing is written", async (t) => {
+test("every kind of value survives export and import, also over existing data; a second import writes nothing", async (t) => {
   const [from, to] = await Promise.all([startTestNode(t), startTestNode(t)]);
   const key = fc.string({ unit: "grapheme", minLength: 1, maxLength: 12 });
   const store = fc.uniqueArray(fc.tuple(key, entry), { selector: ([one]) => one, minLength: 1, maxLength: 8 });
@@ -90,14 +93,14 @@ test("whatever a key holds comes back whole, also over something else; once more
       assert.equal(lines.length, keys.length);
       const told = await taken(to, lines.join("\n"));
       assert.deepEqual(told.refused, []);
-      for (const [one] of keys) assert.deepEqual(seen(to, one), seen(from, one), one);
+      for (const [one] of keys) assert.deepEqual(visibleState(to, one), visibleState(from, one), one);
       assert.deepEqual(await taken(to, lines.join("\n")), { new: 0, changed: 0, equal: keys.length, kept: 0, refused: [] });
     }),
     { numRuns: 60 },
   );
 });
 
-test("a counter takes the place of bytes that read like a number, and of several values", async (t) => {
+test("an imported counter replaces bytes that look like a number, and siblings", async (t) => {
   const node = await startTestNode(t);
   await node.kv.write([{ key: "n", value: Buffer.from("5"), contentType: "image/png" }]);
   for (const value of ['"x"', "5"]) await node.kv.write([{ key: "m", value: Buffer.from(value), beside: true }]);
@@ -106,7 +109,7 @@ test("a counter takes the place of bytes that read like a number, and of several
   for (const key of ["n", "m"]) t.like(node.kv.get(key), { value: Buffer.from("5"), contentType: "", rule: "counter" });
 });
 
-test("a counter takes the place of any number, also of one that is too large to count with", async (t) => {
+test("an imported counter replaces any number, even one that is too large to increment", async (t) => {
   const node = await startTestNode(t);
   const numbers = ["9007199254740992", "-9007199254740992", "-9007199254740991", "1e30", "1e300", "1e-30", "-0", "1.0"];
   await node.kv.write(numbers.map((key) => ({ key, value: Buffer.from(key) })));
@@ -115,7 +118,7 @@ test("a counter takes the place of any number, also of one that is too large to 
   for (const key of numbers) t.like(node.kv.get(key), { value: Buffer.from("7.1"), rule: "counter" }, key);
 });
 
-test("the lines: by prefix, from a key on, in as many pages as it takes; what they say", async (t) => {
+test("export filters by prefix, resumes after a key, spans pages, and has the documented format", async (t) => {
   const node = await startTestNode(t);
   await node.kv.write([
     { key: "a", value: Buffer.from("1.0") },
@@ -146,7 +149,7 @@ test("the lines: by prefix, from a key on, in as many pages as it takes; what th
 
 const merge: readonly PolicyRule[] = [{ prefix: "n:", policy: "counter" }];
 
-test("a bad line is refused by its number and key, and the others are stored", async (t) => {
+test("an invalid line is reported with its number and key, and the others are stored", async (t) => {
   const node = await startTestNode(t, { merge, valueBytesMax: 100 });
   const bad: readonly (readonly [line: string, key: string | undefined, why: RegExp])[] = [
     ['{"key":"","value":1}', "", /empty/],
@@ -192,7 +195,7 @@ test("only new keys, a dry run, and two lines for one key", async (t) => {
   t.is(Buffer.from(node.kv.get("b")!.value).toString(), "1", "the last one stays");
 });
 
-test("what was deleted by mistake comes back, on all nodes", async (t) => {
+test("an import restores deleted keys on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, other] = nodes as [TestNode, TestNode];
   await until(t, "they see each other", () => one.kv.status().peers[0]?.status === "alive", nodes);

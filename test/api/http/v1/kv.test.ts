@@ -10,7 +10,7 @@ const asking =
   (method, path, sent) =>
     send(url, method, path, sent);
 
-test("a value is bytes with a media type, and comes back as both", async (t) => {
+test("a value is returned with its bytes and media type", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
   const all = Buffer.from(Array.from({ length: 256 }, (_, i) => i)).toString("latin1");
@@ -37,7 +37,7 @@ test("a value is bytes with a media type, and comes back as both", async (t) => 
   }
 });
 
-test("bytes of every value survive the way in and out", async (t) => {
+test("all byte values survive a round trip", async (t) => {
   const { url, kv } = await startTestNode(t);
   const body = Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * 31) % 256));
   await send(url, "PUT", "/v1/kv/big", { body, headers: { "content-type": "image/png" } });
@@ -62,13 +62,13 @@ test("the base protocol shows JSON as JSON, and text as text beside its type", a
   t.is((await ask("GET", "/v1/kv/base")).text, "[1.0,2]");
 });
 
-test("keys: slashes, escapes, dots and all of Unicode; each name is one key", async (t) => {
+test("keys with slashes, escapes, dots and Unicode stay distinct", async (t) => {
   const { url, kv } = await startTestNode(t);
   const keys = ["a/b", "a//b", "a%b", "..", "a/../b", "ключ/🙂", "a b", "touch", "a/touch", "?#", "a+b"];
   for (const key of keys) await send(url, "PUT", `/v1/kv/${encodeURIComponent(key)}`, { body: key });
   t.deepEqual(kv.list({ limit: 100 }).entries.map(({ key }) => key).sort(), [...keys].sort()); // prettier-ignore
   for (const key of keys) t.is((await send(url, "GET", `/v1/kv/${encodeURIComponent(key)}`)).text, key);
-  t.is((await send(url, "GET", "/v1/kv/a/../b")).text, "a/../b", "nothing is a step up");
+  t.is((await send(url, "GET", "/v1/kv/a/../b")).text, "a/../b", "the path is not normalised");
   t.is((await send(url, "POST", "/v1/kv/a/touch/touch?ttl=9")).json.key, "a/touch");
   t.is((await send(url, "PUT", "/v1/kv/", { body: "x" })).status, 400);
   t.is((await send(url, "PUT", `/v1/kv/${"k".repeat(1025)}`, { body: "x" })).status, 413);
@@ -99,7 +99,7 @@ test("conditions: If-Match and If-None-Match, on writes and on reads", async (t)
   for (const bad of ["first", '"', '"a" "b"', ""]) t.is((await put({ "if-match": bad })).json.field, "if-match");
 });
 
-test("conditions as RFC 9110 has them: of a read, of what is not there, both at once, and with empty elements", async (t) => {
+test("conditions follow RFC 9110: on reads, on missing keys, combined, and with empty list elements", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
   const status = async (method: string, headers: Record<string, string>, path = "/v1/kv/k"): Promise<number> =>
@@ -119,7 +119,7 @@ test("conditions as RFC 9110 has them: of a read, of what is not there, both at 
     t.is(await status("DELETE", headers, "/v1/kv/none"), 404);
     t.is(await status("POST", headers, "/v1/kv/none/touch?ttl=9"), 404);
   }
-  t.is(await status("PUT", { "if-match": "*" }, "/v1/kv/none"), 412, "which would have been written without it");
+  t.is(await status("PUT", { "if-match": "*" }, "/v1/kv/none"), 412, "the write would succeed without the condition");
 
   t.is(await status("PUT", { "if-match": tag, "if-none-match": tag }), 412);
   t.is(await status("PUT", { "if-match": "*", "if-none-match": tag }), 412);
@@ -132,7 +132,7 @@ test("conditions as RFC 9110 has them: of a read, of what is not there, both at 
   for (const list of [",", ", ,", "*,", `${now} ${now}`]) t.is(await status("GET", { "if-match": list }), 400, list);
 });
 
-test("conditions: a tag that a compressing proxy has changed names the same value", async (t) => {
+test("conditions: a tag changed by a compressing proxy still matches", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
   const put = (headers: Record<string, string>): Promise<Answer> => ask("PUT", "/v1/kv/k", { body: "x", headers });
@@ -153,7 +153,7 @@ test("conditions: a tag that a compressing proxy has changed names the same valu
   }
 });
 
-test("siblings: a token keeps what it has not seen; the pick, the header, and all of them when asked", async (t) => {
+test("siblings: a write keeps values that its token does not cover, and a read shows one or all", async (t) => {
   const { url, name } = await startTestNode(t);
   const ask = asking(url);
   const first = (await ask("PUT", "/v1/kv/k", { body: "1", headers: JSON_TYPE })).json.token as string;
@@ -182,7 +182,7 @@ test("siblings: a token keeps what it has not seen; the pick, the header, and al
   t.is((await ask("PUT", "/v1/kv/other", { body: "1", headers: { "concord-token": first } })).status, 400, "another key's token");
 });
 
-test("expiry: ttl, what is left, touch, and gone for everybody", async (t) => {
+test("expiry: ttl, remaining time, touch, and removal on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [ask, askOther] = nodes.map(({ url }) => asking(url)) as [Ask, Ask];
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
@@ -199,7 +199,7 @@ test("expiry: ttl, what is left, touch, and gone for everybody", async (t) => {
     t.is(text, "2");
     t.true(Number(headers["concord-expires-in"]) > 3.5 && Number(headers["concord-expires-in"]) <= 100.5);
   }
-  t.is((await ask("POST", "/v1/kv/short/touch?ttl=9")).status, 404, "nothing comes back to life");
+  t.is((await ask("POST", "/v1/kv/short/touch?ttl=9")).status, 404, "touch does not revive an expired key");
   await ask("POST", "/v1/kv/long/touch?ttl=none");
   t.is((await ask("GET", "/v1/kv/long")).headers["concord-expires-in"], undefined);
   await ask("PUT", "/v1/kv/long?ttl=100", { body: "3" });
@@ -222,7 +222,7 @@ test("deleting: once, and 404 after that", async (t) => {
   t.is((await send(url, "GET", "/v1/kv/k")).status, 404);
 });
 
-test("r=2 reads two nodes, merges, and repairs; w and r of more nodes than there are, are refused", async (t) => {
+test("r=2 merges and repairs two nodes; w and r above the cluster size are rejected", async (t) => {
   const nodes = await startCluster(t, 2);
   const [a, b] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
@@ -232,7 +232,7 @@ test("r=2 reads two nodes, merges, and repairs; w and r of more nodes than there
   t.is((await send(a.url, "GET", "/v1/kv/l?r=2")).text, "2");
   t.is((await send(a.url, "GET", "/v1/kv/l")).text, "2");
   const seen = await send(a.url, "GET", "/v1/kv/k", { headers: { "concord-token": tokens[0]! } });
-  t.is(seen.text, "1", "a token from b: a does not answer with less than b has shown");
+  t.is(seen.text, "1", "with a token from b, a returns nothing older");
   for (const [method, path] of [["GET", "?r=3"], ["PUT", "?w=3"], ["DELETE", "?w=3"], ["GET", "?r=0"], ["PUT", "?w=x"]] as const) t.is((await send(a.url, method, `/v1/kv/k${path}`)).status, 400, path); // prettier-ignore
   await b.stop();
   await until(t, "b is down", () => a.kv.status().peers[0]?.status === "dead", [a]);
@@ -240,7 +240,7 @@ test("r=2 reads two nodes, merges, and repairs; w and r of more nodes than there
   t.deepEqual([refused.status, refused.json.type], [503, "/docs#too-few-copies"]);
 });
 
-test("what is refused is a problem that names the field and says what to do", async (t) => {
+test("errors are problem documents with a field and a hint", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
   const cases: [method: string, path: string, sent: Sent, status: number, field?: string][] = [
@@ -273,7 +273,7 @@ test("what is refused is a problem that names the field and says what to do", as
   t.is((await ask("GET", "/v1/kv/k")).status, 404, "nothing of it was written");
 });
 
-test("a page that somebody stored does nothing in a browser", async (t) => {
+test("stored HTML is sandboxed in a browser", async (t) => {
   const { url } = await startTestNode(t);
   await send(url, "PUT", "/v1/kv/page", { body: "<script>alert(1)</script>", headers: { "content-type": "text/html" } });
   const { headers } = await send(url, "GET", "/v1/kv/page");

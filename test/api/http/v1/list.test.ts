@@ -1,4 +1,4 @@
-/** Listing and batches, over real sockets; cursors as properties. */
+/** Listing and batches over real sockets, and property tests for cursors. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -10,7 +10,7 @@ import { holds } from "../../../support/property.ts";
 
 const key = fc.string({ unit: "grapheme", minLength: 1, maxLength: 30 });
 
-test("a cursor comes back as its key with its own prefix, and with no other", (t) => {
+test("a cursor decodes to its key only with its own prefix", (t) => {
   holds(
     t,
     fc.property(key, key, key, (last, prefix, other) => {
@@ -22,7 +22,7 @@ test("a cursor comes back as its key with its own prefix, and with no other", (t
   );
 });
 
-test("whatever else is sent as a cursor is refused", (t) => {
+test("any other text is rejected as a cursor", (t) => {
   holds(
     t,
     fc.property(fc.oneof(fc.base64String(), fc.string()), (text) => {
@@ -54,7 +54,7 @@ test("pages: every key once, in the order of bytes, whatever the limit", async (
   for (const bad of ["limit=0", "limit=1001", "limit=x", "cursor=x", "values=maybe", "prefx=a"]) t.is((await send(url, "GET", `/v1/kv?${bad}`)).status, 400, bad); // prettier-ignore
 });
 
-test("values only when asked for, as what they are; a page of large ones ends early", async (t) => {
+test("values are listed only on request, and a page of large values ends early", async (t) => {
   const { url, kv } = await startTestNode(t);
   await kv.write([
     { key: "a", value: Buffer.from("1.0") },
@@ -99,7 +99,7 @@ test("a batch: each kind of operation, and a receipt for each", async (t) => {
   t.is(json.results[2].etag, undefined);
 });
 
-test("a batch is refused as a whole, with the place that is at fault", async (t) => {
+test("an invalid batch is rejected as a whole, and the error names the field", async (t) => {
   const { url, kv } = await startTestNode(t);
   await kv.write([{ key: "taken", value: Buffer.from("1") }]);
   const fine = '{"op":"put","key":"fine","value":1}';

@@ -1,11 +1,11 @@
-/** Many keys with one request: read, listed as folders or from the end, and deleted by prefix. */
+/** Bulk requests: reading many keys, listing folders and ranges, and deleting by prefix. */
 import test from "ava";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 
 const read = (url: string, keys: readonly unknown[]) => send(url, "POST", "/v1/read", { body: JSON.stringify({ keys }) });
 
-test("a thousand keys with one request, in their order; what is not there is left out", async (t) => {
+test("one request reads a thousand keys in order and omits missing ones", async (t) => {
   const { url, kv } = await startTestNode(t);
   const names = Array.from({ length: 1_000 }, (_, i) => `k\n${i}`);
   await kv.write(names.filter((_, i) => i % 2 === 0).map((key) => ({ key, value: Buffer.from(`"${key.slice(2)}"`) })));
@@ -20,7 +20,7 @@ test("a thousand keys with one request, in their order; what is not there is lef
   t.deepEqual([etag, token], [`"${kv.get(key)!.tag}"`, kv.get(key)!.token]);
 });
 
-test("an answer that is full says where to go on, and refusals name the key", async (t) => {
+test("a full response gives the position to continue from, and errors name the key", async (t) => {
   const { url, kv } = await startTestNode(t);
   const value = Buffer.alloc(700_000, "x");
   for (const key of ["a", "b", "c"]) await kv.write([{ key, value, contentType: "image/png" }]);
@@ -42,7 +42,7 @@ test("an answer that is full says where to go on, and refusals name the key", as
   for (const body of ["", "[]", "{}", '{"keys":"a"}', '{"keys":["a"],"r":2}']) t.is((await send(url, "POST", "/v1/read", { body })).status, 400, body); // prettier-ignore
 });
 
-test("what the caller has seen elsewhere is seen here, or the answer is 503", async (t) => {
+test("with a token from another node, the read catches up or fails with 503", async (t) => {
   const { url, kv } = await startTestNode(t);
   const other = await startTestNode(t);
   for (const node of [kv, other.kv]) await node.write([{ key: "a\n", value: Buffer.from("1") }]);
@@ -55,7 +55,7 @@ test("what the caller has seen elsewhere is seen here, or the answer is 503", as
   for (const tokens of [["nonsense!"], "abc", [1]]) t.is((await ask({ keys: ["a\n"], tokens })).status, 400);
 });
 
-test("one level as folders, between two keys, and from the end", async (t) => {
+test("listing by folder, by range and in reverse", async (t) => {
   const { url, kv } = await startTestNode(t);
   await kv.write(["a", "a/1", "a/2/x", "a/2/y", "a/3", "b/1", "c"].map((key) => ({ key, value: Buffer.from("1") })));
   const list = async (query: string): Promise<unknown> => {

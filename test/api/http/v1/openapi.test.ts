@@ -1,4 +1,4 @@
-/** The document and its page: they say what the node does, and need nothing from elsewhere. */
+/** The OpenAPI document and /docs match the node's behaviour and load nothing external. */
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -16,7 +16,7 @@ import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.
 
 const run = promisify(execFile);
 
-test("the document: OpenAPI 3.1, every reference leads somewhere, and every parameter it names is taken", async (t) => {
+test("the document is OpenAPI 3.1, every reference resolves, and every parameter is accepted", async (t) => {
   const { url } = await startTestNode(t);
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
@@ -47,7 +47,7 @@ test("the document: OpenAPI 3.1, every reference leads somewhere, and every para
     const [method = "", path = ""] = row.split(" ");
     return document.paths[path]?.[method.toLowerCase()] === undefined;
   });
-  t.deepEqual(undescribed, ["GET /key", "DELETE /key"], "which only say that a key is missing");
+  t.deepEqual(undescribed, ["GET /key", "DELETE /key"], "these only report a missing key");
   for (const [, name] of text.matchAll(/"\$ref":"#\/components\/schemas\/(\w+)"/g)) t.truthy(document.components.schemas[name!], name);
   const ids = Object.values(document.paths).flatMap((methods) => Object.values(methods).map(({ operationId }) => operationId));
   t.is(new Set(ids).size, ids.length);
@@ -72,12 +72,12 @@ test("the document: OpenAPI 3.1, every reference leads somewhere, and every para
   }
 });
 
-test("the document says who may call, from where the paths go on, and which bodies may be missing", async (t) => {
+test("the document states access rights, the base path, and optional bodies", async (t) => {
   const { url } = await startTestNode(t);
   const open = (await send(url, "GET", "/openapi.json")).json as OpenApi;
   t.deepEqual(open.servers, [{ url: "/" }]);
   t.like(open.components.securitySchemes, { token: { type: "http", scheme: "bearer" } });
-  t.deepEqual(open.paths["/v1/read"]!["post"]!.security, [{}, { token: ["ro"] }], "this node asks for none");
+  t.deepEqual(open.paths["/v1/read"]!["post"]!.security, [{}, { token: ["ro"] }], "this node requires no token");
   t.is(open.paths["/v1/kv/{key}/increment"]!["post"]!.requestBody?.required, false);
   t.is(open.paths["/v1/batch"]!["post"]!.requestBody?.required, true);
 
@@ -92,14 +92,14 @@ test("the document says who may call, from where the paths go on, and which bodi
   t.true((await (await mounted.fetch(new Request("http://inside/kv/docs"))).text()).includes('href="openapi.json"'));
 });
 
-test("the examples do what they say, as they are typed", async (t) => {
+test("the examples work as written", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), "concord-examples-"));
   t.teardown(() => rm(folder, { recursive: true, force: true }));
   const { url, port } = await startTestNode(t, { folder });
   const document = (await send(url, "GET", "/openapi.json")).json as OpenApi;
   const examples = Object.values(document.paths).flatMap((methods) => Object.values(methods).map((route) => route["x-example"]));
   await send(url, "PUT", "/v1/kv/hello", { body: "1" });
-  // The client is compiled when it is first asked for, and there is no peer.
+  // Skip the examples that need the built client or a peer.
   for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3/.test(line))) {
     const seconds = example.includes("curl -N") ? 1 : 60;
     const quiet = `curl -s -m ${seconds} -o /dev/null -w '%{http_code}' `;
@@ -109,7 +109,7 @@ test("the examples do what they say, as they are typed", async (t) => {
   }
 });
 
-test("the page: every route and every kind of problem, no script, nothing from elsewhere", async (t) => {
+test("/docs lists every route and problem kind, without scripts or external resources", async (t) => {
   const { url } = await startTestNode(t);
   const { headers, text, status } = await send(url, "GET", "/docs");
   t.is(status, 200);

@@ -10,7 +10,7 @@ const merge: readonly PolicyRule[] = [
   { prefix: "all:", policy: "siblings" },
 ];
 
-test("increments: by what the body says, one without; refusals are 400 with a hint and change nothing", async (t) => {
+test("increments add the amount in the body, or 1; invalid ones get 400 with a hint and change nothing", async (t) => {
   const { url } = await startTestNode(t);
   const first = await send(url, "POST", "/v1/kv/n/increment");
   t.is(first.status, 200, first.text);
@@ -38,7 +38,7 @@ test("increments: by what the body says, one without; refusals are 400 with a hi
   t.is((await send(url, "GET", "/v1/kv/n")).text, "-2");
 });
 
-test("values that a policy cannot take, and the store's own media types, are refused with the reason", async (t) => {
+test("values that a policy does not support, and internal media types, are rejected with the reason", async (t) => {
   const { url } = await startTestNode(t, { merge });
   const refused = await send(url, "PUT", "/v1/kv/cart:1", { body: "1", headers: JSON_TYPE });
   t.is(refused.status, 400);
@@ -51,7 +51,7 @@ test("values that a policy cannot take, and the store's own media types, are ref
   t.is((await send(url, "GET", "/v1/kv/ok")).status, 404);
 });
 
-test("conflicts are listed page by page and end with a write that has seen them; siblings answers 300", async (t) => {
+test("conflicts are listed in pages and resolved by a write with their token; the siblings policy returns 300", async (t) => {
   const { url, kv } = await startTestNode(t, { merge });
   for (const key of ["a", "b", "all:1", "c"]) {
     await kv.write([{ key, value: Buffer.from("1") }]);
@@ -88,7 +88,7 @@ test("conflicts are listed page by page and end with a write that has seen them;
   );
 });
 
-test("why: which writes, what they replaced, which rule, who holds it; also of what is gone", async (t) => {
+test("why reports the writes, what they replaced, the policy and the holders, also for deleted keys", async (t) => {
   const [one, two] = (await startCluster(t, 2, { merge })) as [
     Awaited<ReturnType<typeof startTestNode>>,
     Awaited<ReturnType<typeof startTestNode>>,
@@ -132,8 +132,8 @@ test("why: which writes, what they replaced, which rule, who holds it; also of w
   await two.kv.write([{ key: "turns", value: Buffer.from("2") }]);
   await until(t, "it is back", async () => (await why("turns")).value === 2, [one, two]);
   const turns = await why("turns");
-  t.deepEqual(turns.gone[0]!.by, [turns.writes[0]!.dot], "a write does not replace itself, also when a peer tells of it");
-  // Asking who holds it has told nobody of anything: what only one node knows stays so.
+  t.deepEqual(turns.gone[0]!.by, [turns.writes[0]!.dot], "a write does not replace itself, even when a peer sends it");
+  // Querying the holders must not replicate anything.
   await two.kv.write([{ key: "apart", value: Buffer.from("1") }], { local: true });
   const apart = await why("apart");
   t.deepEqual([apart.writes, apart.holders[1]!.holds, apart.holders[1]!.writes], [[], "other", [two.kv.get("apart")!.dot]]);

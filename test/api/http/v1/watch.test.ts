@@ -1,4 +1,4 @@
-/** Watching: events over real sockets, going on after a break without a gap, and the limits of what waits for a watcher. */
+/** Watching over real sockets: events, resuming without a gap, and the limits on watchers. */
 import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { callOf, createHono } from "../../../../lib/api/http/exchange/call.ts";
@@ -14,13 +14,13 @@ const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOper
 
 interface Watching {
   readonly events: StreamEvent[];
-  /** Of the last event or heartbeat. */
+  /** The id of the last event or heartbeat. */
   readonly lastId: () => string;
   readonly ended: Promise<void>;
   stop(): void;
 }
 
-/** Resolves when the answer's head is there. */
+/** Resolves when the response headers have arrived. */
 async function watch(t: ExecutionContext, url: string, query = "", lastEventId?: string): Promise<Watching> {
   const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
     get(
@@ -46,12 +46,12 @@ async function watch(t: ExecutionContext, url: string, query = "", lastEventId?:
 const shown = ({ events }: Watching): string[] =>
   events.map(({ event, data }) => `${event} ${(JSON.parse(data) as { key?: string }).key ?? ""}`);
 
-test("puts, deletions and expiries, with value and token, of the prefix alone", async (t) => {
+test("puts, deletions and expiries under the prefix are sent with value and token", async (t) => {
   const node = await startTestNode(t);
   const watching = await watch(t, node.url, "?prefix=a/");
   await node.kv.write([put("a/1", "1.0"), put("b/1", "2"), put("a/2", "hi", { contentType: "text/plain", ttlMs: 1_500 })]);
   await node.kv.write([{ key: "a/1", value: undefined }]);
-  await until(t, "the expiry is told", () => watching.events.length >= 4, [node]);
+  await until(t, "the expiry event arrives", () => watching.events.length >= 4, [node]);
   t.deepEqual(shown(watching), ["put a/1", "put a/2", "delete a/1", "expire a/2"]);
   const data = watching.events.map((event) => JSON.parse(event.data) as Record<string, unknown>);
   t.like(data[0], { key: "a/1", value: 1, bytes: 3 });
@@ -59,52 +59,52 @@ test("puts, deletions and expiries, with value and token, of the prefix alone", 
   t.like(data[1], { value: "hi", contentType: "text/plain", encoding: undefined });
   t.deepEqual(Object.keys(data[2]!), ["key", "token"]);
   const late = await send(node.url, "PUT", "/v1/kv/a/1", { body: "x", headers: { "concord-token": String(data[2]!["token"]) } });
-  t.is(late.status, 200, "the token of a deletion is one to write with");
+  t.is(late.status, 200, "a deletion's token is valid for a write");
 });
 
-test("what other nodes wrote is watched as well", async (t) => {
+test("writes on other nodes are sent too", async (t) => {
   const nodes = await startCluster(t, 2);
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   const watching = await watch(t, nodes[1]!.url);
   await nodes[0]!.kv.write([put("k", "1")]);
-  await until(t, "it is told", () => watching.events.length > 0, nodes);
+  await until(t, "the event arrives", () => watching.events.length > 0, nodes);
   t.deepEqual(shown(watching), ["put k"]);
 });
 
-test("after a break it goes on where it was, without a gap and without anything twice", async (t) => {
+test("a watch resumes after a disconnect without gaps or duplicates", async (t) => {
   const node = await startTestNode(t);
   const first = await watch(t, node.url, "?prefix=k");
   await node.kv.write([put("k1", "1"), put("other", "1"), put("k2", "{\n}")]);
-  await until(t, "both are told", () => first.events.length === 2);
+  await until(t, "both events arrive", () => first.events.length === 2);
   first.stop();
   await node.kv.write([put("k3", "1"), put("other", "2")]);
   await node.kv.write([{ key: "k1", value: undefined }]);
   const second = await watch(t, node.url, "?prefix=k", first.events[0]!.id);
   await node.kv.write([put("k4", "1")]);
-  await until(t, "all is told", () => second.events.length >= 4);
+  await until(t, "all events arrive", () => second.events.length >= 4);
   t.deepEqual(shown(second), ["put k2", "put k3", "delete k1", "put k4"]);
   t.deepEqual(JSON.parse(second.events[0]!.data).value, {});
 });
 
-test("a place that is not known: reset first, and then what comes", async (t) => {
+test("an unknown id gives a reset, followed by new events", async (t) => {
   const node = await startTestNode(t);
   const first = await watch(t, node.url);
-  await until(t, "the place is told", () => first.lastId() !== "");
+  await until(t, "the id arrives", () => first.lastId() !== "");
   const place = first.lastId();
   const [epoch] = place.split("-");
   for (const id of ["000000000000-0", `${epoch}-1`, "x", "", `${epoch}-01`]) {
     const watching = await watch(t, node.url, "", id);
-    await until(t, `reset is told after ${id}`, () => watching.events.length > 0);
+    await until(t, `a reset arrives after ${id}`, () => watching.events.length > 0);
     t.is(watching.events[0]!.event, "reset", id);
     t.regex(watching.events[0]!.id, /^[0-9a-f]{12}-0$/);
   }
   const known = await watch(t, node.url, "", place);
   await node.kv.write([put("k", "1")]);
-  await until(t, "it is told", () => known.events.length > 0);
+  await until(t, "the event arrives", () => known.events.length > 0);
   t.deepEqual(shown(known), ["put k"]);
 });
 
-test("who watches does not hold up a node that stops", async (t) => {
+test("watchers do not delay a shutdown", async (t) => {
   const node = await startTestNode(t);
   const watching = await watch(t, node.url);
   await node.stop();
@@ -112,8 +112,8 @@ test("who watches does not hold up a node that stops", async (t) => {
   t.deepEqual(watching.events, []);
 });
 
-/** A route over a Kv that only tells what it is told, with limits of its own. */
-function createBench(limits: Partial<StreamLimits>) {
+/** The watch route with custom limits, over a Kv whose events the test emits. */
+function createFixture(limits: Partial<StreamLimits>) {
   const listeners: ((event: KvEvent) => void)[] = [];
   const kv = { watch: (_: string, listener: (event: KvEvent) => void) => (listeners.push(listener), () => undefined) } as unknown as Kv;
   const stopping = new AbortController();
@@ -129,14 +129,14 @@ function createBench(limits: Partial<StreamLimits>) {
   return { open, tell, stopping };
 }
 
-async function rest(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<string> {
+async function readRest(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<string> {
   let text = "";
   for (let chunk = await reader.read(); chunk.done !== true; chunk = await reader.read()) text += Buffer.from(chunk.value).toString();
   return text;
 }
 
-test("a reader that is too slow is told so and let go; what waits for it is bounded", async (t) => {
-  const { open, tell } = createBench({});
+test("a slow reader gets overrun and is disconnected, and its queue is bounded", async (t) => {
+  const { open, tell } = createFixture({});
   const [slow, quick] = [await open(), await open()];
   let read = 0;
   for (let i = 0; i < 100; i++) {
@@ -149,25 +149,25 @@ test("a reader that is too slow is told so and let go; what waits for it is boun
     }
   }
   t.is(read, 100);
-  const text = await rest(slow);
+  const text = await readRest(slow);
   t.true(text.length < 1_500, String(text.length));
   t.regex(text, /event: overrun\ndata: .*\n\n$/);
   t.true(text.includes('"key":"k0"'));
 });
 
-test("so many may watch; whoever leaves makes room", async (t) => {
-  const { open, stopping } = createBench({});
+test("the number of watchers is limited, and a disconnect frees a slot", async (t) => {
+  const { open, stopping } = createFixture({});
   const [first] = [await open(), await open()];
   await t.throwsAsync(open(), { message: /2 watch already/ });
   await first.cancel();
   const third = await open();
   stopping.abort();
-  t.regex(await rest(third), /^retry: 1000\nid: [0-9a-f]{12}-0\n\n$/);
+  t.regex(await readRest(third), /^retry: 1000\nid: [0-9a-f]{12}-0\n\n$/);
   await t.throwsAsync(open(), { message: /stopping/ });
 });
 
-test("a heartbeat carries the place, also of what was not for this watcher", async (t) => {
-  const { open, tell } = createBench({ heartbeatMs: 5 });
+test("a heartbeat carries the latest id, even of events that the watcher filtered out", async (t) => {
+  const { open, tell } = createFixture({ heartbeatMs: 5 });
   const reader = await open();
   tell("k");
   let text = "";
@@ -177,7 +177,7 @@ test("a heartbeat carries the place, also of what was not for this watcher", asy
   t.regex(text, /\n: \nid: [0-9a-f]{12}-1\n\n/);
 });
 
-test("the ring is bounded in events and in bytes; what fell out of it is a reset", (t) => {
+test("the event log is bounded in count and bytes, and an evicted id gives a reset", (t) => {
   for (const limits of [
     { eventsMax: 10, bytesMax: 1e6 },
     { eventsMax: 1e6, bytesMax: 700 },

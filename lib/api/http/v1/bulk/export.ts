@@ -1,8 +1,8 @@
 /**
- * GET /v1/export: keys with all that they hold, a line of JSON for each, in the order of their bytes. POST /v1/import takes the lines back (import-line.ts).
+ * GET /v1/export: one line of JSON per key, in byte order. POST /v1/import reads the same format (import-line.ts).
  *
- * A line gives the bytes as they were written. JSON stands in it as it is, unless it has white space between its parts: that would not outlive the way through
- * a reader of JSON, and so it is base64. The answer is a stream of pages, so that it takes the same memory however much there is.
+ * A line preserves the exact bytes. JSON is embedded as it is, unless it has whitespace between tokens: a JSON reader would drop that, so
+ * it is sent as base64. The response is streamed in pages, so memory use does not depend on the store's size.
  */
 import * as v from "valibot";
 import type { Kv, KvValue } from "../../../../core/interface/kv.ts";
@@ -13,13 +13,13 @@ import { exactField, expiresIn } from "../../exchange/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
-/** Of one look at the store: a few milliseconds of this thread. */
+/** One page blocks the thread for a few milliseconds. */
 const PAGE_KEYS = 500;
 const PAGE_BYTES = 256 * 1024;
 
 export const LINES_TYPE = "application/x-ndjson";
 
-/** Values of these are made of several writes, and are merged again with what others write. */
+/** Policies whose values are merged from several writes. */
 const MERGES = ["counter", "fields", "union"] as const;
 
 export type Merge = (typeof MERGES)[number];
@@ -29,13 +29,13 @@ export function isMerge(name: unknown): name is Merge {
 }
 
 const members = {
-  value: v.optional(v.pipe(v.unknown(), v.description("JSON as it was stored, text as text; anything else as base64."))),
+  value: v.optional(v.pipe(v.unknown(), v.description("JSON as it was stored, text as a string, anything else as base64."))),
   contentType: v.optional(v.pipe(v.string(), v.description("The media type; absent for JSON."))),
   encoding: v.optional(v.pipe(v.literal("base64"), v.description("Absent for JSON and for text."))),
-  ttl: v.optional(v.pipe(v.number(), v.description("Seconds until the value is gone."))),
-  merge: v.optional(v.pipe(v.picklist(MERGES), v.description("The value merges by itself, as under this policy."))),
+  ttl: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
+  merge: v.optional(v.pipe(v.picklist(MERGES), v.description("The merge policy under which the value is merged with other writes."))),
   fieldTtls: v.optional(
-    v.pipe(v.record(v.string(), v.number()), v.description("With merge fields: seconds until properties are gone, by their names.")),
+    v.pipe(v.record(v.string(), v.number()), v.description("With merge=fields: seconds until each property expires, by name.")),
   ),
 };
 
@@ -45,7 +45,7 @@ export const exportedLine = v.pipe(
     ...members,
     siblings: v.optional(v.pipe(v.array(v.object(members)), v.description("The other values of a key that holds several."))),
     waiting: v.optional(
-      v.pipe(v.literal(true), v.description("In place of a value: this node's disk has lost it, and waits for a peer to send it.")),
+      v.pipe(v.literal(true), v.description("Replaces the value if this node's disk has lost it and no peer has repaired it yet.")),
     ),
   }),
   v.description("A line for each key."),
@@ -54,22 +54,22 @@ export const exportedLine = v.pipe(
 const after = v.pipe(
   v.string(),
   v.regex(/^[\w-]{1,1368}$/, "the bytes of a key in base64url"),
-  v.description("The last key that came before the answer broke off, its bytes in base64url: the lines behind it."),
+  v.description("Resumes an interrupted export after this key, given as base64url."),
   v.transform((text) => Buffer.from(text, "base64url").toString("utf8")),
 );
 
 export function createExport({ kv }: OperationDeps): Operation {
   return createOperation({
-    summary: "All that keys hold",
+    summary: "Exports keys",
     description:
-      "A line of JSON for each key, in the order of their bytes: exact bytes, media type, what is left of the expiry, all siblings, and which values merge by themselves. POST /v1/import " +
-      "takes the lines back. What is written meanwhile may be in it or not.",
+      "One line of JSON per key, in byte order, with the exact bytes, media type, remaining TTL, siblings and merge policy. POST /v1/import " +
+      "reads the same format. Writes during the export may or may not be included.",
     query: {
       prefix: v.optional(schemas.prefix, ""),
       after: v.optional(after),
     },
     headers: {},
-    answers: { 200: { description: "The lines, as they are read.", content: { [LINES_TYPE]: exportedLine } } },
+    answers: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
     problems: [400],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
     handle: ({ query }) => answer(streamLines(kv, query.prefix, query.after), { "content-type": LINES_TYPE }),
@@ -81,8 +81,8 @@ function streamLines(kv: Kv, prefix: string, from: string | undefined): Readable
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
     let text = "";
     do {
-      const behind = cursor === undefined ? {} : { after: cursor };
-      const page = kv.list({ prefix, ...behind, limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
+      const position = cursor === undefined ? {} : { after: cursor };
+      const page = kv.list({ prefix, ...position, limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
       const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(kv, key, value) }));
       for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
       // A client resumes after the last key that it received, so lost keys must be in order too.
@@ -100,13 +100,13 @@ function lineOf(kv: Kv, key: string, value: KvValue): string {
   const name = `{"key":${JSON.stringify(key)},`;
   if (value.siblings === 1 || isMerge(value.rule)) return `${name}${membersOf(value)}}\n`;
   const values = kv.siblings(key);
-  // Under some policies another one than the latest is shown.
+  // Some policies show a sibling other than the latest.
   const shown = values.find((one) => one.contentType === value.contentType && Buffer.compare(one.value, value.value) === 0) ?? value;
   const others = values.filter((one) => one !== shown).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
   return `${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`;
 }
 
-/** A value may have 64 levels, and the list around it has two of those that a reader takes. */
+/** Readers accept 64 levels of nesting, and the sibling list uses two of them. */
 const SIBLING_DEPTH_MAX = 62;
 
 function membersOf(value: KvValue, depthMax?: number): string {
@@ -116,27 +116,27 @@ function membersOf(value: KvValue, depthMax?: number): string {
   if (ttl === undefined && !isMerge(rule)) return valueMember(value, depthMax);
   const fieldTtls =
     fields === undefined || fields.size === 0 ? undefined : Object.fromEntries([...fields].map(([name, ms]) => [name, secondsOf(ms)]));
-  const about = JSON.stringify({
+  const metadata = JSON.stringify({
     ttl: ttl === undefined ? undefined : secondsOf(ttl * 1_000),
     merge: isMerge(rule) ? rule : undefined,
     fieldTtls,
   });
-  return about === "{}" ? valueMember(value, depthMax) : `${valueMember(value, depthMax)},${about.slice(1, -1)}`;
+  return metadata === "{}" ? valueMember(value, depthMax) : `${valueMember(value, depthMax)},${metadata.slice(1, -1)}`;
 }
 
-/** Never nothing: what ends in this moment is not to stay for good. */
+/** At least a millisecond, because a TTL of 0 is not valid in an import. */
 function secondsOf(ms: number): number {
   return Math.max(1, Math.ceil(ms)) / 1_000;
 }
 
-/** What escapes make longer than base64 would be is base64. */
+/** Text is sent as base64 if escaping would make it longer than that. */
 const ESCAPED_SHARE_MAX = 4 / 3;
 
 function valueMember(value: Pick<KvValue, "contentType" | "value">, depthMax: number | undefined): string {
   const { contentType, value: bytes } = value;
   if (contentType === "") {
     const json = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8");
-    if (depthMax === undefined ? isWithoutSpace(json) : isWhole(json, depthMax)) return `"value":${json}`;
+    if (depthMax === undefined ? isWithoutSpace(json) : survivesParsing(json, depthMax)) return `"value":${json}`;
     return `"value":"${Buffer.from(bytes).toString("base64")}","contentType":"application/json","encoding":"base64"`;
   }
   const text = textOfType(contentType, bytes);
@@ -145,14 +145,14 @@ function valueMember(value: Pick<KvValue, "contentType" | "value">, depthMax: nu
   return `"value":${quoted},"contentType":${JSON.stringify(contentType)}`;
 }
 
-/** Between its parts: that in strings belongs to them. */
+/** Whitespace inside strings does not count. */
 function isWithoutSpace(json: string): boolean {
   if (!/\s/.test(json) || (json.startsWith('"') && json.endsWith('"'))) return true;
-  return isWhole(json);
+  return survivesParsing(json);
 }
 
-/** It comes out of a reader as it went in. */
-function isWhole(json: string, depthMax?: number): boolean {
+/** Whether the JSON reader returns this text unchanged. */
+function survivesParsing(json: string, depthMax?: number): boolean {
   const checked = validateJson(json, depthMax === undefined ? {} : { depthMax });
   return checked.ok && checked.text === json;
 }

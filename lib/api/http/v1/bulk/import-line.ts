@@ -1,7 +1,7 @@
 /**
- * A line of POST /v1/import: a key and all that it is to hold, as GET /v1/export writes it (export.ts). A pair of POST /store is such a line, too.
+ * Parses one line of POST /v1/import, in the format of export.ts. A pair for POST /store is also a valid line.
  *
- * What a line says wrongly is refused, and not taken for something else: one bad line of a million is found then.
+ * An invalid line is rejected rather than guessed at, so that one bad line in a million is found.
  */
 import { isUtf8 } from "node:buffer";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
@@ -14,22 +14,22 @@ import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exch
 import { isMerge, type Merge } from "./export.ts";
 
 export interface WantedValue {
-  /** "" for JSON, which is valid. */
+  /** "" for JSON, which has been validated. */
   readonly contentType: string;
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
   readonly merge?: Merge | undefined;
-  /** By the names of properties. */
+  /** By property name. */
   readonly fieldTtlsMs?: ReadonlyMap<string, number> | undefined;
 }
 
 export interface WantedKey {
   readonly key: string;
-  /** The one that is shown first. */
+  /** The visible value comes first. */
   readonly values: readonly WantedValue[];
 }
 
-/** The members of an object, as JSON text, by their names. */
+/** The members of an object as JSON text, by name. */
 type Members = ReadonlyMap<string, string>;
 
 const KNOWN: ReadonlySet<string> = new Set([
@@ -46,7 +46,7 @@ const KNOWN: ReadonlySet<string> = new Set([
 
 export interface LineOptions {
   readonly valueBytesMax: number;
-  /** Hears of members that say nothing here. */
+  /** Called for each member that has no effect. */
   readonly onIgnored: (name: string) => void;
 }
 
@@ -64,14 +64,14 @@ export function readLine(line: string, options: LineOptions): WantedKey {
   members.set("value", parsed.valueText);
   const siblings = members.get("siblings");
   const others = siblings === undefined ? [] : elementsOf(siblings);
-  if (others === undefined) throw new HttpError(400, '"siblings" is to be an array of values');
+  if (others === undefined) throw new HttpError(400, '"siblings" must be an array of values');
   const all = [members, ...others.map(siblingIn)];
   return { key: parsed.key, values: all.map((each) => valueIn(each, options)) };
 }
 
 function siblingIn(text: string): Members {
   const members = membersOf(text);
-  if (members?.has("value") !== true) throw new HttpError(400, 'each of "siblings" is to be an object with a value');
+  if (members?.has("value") !== true) throw new HttpError(400, 'each of "siblings" must be an object with a value');
   return members;
 }
 
@@ -79,7 +79,7 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
-  if (bytes !== undefined) throw new HttpError(413, `the value has ${bytes} bytes; ${valueBytesMax} are the most here`);
+  if (bytes !== undefined) throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
@@ -93,7 +93,7 @@ function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   const given = stringIn(members, "contentType");
   const contentType = given === undefined && encoding === undefined ? "" : contentTypeOf(given);
   if (encoding !== undefined) {
-    if (encoding !== '"base64"') throw new HttpError(400, `"encoding" is ${encoding.slice(0, 60)}; there is only "base64"`);
+    if (encoding !== '"base64"') throw new HttpError(400, `"encoding" is ${encoding.slice(0, 60)}; only "base64" is supported`);
     const value = base64Bytes(JSON.parse(valueText));
     if (value === undefined) throw new HttpError(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
     if (contentType === "") checkJson(value);
@@ -101,27 +101,27 @@ function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
   }
   if (contentType === "") return { contentType, value: Buffer.from(valueText, "utf8") };
   const text: unknown = JSON.parse(valueText);
-  if (typeof text !== "string") throw new HttpError(400, `"contentType" is ${contentType}, and "value" is no text`);
+  if (typeof text !== "string") throw new HttpError(400, `"contentType" is ${contentType}, so "value" must be a string`);
   return { contentType, value: Buffer.from(text, "utf8") };
 }
 
 function checkJson(value: Uint8Array): void {
-  if (!isUtf8(value)) throw new HttpError(400, notUtf8('"value" is to be JSON and', value));
+  if (!isUtf8(value)) throw new HttpError(400, notUtf8('"value" must be JSON but', value));
   const checked = validateJson(Buffer.from(value).toString("utf8"));
-  if (!checked.ok) throw new HttpError(400, `"value" is not the JSON that its "contentType" says: ${checked.problem}`);
+  if (!checked.ok) throw new HttpError(400, `"value" is not valid JSON, which its "contentType" requires: ${checked.problem}`);
 }
 
 function stringIn(members: Members, name: string): string | undefined {
   const value: unknown = JSON.parse(members.get(name) ?? "null");
   if (value === null) return undefined;
   if (typeof value === "string") return value;
-  throw new HttpError(400, `"${name}" is to be a text`);
+  throw new HttpError(400, `"${name}" must be a string`);
 }
 
 function mergeIn(members: Members, value: Pick<WantedValue, "contentType" | "value">): Merge | undefined {
   const merge = stringIn(members, "merge");
   if (merge === undefined) return undefined;
-  if (!isMerge(merge)) throw new HttpError(400, `"merge" is ${JSON.stringify(merge.slice(0, 60))}; there are counter, fields and union`);
+  if (!isMerge(merge)) throw new HttpError(400, `"merge" is ${JSON.stringify(merge.slice(0, 60))}; use counter, fields or union`);
   const isNumber = value.contentType === "" && decimalOf(Buffer.from(value.value).toString("utf8")) !== undefined;
   const problem = merge === "counter" && isNumber ? undefined : policyProblem(merge, value);
   if (problem !== undefined) throw new HttpError(400, problem);
@@ -132,6 +132,6 @@ function fieldTtlsIn(members: Members): ReadonlyMap<string, number> | undefined 
   const ttls = members.get("fieldTtls");
   if (ttls === undefined) return undefined;
   const each = membersOf(ttls);
-  if (each === undefined) throw new HttpError(400, '"fieldTtls" is to be an object of seconds');
+  if (each === undefined) throw new HttpError(400, '"fieldTtls" must be an object of seconds');
   return new Map([...each].map(([name, seconds]) => [name, millisecondsOf(JSON.parse(seconds))]));
 }

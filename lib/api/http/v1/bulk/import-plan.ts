@@ -1,8 +1,8 @@
 /**
- * What is to be written so that a key holds what a line of an import says (import-line.ts), and nothing when it does already: whoever imports a file once
- * more writes only what has changed since.
+ * Plans the writes that bring a key to the state in an import line. A key that already matches needs none, so repeating an import writes
+ * only what has changed.
  *
- * All writes are new ones, whatever they were where the line comes from. So what was deleted by mistake comes back, on all nodes.
+ * All writes get new dots, so an import restores keys that were deleted by mistake, on all nodes.
  */
 import type { Condition } from "../../../../core/data/condition.ts";
 import type { Kv, KvOperation, KvValue } from "../../../../core/interface/kv.ts";
@@ -14,24 +14,24 @@ import { isMerge } from "./export.ts";
 import type { WantedKey, WantedValue } from "./import-line.ts";
 
 export interface KeyPlan {
-  /** `changed`: it holds something else now. */
+  /** `changed`: the key currently holds something else. */
   readonly found: "new" | "changed" | "equal";
-  /** To be carried out in this order. */
+  /** To be applied in order. */
   readonly operations: readonly KvOperation[];
 }
 
 const EQUAL: KeyPlan = { found: "equal", operations: [] };
 
-/** `condition`: of the first operation. */
+/** `condition` applies to the first operation. */
 export function planKey(kv: Kv, { key, values }: WantedKey, condition: Condition | undefined): KeyPlan {
-  const held = readHeld(kv, key);
-  if (held === undefined) return { found: "new", operations: operationsFor(key, values, undefined, condition) };
-  if (held !== "damaged" && isHeld(kv, key, held, values)) return EQUAL;
-  return { found: "changed", operations: operationsFor(key, values, held === "damaged" ? undefined : held, condition) };
+  const current = readCurrent(kv, key);
+  if (current === undefined) return { found: "new", operations: operationsFor(key, values, undefined, condition) };
+  if (current !== "damaged" && isUpToDate(kv, key, current, values)) return EQUAL;
+  return { found: "changed", operations: operationsFor(key, values, current === "damaged" ? undefined : current, condition) };
 }
 
-/** A key that waits for a peer, because the disk has lost it, may be written anew. */
-function readHeld(kv: Kv, key: string): KvValue | "damaged" | undefined {
+/** A damaged key that is waiting for repair may be overwritten. */
+function readCurrent(kv: Kv, key: string): KvValue | "damaged" | undefined {
   try {
     return kv.get(key);
   } catch (error) {
@@ -40,23 +40,23 @@ function readHeld(kv: Kv, key: string): KvValue | "damaged" | undefined {
   }
 }
 
-function isHeld(kv: Kv, key: string, held: KvValue, wanted: readonly WantedValue[]): boolean {
-  const values = held.siblings === 1 || isMerge(held.rule) ? [held] : kv.siblings(key);
+function isUpToDate(kv: Kv, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
+  const values = current.siblings === 1 || isMerge(current.rule) ? [current] : kv.siblings(key);
   return values.length === wanted.length && wanted.every((one) => values.some((value) => isSame(value, one)));
 }
 
-/** How long it is still to live does not count, but whether it ends does. */
-function isSame(held: KvValue, wanted: WantedValue): boolean {
-  if (held.contentType !== wanted.contentType || (held.expiresInMs === undefined) !== (wanted.ttlMs === undefined)) return false;
-  if (wanted.merge !== undefined && wanted.merge !== held.rule) return false;
-  if (!isMerge(held.rule)) return Buffer.compare(held.value, wanted.value) === 0;
-  const fields = [...(held.partsExpireInMs?.keys() ?? [])].sort();
+/** Compares whether the values have a TTL, but not its length. */
+function isSame(current: KvValue, wanted: WantedValue): boolean {
+  if (current.contentType !== wanted.contentType || (current.expiresInMs === undefined) !== (wanted.ttlMs === undefined)) return false;
+  if (wanted.merge !== undefined && wanted.merge !== current.rule) return false;
+  if (!isMerge(current.rule)) return Buffer.compare(current.value, wanted.value) === 0;
+  const fields = [...(current.partsExpireInMs?.keys() ?? [])].sort();
   const wantedFields = [...(wanted.fieldTtlsMs?.keys() ?? [])].sort();
-  return fields.join("\n") === wantedFields.join("\n") && inNoOrder(held.value) === inNoOrder(wanted.value);
+  return fields.join("\n") === wantedFields.join("\n") && canonicalText(current.value) === canonicalText(wanted.value);
 }
 
-/** What merges by its parts has them in any order. */
-function inNoOrder(value: Uint8Array): string {
+/** A canonical form, because the parts of a merged value may be in any order. */
+function canonicalText(value: Uint8Array): string {
   const checked = validateJson(textOf(value));
   if (!checked.ok) return textOf(value);
   const canonical = canonicalJson(checked.text);
@@ -70,55 +70,55 @@ function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
 function operationsFor(
   key: string,
   values: readonly WantedValue[],
-  held: KvValue | undefined,
+  current: KvValue | undefined,
   condition: Condition | undefined,
 ): readonly KvOperation[] {
   const [shown, ...siblings] = values as readonly [WantedValue, ...WantedValue[]];
   const [first = shown, ...others] = siblings;
-  const writes = writesOf(key, first, held, condition);
+  const writes = writesOf(key, first, current, condition);
   if (first === shown) return writes;
-  // Of values that do not know of each other the latest is shown.
+  // The latest of concurrent values is the visible one, so it is written last.
   return [...writes, ...[...others, shown].map((value) => ({ ...putOf(key, value, undefined), beside: true }))];
 }
 
-function writesOf(key: string, wanted: WantedValue, held: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
-  return wanted.merge === "counter" ? countingTo(key, wanted, held, condition) : [putOf(key, wanted, held, condition)];
+function writesOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
+  return wanted.merge === "counter" ? setCounter(key, wanted, current, condition) : [putOf(key, wanted, current, condition)];
 }
 
-function putOf(key: string, wanted: WantedValue, held: KvValue | undefined, condition?: Condition): KvOperation {
+function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): KvOperation {
   const { value, contentType, ttlMs, merge } = wanted;
-  // Most are no more than this, and are read faster when all are made alike.
+  // Most operations have exactly this shape, which keeps property access fast.
   const put = { key, value, contentType, ttlMs, validated: true, condition };
   if (merge === undefined || merge === "counter") return put;
-  return { ...put, parts: merge, ...(merge === "fields" && { partTtlsMs: fieldTimesOf(wanted, held) }) };
+  return { ...put, parts: merge, ...(merge === "fields" && { partTtlsMs: fieldTtlsOf(wanted, current) }) };
 }
 
-/** A property keeps its time while it keeps its value: so each is told that has one, here or in the line. */
-function fieldTimesOf({ value, fieldTtlsMs }: WantedValue, held: KvValue | undefined): ReadonlyMap<string, number | undefined> {
-  const expiring = new Set([...(held?.partsExpireInMs?.keys() ?? []), ...(fieldTtlsMs?.keys() ?? [])]);
+/** An unchanged property would keep its old TTL, so the TTL is set for every property that has one in the store or in the line. */
+function fieldTtlsOf({ value, fieldTtlsMs }: WantedValue, current: KvValue | undefined): ReadonlyMap<string, number | undefined> {
+  const expiring = new Set([...(current?.partsExpireInMs?.keys() ?? []), ...(fieldTtlsMs?.keys() ?? [])]);
   if (expiring.size === 0) return new Map();
   const names = [...(membersOf(textOf(value))?.keys() ?? [])];
   return new Map(names.filter((name) => expiring.has(name)).map((name) => [name, fieldTtlsMs?.get(name)]));
 }
 
-/** What can be added to. A text or a picture is no number, whatever it says, and one of several values is none that all of them show. */
+/** The number to increment from. Undefined for a value that is not JSON, and for a key with unmerged siblings. */
 function numberIn({ value, contentType, siblings, rule }: KvValue): Decimal | undefined {
   const number = contentType === "" && (siblings === 1 || isMerge(rule)) ? decimalOf(textOf(value)) : undefined;
   return number !== undefined && isCountable(number) ? number : undefined;
 }
 
-/** A counter is brought to its number by what is lacking, so that increments which come meanwhile count as well. */
-function countingTo(key: string, wanted: WantedValue, held: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
+/** Sets a counter by adding the difference, so that concurrent increments still count. */
+function setCounter(key: string, wanted: WantedValue, current: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
   const number = decimalOf(textOf(wanted.value)) as Decimal;
-  const before = held === undefined ? undefined : numberIn(held);
-  const lacking = before === undefined ? number : addDecimals(number, negative(before));
-  const increment = { key, value: undefined, increment: textOfDecimal(lacking), ttlMs: wanted.ttlMs };
-  const isOther = held !== undefined && before === undefined;
-  const staysForGood = held?.expiresInMs !== undefined && wanted.ttlMs === undefined && !isOther;
+  const before = current === undefined ? undefined : numberIn(current);
+  const difference = before === undefined ? number : addDecimals(number, negative(before));
+  const increment = { key, value: undefined, increment: textOfDecimal(difference), ttlMs: wanted.ttlMs };
+  const isNotNumber = current !== undefined && before === undefined;
+  const clearsTtl = current?.expiresInMs !== undefined && wanted.ttlMs === undefined && !isNotNumber;
   const [first, ...others]: KvOperation[] = [
-    ...(isOther ? [{ key, value: undefined }] : []),
+    ...(isNotNumber ? [{ key, value: undefined }] : []),
     increment,
-    ...(staysForGood ? [{ key, value: undefined, touch: true }] : []),
+    ...(clearsTtl ? [{ key, value: undefined, touch: true }] : []),
   ];
   return [{ ...first!, condition }, ...others];
 }

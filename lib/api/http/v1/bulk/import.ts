@@ -1,8 +1,8 @@
 /**
- * POST /v1/import: keys with all that they are to hold, a line each, as GET /v1/export writes them.
+ * POST /v1/import: writes keys from lines in the format of GET /v1/export.
  *
- * Each line is stored or refused by itself, so that a file with a bad line is not lost for it, and the answer names the lines that were refused. What a key
- * holds already is not written again. A thousand lines share one wait for the disk, and other requests get their turn in between.
+ * Each line is stored or rejected separately, and the response lists the rejected ones. Keys that already match are not written again.
+ * Lines are committed a thousand at a time, and other requests run in between.
  */
 import { isUtf8 } from "node:buffer";
 import * as v from "valibot";
@@ -19,34 +19,34 @@ import { planKey } from "./import-plan.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
-/** A value of 8 MiB in base64, and room for its key. */
+/** Fits an 8 MiB value in base64, with its key. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Some hundred milliseconds, in which others are served too. */
+/** A few hundred milliseconds of work. */
 const LINES_MAX = 10_000;
 
-/** Lines that share one wait for the disk. */
-const STEP_LINES = 1_000;
+/** Lines per commit. */
+const BATCH_LINES = 1_000;
 
 /** Holds any valid key. A longer text could overflow the stack of the regular expression that finds it. */
 const KEY_SEARCH_CHARS = 8 * 1024;
 
-/** More names tell nobody more. */
+/** Limit on the ignored names that a response lists. */
 const IGNORED_MAX = 20;
 
-/** What is the line's own fault. Anything else ends the request: it may succeed later. */
-const OF_LINE: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large"]);
+/** Errors caused by the line itself. Any other error fails the request, which may succeed on a retry. */
+const LINE_ERRORS: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large"]);
 
-const answer = v.object({
-  new: v.pipe(v.number(), v.description("Keys that were not there.")),
+const responseSchema = v.object({
+  new: v.pipe(v.number(), v.description("Keys that did not exist.")),
   changed: v.pipe(v.number(), v.description("Keys that held something else.")),
-  equal: v.pipe(v.number(), v.description("Keys that hold it already; nothing was written.")),
-  kept: v.pipe(v.number(), v.description("With onlyNew: keys that hold something else, and go on holding it.")),
+  equal: v.pipe(v.number(), v.description("Keys that already matched; nothing was written.")),
+  kept: v.pipe(v.number(), v.description("With onlyNew: keys that hold something else and were left unchanged.")),
   refused: v.pipe(
-    v.array(v.object({ line: v.pipe(v.number(), v.description("From 0.")), key: v.optional(v.string()), why: v.string() })),
-    v.description("Lines that are not stored."),
+    v.array(v.object({ line: v.pipe(v.number(), v.description("Counted from 0.")), key: v.optional(v.string()), why: v.string() })),
+    v.description("Rejected lines."),
   ),
-  ignored: v.optional(v.pipe(v.array(v.string()), v.description("Names of members that say nothing here."))),
+  ignored: v.optional(v.pipe(v.array(v.string()), v.description("Names of members that had no effect."))),
 });
 
 interface Tally {
@@ -57,7 +57,7 @@ interface Tally {
   readonly refused: { line: number; key?: string | undefined; why: string }[];
 }
 
-interface Taking {
+interface ImportState {
   readonly kv: Kv & SeparateWrites;
   readonly tally: Tally;
   readonly dryRun: boolean;
@@ -65,14 +65,14 @@ interface Taking {
 }
 
 /** Lines that are stored together, each with its number. */
-class Step {
+class LineBatch {
   readonly keys: WantedKey[] = [];
   readonly lines: number[] = [];
   readonly #names = new Set<string>();
 
-  /** False when it is full, or has the key: of two lines for one the second has to meet what the first has written. */
-  take(wanted: WantedKey, line: number): boolean {
-    if (this.keys.length === STEP_LINES || this.#names.has(wanted.key)) return false;
+  /** False if the batch is full or already has the key: a second line for a key must see what the first one wrote. */
+  add(wanted: WantedKey, line: number): boolean {
+    if (this.keys.length === BATCH_LINES || this.#names.has(wanted.key)) return false;
     this.#names.add(wanted.key);
     this.keys.push(wanted);
     this.lines.push(line);
@@ -81,7 +81,7 @@ class Step {
 }
 
 export function createImport({ kv, policies, bodies }: OperationDeps): Operation {
-  /** A write finds this out by itself. */
+  /** Only for a dry run. A real write checks the policy itself. */
   const checkPolicy = ({ key, values }: WantedKey): WantedKey => {
     const policy = policies.of(keyToBytes(key));
     const problem = values.map((value) => policyProblem(policy, value)).find((one) => one !== undefined);
@@ -90,17 +90,17 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
   };
 
   return createOperation({
-    summary: "Takes back what an export has written",
+    summary: "Imports keys from an export",
     description:
-      `A line of JSON for each key, ${LINES_MAX} lines and 16 MiB at most. Each is stored or refused by itself, and all that the key held is replaced. Sent again after a lost ` +
-      "answer, it writes only what is missing.",
+      `One line of JSON per key, at most ${LINES_MAX} lines and 16 MiB. Each line is stored or rejected separately, and replaces all values of its key. A retry after a lost ` +
+      "response writes only what is missing.",
     query: {
-      dryRun: v.optional(schemas.flag("Writes nothing, and answers what it would find."), "false"),
-      onlyNew: v.optional(schemas.flag("Leaves keys alone that are there."), "false"),
+      dryRun: v.optional(schemas.flag("Reports what would change, without writing."), "false"),
+      onlyNew: v.optional(schemas.flag("Leaves existing keys unchanged."), "false"),
     },
     headers: {},
     body: { [LINES_TYPE]: exportedLine },
-    answers: { 200: { description: "How many lines were what.", content: { "application/json": answer } } },
+    answers: { 200: { description: "The number of lines with each outcome.", content: { "application/json": responseSchema } } },
     problems: [400, 413, 503, 507],
     example: `curl localhost:8001/v1/import -d '{"key":"session/9","value":"abc","ttl":60}'`,
     async handle({ query, incoming }) {
@@ -108,19 +108,19 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
-      const taking: Taking = { kv, tally, ...query };
+      const state: ImportState = { kv, tally, ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
       const read = (text: string): WantedKey => (query.dryRun ? checkPolicy(readLine(text, options)) : readLine(text, options));
-      let step = new Step();
+      let batch = new LineBatch();
       for (let line = 0; line < lines.length; line++) {
         const text = lines[line]!;
-        const wanted = text.trim() === "" ? undefined : readOr(tally, line, text, read);
-        if (wanted === undefined || step.take(wanted, line)) continue;
-        await takeStep(taking, step);
-        step = new Step();
-        step.take(wanted, line);
+        const wanted = text.trim() === "" ? undefined : tryRead(tally, line, text, read);
+        if (wanted === undefined || batch.add(wanted, line)) continue;
+        await writeBatch(state, batch);
+        batch = new LineBatch();
+        batch.add(wanted, line);
       }
-      await takeStep(taking, step);
+      await writeBatch(state, batch);
       tally.refused.sort((a, b) => a.line - b.line);
       return json(JSON.stringify({ ...tally, ignored: ignored.size === 0 ? undefined : [...ignored] }));
     },
@@ -132,14 +132,14 @@ function linesIn(bytes: Uint8Array): string[] {
   if (!isUtf8(bytes)) throw new ApiError("invalid", notUtf8("the body", bytes), { field: "body" });
   const lines = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8").split("\n");
   if (lines.length <= LINES_MAX + 1) return lines;
-  throw new ApiError("too-large", `${lines.length} lines where ${LINES_MAX} are taken`, {
+  throw new ApiError("too-large", `${lines.length} lines; the limit is ${LINES_MAX}`, {
     field: "body",
     hint: "Send them in several requests.",
   });
 }
 
-/** Undefined for a line that is refused. */
-function readOr(tally: Tally, line: number, text: string, read: (text: string) => WantedKey): WantedKey | undefined {
+/** Records a rejected line in the tally and returns undefined for it. */
+function tryRead(tally: Tally, line: number, text: string, read: (text: string) => WantedKey): WantedKey | undefined {
   try {
     return read(text);
   } catch (error) {
@@ -158,8 +158,8 @@ function keyIn(quoted: string | undefined): string | undefined {
   }
 }
 
-/** Throws ConcordError when the node cannot take any of it now. */
-async function takeStep({ kv, tally, dryRun, onlyNew }: Taking, { keys, lines }: Step): Promise<void> {
+/** Throws ConcordError if the node cannot accept writes now. */
+async function writeBatch({ kv, tally, dryRun, onlyNew }: ImportState, { keys, lines }: LineBatch): Promise<void> {
   const condition = onlyNew ? ({ kind: "absent" } as const) : undefined;
   const operations: KvOperation[] = [];
   const writing: { readonly at: number; readonly found: "new" | "changed"; readonly from: number }[] = [];
@@ -174,16 +174,16 @@ async function takeStep({ kv, tally, dryRun, onlyNew }: Taking, { keys, lines }:
     }
   }
   if (operations.length === 0) return;
-  const refusals = operations.length === writing.length ? await writeTogether(kv, operations) : await kv.writeEach(operations);
+  const errors = operations.length === writing.length ? await writeTogether(kv, operations) : await kv.writeEach(operations);
   for (const [i, { at, found, from }] of writing.entries()) {
-    const refusal = refusals?.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
-    if (refusal === undefined) tally[found]++;
-    else if (onlyNew && refusal.code === "condition-failed") tally.kept++;
-    else tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: ofLine(refusal) });
+    const rejection = errors?.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
+    if (rejection === undefined) tally[found]++;
+    else if (onlyNew && rejection.code === "condition-failed") tally.kept++;
+    else tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: lineErrorMessage(rejection) });
   }
 }
 
-/** As one, which takes half of the time. When one of them is refused, none is stored, and each is tried by itself. */
+/** One atomic write takes half the time. If an operation is rejected, nothing is stored, and each is retried separately. */
 async function writeTogether(
   kv: Kv & SeparateWrites,
   operations: readonly KvOperation[],
@@ -192,13 +192,13 @@ async function writeTogether(
     await kv.write(operations);
     return undefined;
   } catch (error) {
-    if (error instanceof ConcordError && (OF_LINE.has(error.code) || error.code === "condition-failed")) return kv.writeEach(operations);
+    if (error instanceof ConcordError && (LINE_ERRORS.has(error.code) || error.code === "condition-failed")) return kv.writeEach(operations);
     throw error;
   }
 }
 
-/** Throws what is not the fault of the line. */
-function ofLine(error: ConcordError): string {
-  if (!OF_LINE.has(error.code)) throw error;
+/** Rethrows an error that the line did not cause. */
+function lineErrorMessage(error: ConcordError): string {
+  if (!LINE_ERRORS.has(error.code)) throw error;
   return error.message;
 }

@@ -1,7 +1,7 @@
 /**
- * POST /v1/read: many keys with one request. It changes nothing, and is a POST because a thousand keys do not fit into a URL.
+ * POST /v1/read: reads many keys in one request. It is a POST because a thousand keys do not fit into a URL.
  *
- * An answer ends after so many bytes, as a page of a listing does, and says which keys are still to be asked for.
+ * A response has a size limit, like a page of a listing, and then gives the position from which to continue.
  */
 import * as v from "valibot";
 import { validateJson } from "../../../../core/json/json.ts";
@@ -13,10 +13,10 @@ import { createOperation, parse, type Operation, type OperationDeps } from "../o
 import { sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
 
-/** Some ten milliseconds of the node's one thread. */
+/** A full request blocks the thread for about 10 ms. */
 const KEYS_MAX = 1_000;
 
-/** Of the longest keys, each byte of them escaped. */
+/** Fits the longest keys with every byte escaped. */
 const BODY_BYTES_MAX = 8 * 1024 * 1024;
 
 const body = v.strictObject({
@@ -26,41 +26,41 @@ const body = v.strictObject({
       v.array(v.nullable(schemas.token)),
       v.maxLength(KEYS_MAX, "one for each key"),
       v.description(
-        "For each key what the caller has seen of it, or null: the Concord-Token of an earlier answer. The node catches up first, or answers 503.",
+        "For each key, the Concord-Token of an earlier response, or null. The node catches up with the tokens first, or responds with 503.",
       ),
     ),
     [],
   ),
-  siblings: v.optional(v.pipe(v.boolean(), v.description("Also all values of the keys that hold several.")), false),
+  siblings: v.optional(v.pipe(v.boolean(), v.description("Also returns all siblings of each key.")), false),
 });
 
 const entryRead = v.object({
   ...entry.entries,
   values: v.optional(
-    v.pipe(v.array(sibling), v.description("With siblings, when there are several: the one first that is shown otherwise.")),
+    v.pipe(v.array(sibling), v.description("With siblings: all values, if there are several. The first is the visible one.")),
   ),
 });
 
-const answer = v.object({
-  entries: v.pipe(v.array(entryRead), v.description("In the order of the keys that were asked for, without those that are not there.")),
+const responseSchema = v.object({
+  entries: v.pipe(v.array(entryRead), v.description("In the order of the requested keys. Missing keys are left out.")),
   next: v.optional(
-    v.pipe(v.number(), v.description("The answer was full: ask again for the keys from this position on. Absent when all were looked up.")),
+    v.pipe(v.number(), v.description("The response is full: request the keys from this position on again. Absent when all were read.")),
   ),
 });
 
 export function createReadMany({ kv, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Reads many keys at once",
-    description: `Up to ${KEYS_MAX} keys, each as it is at the same moment on this node. It changes nothing, and a token that may only read is enough.`,
+    description: `Reads up to ${KEYS_MAX} keys at one moment on this node. A read-only token is enough.`,
     query: { r: v.optional(schemas.r, "1") },
     headers: {},
     body: { "application/json": body },
-    answers: { 200: { description: "What is there.", content: { "application/json": answer } } },
+    answers: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
     problems: [400, 413, 503],
     example: `curl localhost:8001/v1/read -d '{"keys":["hello","visits"]}'`,
     async handle({ query, incoming }) {
-      const { keys, tokens, siblings } = wantedIn(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
-      // Nothing comes between the values: all that waits for other nodes is done before the first is read.
+      const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
+      // Wait for other nodes first, so that all values are read at the same moment.
       const refreshed = keys.map((key, i) => ({ key, copies: query.r, token: tokens[i] ?? undefined }));
       await Promise.all(
         refreshed.filter(({ copies, token }) => copies > 1 || token !== undefined).map(({ key, ...seen }) => kv.refresh(key, seen)),
@@ -88,10 +88,10 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
         try {
           return kv.get(keys[position]!);
         } catch (error) {
-          const problem = problemOf(error);
-          throw problem === undefined
+          const apiError = problemOf(error);
+          throw apiError === undefined
             ? error
-            : new ApiError(problem.kind, problem.message, { ...problem.details, field: `keys[${position}]` });
+            : new ApiError(apiError.kind, apiError.message, { ...apiError.details, field: `keys[${position}]` });
         }
       }
     },
@@ -99,20 +99,20 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
 }
 
 /** Throws ApiError. */
-function wantedIn(text: string): v.InferOutput<typeof body> {
+function parseRequest(text: string): v.InferOutput<typeof body> {
   const checked = validateJson(text);
   const hint = 'Such as {"keys":["a","b"]}.';
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field: "body", hint });
-  const wanted = parse(body, JSON.parse(checked.text), (path) => ({
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.apiError}`, { field: "body", hint });
+  const request = parse(body, JSON.parse(checked.text), (path) => ({
     field: path === "" ? "body" : path.replace(/\.(\d+)/, "[$1]"),
     hint,
   }));
-  for (const [i, key] of wanted.keys.entries()) {
+  for (const [i, key] of request.keys.entries()) {
     try {
       checkKey(key);
     } catch (error) {
       throw new ApiError("invalid", (error as Error).message, { field: `keys[${i}]` });
     }
   }
-  return wanted;
+  return request;
 }

@@ -1,8 +1,8 @@
 /**
- * DELETE /v1/kv?prefix=: deletes all keys that begin with it, a thousand at a time, in the order of their bytes.
+ * DELETE /v1/kv?prefix=: deletes all keys with the prefix, a thousand at a time, in byte order.
  *
- * After some seconds a request answers with a cursor, although there may be more: otherwise clients and proxies would give it up. What is
- * written meanwhile to keys that it has passed stays.
+ * After a few seconds it responds with a cursor, so that clients and proxies do not time out. Concurrent writes to keys that it has already
+ * passed are kept.
  */
 import * as v from "valibot";
 import { json } from "../../exchange/answer.ts";
@@ -11,35 +11,35 @@ import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
-/** Keys of one step: as many as one batch takes. */
+/** The size of the largest batch. */
 const STEP_KEYS = 1_000;
 
-/** Half of what a client, or the node's own deadline, waits for an answer. */
+/** About half of the timeouts of the client and the listener. */
 const TIME_MS = 4_000;
 
-const answer = v.object({
+const responseSchema = v.object({
   deleted: v.pipe(v.number(), v.description("How many keys this request has deleted.")),
-  copies: v.pipe(v.number(), v.description("Nodes that are known to hold all of these deletions on their disks.")),
-  cursor: v.optional(v.pipe(v.string(), v.description("There are more: send the same request with this cursor. Absent when it is done."))),
+  copies: v.pipe(v.number(), v.description("Nodes that are known to have stored all of these deletions.")),
+  cursor: v.optional(v.pipe(v.string(), v.description("Repeat the request with this cursor to delete the rest. Absent when done."))),
 });
 
 export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
   return createOperation({
     summary: "Deletes all keys with a prefix",
     description:
-      `In steps of ${STEP_KEYS} keys, each of them durable as a whole. After ${TIME_MS / 1000} seconds it answers although there may be more, with a cursor to go on with. ` +
-      "Sent again after a lost answer, it deletes what is left.",
+      `Deletes in atomic steps of ${STEP_KEYS} keys. After ${TIME_MS / 1000} seconds it responds with a cursor from which to continue. ` +
+      "A retry after a lost response deletes what is left.",
     query: {
       prefix: v.pipe(
         v.string(),
-        v.minLength(1, "one character or more: an empty one would be all keys"),
+        v.minLength(1, "one character or more: an empty prefix would delete all keys"),
         v.description("Keys that begin with it are deleted."),
       ),
       cursor: v.optional(cursorSchema),
       w: v.optional(schemas.w, "1"),
     },
     headers: {},
-    answers: { 200: { description: "Deleted.", content: { "application/json": answer } } },
+    answers: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
     problems: [400, 503, 507],
     example: "curl -X DELETE 'localhost:8001/v1/kv?prefix=session/'",
     async handle({ query: { prefix, cursor, w }, outgoing }) {

@@ -1,6 +1,6 @@
 /**
- * What the OpenAPI document says of the routes outside /v1. They read their input themselves, and take what they do not know; so this describes them
- * and checks nothing.
+ * OpenAPI descriptions of the routes outside /v1. Those routes parse their own input and ignore unknown fields, so these schemas validate
+ * nothing.
  */
 import * as v from "valibot";
 import type { Fields, Operation } from "../operation.ts";
@@ -11,9 +11,9 @@ export type Description = Omit<Operation, "handle">;
 const text = (description: string) => v.pipe(v.string(), v.description(description));
 const optional = (description: string) => v.optional(text(description));
 
-const w = optional("How many nodes must hold the write on their disks before it is answered; 1 by default.");
-const token = optional("What the caller has seen of the key: the token of an earlier answer.");
-const ttl = optional("Seconds until the value is gone, fractions allowed; stays for good without.");
+const w = optional("How many nodes must store the write before the response is sent. Default: 1.");
+const token = optional("The token from an earlier response for this key. The write replaces only the values that it covers.");
+const ttl = optional("Seconds until the value expires; fractions are allowed. Default: no expiry.");
 
 const pair = v.object({ key: v.string(), value: v.pipe(v.unknown(), v.description("Any JSON.")), ttl: v.optional(v.number()) });
 const pairs = v.union([pair, v.array(pair)]);
@@ -22,9 +22,9 @@ const receipt = { key: v.string(), copies: v.number(), token: v.string() };
 const anyObject = v.record(v.string(), v.unknown());
 const oneMember = v.pipe(anyObject, v.description('One pair, such as {"key1":"value1"}.'));
 
-interface Answered {
+interface SuccessResponse {
   readonly status?: number;
-  readonly is: string;
+  readonly description: string;
   readonly schema?: v.GenericSchema;
   readonly type?: string;
 }
@@ -32,10 +32,10 @@ interface Answered {
 function describe(
   summary: string,
   example: string,
-  { status = 200, is, schema, type = "application/json" }: Answered,
+  { status = 200, description, schema, type = "application/json" }: SuccessResponse,
   more: Partial<Description> = {},
 ): Description {
-  const answers = { [status]: { description: is, content: { [type]: schema } } };
+  const answers = { [status]: { description, content: { [type]: schema } } };
   const query: Fields = {};
   return { summary, query, headers: {}, problems: [], example: `curl ${example}`, answers, ...more };
 }
@@ -44,16 +44,16 @@ const jsonBody = (schema: v.GenericSchema) => ({ "application/json": schema });
 
 /** By method and path, in the order in which the document lists them. */
 export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
-  "GET /store": describe("All pairs", "localhost:8001/store", { is: "In the order of their keys.", schema: v.array(pair) }),
+  "GET /store": describe("All pairs", "localhost:8001/store", { description: "In the order of their keys.", schema: v.array(pair) }),
   "POST /store": describe(
     "Writes a pair, or many",
     `localhost:8001/store -d '{"key":"hello","value":"world"}'`,
     {
-      is: "Stored.",
+      description: "Stored.",
       schema: v.union([v.object({ ...receipt, stored: v.boolean() }), v.object({ stored: v.number(), copies: v.number() })]),
     },
     {
-      description: "Takes a pair, an array of pairs, or a pair a line, as GET /store gives them. The answer names what it has ignored.",
+      description: "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store. The response lists ignored fields.",
       query: { w, ttl, token },
       body: jsonBody(pairs),
       problems: [400, 413, 503, 507],
@@ -62,13 +62,13 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
   "GET /store/key": describe(
     "Reads a value",
     "'localhost:8001/store/key?key=hello'",
-    { is: "The value.", schema: shown },
+    { description: "The value.", schema: shown },
     { description: 'The key may also come as the body {"key":"hello"}.', query: { key: optional("The key.") }, problems: [400, 404] },
   ),
   "DELETE /store/key": describe(
     "Deletes a key",
     "-X DELETE 'localhost:8001/store/key?key=hello'",
-    { is: "Deleted.", schema: v.object({ ...receipt, deleted: v.boolean() }) },
+    { description: "Deleted.", schema: v.object({ ...receipt, deleted: v.boolean() }) },
     {
       description: 'The key may also come as the body {"key":"hello"}.',
       query: { key: optional("The key."), w, token },
@@ -76,69 +76,69 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
     },
   ),
   "GET /store/hash": describe("A hash of all data", "localhost:8001/store/hash", {
-    is: "Equal on all nodes that hold the same.",
+    description: "Equal on all nodes that hold the same data.",
     schema: v.object({ hash: v.string() }),
   }),
   "POST /replicate": describe(
-    "Stores pairs here, and pushes them to nobody",
+    "Stores pairs without pushing them to peers",
     `localhost:8001/replicate -d '{"key":"hello","value":"world"}'`,
-    { is: "Stored.", schema: v.object({ message: v.string() }) },
-    { description: "What nodes of the base protocol send each other.", body: jsonBody(pairs), problems: [400, 413, 503] },
+    { description: "Stored.", schema: v.object({ message: v.string() }) },
+    { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), problems: [400, 413, 503] },
   ),
   "POST /key": describe(
-    "Makes a key that is not there yet",
+    "Creates a key that does not exist yet",
     `localhost:8001/key -d '{"key1":"value1"}'`,
-    { is: "The pair.", schema: oneMember },
+    { description: "The pair.", schema: oneMember },
     { description: "409 when this node holds the key already.", body: jsonBody(oneMember), problems: [400, 413, 503, 507] },
   ),
-  "GET /key/{key}": describe("Reads a pair", "localhost:8001/key/key1", { is: "The pair.", schema: oneMember }, { problems: [404] }),
+  "GET /key/{key}": describe("Reads a pair", "localhost:8001/key/key1", { description: "The pair.", schema: oneMember }, { problems: [404] }),
   "DELETE /key/{key}": describe(
     "Deletes a pair",
     "-X DELETE localhost:8001/key/key1",
-    { is: "Deleted.", schema: v.object({ message: v.string() }) },
+    { description: "Deleted.", schema: v.object({ message: v.string() }) },
     { problems: [404, 503, 507] },
   ),
-  "GET /ping": describe("Answers", "localhost:8001/ping", { is: "There is a node.", schema: v.object({ message: v.string() }) }),
-  "GET /livez": describe("Whether the process lives", "localhost:8001/livez", {
-    is: "It does, also while its data is being opened.",
+  "GET /ping": describe("Checks that the node responds", "localhost:8001/ping", { description: "The node is running.", schema: v.object({ message: v.string() }) }),
+  "GET /livez": describe("Liveness check", "localhost:8001/livez", {
+    description: "The process is running. It may still be opening its data.",
     schema: v.object({ alive: v.boolean() }),
   }),
   "GET /readyz": describe(
-    "Whether clients may be sent here",
+    "Readiness check",
     "localhost:8001/readyz",
-    { is: "They may.", schema: v.object({ ready: v.boolean(), attention: optional("That GET /status has something for a person.") }) },
+    { description: "The node is ready for clients.", schema: v.object({ ready: v.boolean(), attention: optional("A warning for the operator; GET /status has the details.") }) },
     { problems: [503] },
   ),
   "GET /health": describe(
     "Whether the node has stopped",
     "localhost:8001/health",
-    { is: "It has not.", schema: v.object({ status: v.string() }) },
+    { description: "The node is running.", schema: v.object({ status: v.string() }) },
     { problems: [503] },
   ),
   "GET /status": describe(
-    "What the node knows of itself and its peers",
+    "The status of the node and its peers",
     "localhost:8001/status",
-    { is: "Its status.", schema: anyObject },
+    { description: "The status.", schema: anyObject },
     {
-      query: { history: optional("true adds the last hour: who agreed with whom, repairs, requests, refusals.") },
+      query: { history: optional("true adds the history of the last hour: agreement between nodes, repairs, requests and rejections.") },
     },
   ),
-  "GET /metrics": describe("Counters and gauges", "localhost:8001/metrics", { is: "As Prometheus reads them.", type: "text/plain" }),
-  "POST /scrub": describe("Has all that is stored looked over", "-X POST localhost:8001/scrub", {
+  "GET /metrics": describe("Counters and gauges", "localhost:8001/metrics", { description: "In the Prometheus text format.", type: "text/plain" }),
+  "POST /scrub": describe("Starts verifying all stored data", "-X POST localhost:8001/scrub", {
     status: 202,
-    is: "It has begun; GET /status tells of it by this number.",
+    description: "Started. GET /status reports it under this number.",
     schema: v.object({ scrub: v.number() }),
   }),
   "POST /repair": describe(
     "Repairs this node from a peer, now",
     "-X POST 'localhost:8001/repair?peer=http://localhost:8002'",
-    { is: "What it found and cost, or with dryRun what it would.", schema: anyObject },
+    { description: "What the repair found and what it cost; with dryRun, what it would find.", schema: anyObject },
     {
-      description: "202 when it takes longer than a request may.",
+      description: "202 if the repair is still running when the request times out.",
       query: {
         peer: text("The URL of a peer that this node knows."),
-        dryRun: optional("true only compares the two."),
-        acceptRemovals: optional("true lets it remove values although the peer cannot show that they were deleted."),
+        dryRun: optional("true only compares the two nodes."),
+        acceptRemovals: optional("true allows removing values even if the peer cannot prove that they were deleted."),
       },
       problems: [400, 502, 503],
     },
@@ -146,22 +146,22 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
   "POST /backup": describe(
     "Takes a backup",
     "-fX POST localhost:8001/backup -o monday.backup",
-    { is: "The node at this moment, for concord restore.", type: "application/octet-stream" },
-    { description: "Only a file whose last piece has come is whole; concord restore finds that out.", problems: [503] },
+    { description: "A snapshot of the node, for concord restore.", type: "application/octet-stream" },
+    { description: "concord restore detects a backup that was cut short.", problems: [503] },
   ),
   "POST /compact": describe(
-    "Has the data file made smaller",
+    "Starts compacting the data file",
     "-X POST localhost:8001/compact",
-    { status: 202, is: "It has begun; GET /status tells of it by this number.", schema: v.object({ compaction: v.number() }) },
+    { status: 202, description: "Started. GET /status reports it under this number.", schema: v.object({ compaction: v.number() }) },
     { problems: [503, 507] },
   ),
-  "GET /": describe("The page that shows the node, for browsers", "localhost:8001", {
-    is: "The page, or a few commands for who does not ask for HTML.",
+  "GET /": describe("The node's web page", "localhost:8001", {
+    description: "The page, or example commands for clients that do not accept HTML.",
     type: "text/html",
   }),
-  "GET /client.js": describe("The client for programs, for pages", "localhost:8001/client.js", {
-    is: "A module.",
+  "GET /client.js": describe("The client library for browsers", "localhost:8001/client.js", {
+    description: "A module.",
     type: "text/javascript",
   }),
-  "GET /client.d.ts": describe("Its types", "localhost:8001/client.d.ts", { is: "For TypeScript.", type: "text/plain" }),
+  "GET /client.d.ts": describe("The client library's types", "localhost:8001/client.d.ts", { description: "For TypeScript.", type: "text/plain" }),
 };

@@ -1,8 +1,8 @@
 /**
- * GET /docs: the API on one page, made of the OpenAPI document by the node itself.
+ * GET /docs: the API reference on one page, rendered from the OpenAPI document.
  *
- * A page without a script, so that it works offline, in a text browser and under the strictest policy. swagger-ui-dist would be twelve
- * megabytes in every installation, twenty times Concord itself, to show the same; whoever wants it gives it /openapi.json.
+ * The page has no script, so it works offline, in a text browser and under a strict Content Security Policy. swagger-ui-dist would add 12
+ * MB to every installation; it can be pointed at /openapi.json instead.
  */
 import { createHash } from "node:crypto";
 import type { DocumentedAnswer, DocumentedRoute, OpenApi } from "./openapi.ts";
@@ -22,7 +22,7 @@ th { font-weight: 600; }
 details { margin: 0.3rem 0; }
 `;
 
-/** Nothing is loaded and nothing runs; the one style is named by its hash. */
+/** Nothing may load or run. The only style is allowed by its hash. */
 const POLICY = [
   "default-src 'none'",
   `style-src 'sha256-${createHash("sha256").update(STYLE).digest("base64")}'`,
@@ -47,10 +47,10 @@ export function renderDocs({ info, paths }: OpenApi): string {
     `<!doctype html><html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">`,
     `<title>${text(info.title)} ${text(info.version)}</title><style>${STYLE}</style></head><body>`,
     `<h1>${text(info.title)} ${text(info.version)}</h1><p>${text(info.description)}</p>`,
-    `<p>The same for programs: <a href="openapi.json">openapi.json</a>.</p>`,
+    `<p>Machine-readable version: <a href="openapi.json">openapi.json</a>.</p>`,
     table(["request", "what it does"], list),
     ...routes.map(({ method, path, route }) => renderRoute(method, path, route)),
-    `<h2 id="problems">Problems</h2><p>What is refused is answered as <code>application/problem+json</code>: type, title, status, detail, hint, field.</p>`,
+    `<h2 id="problems">Problems</h2><p>Errors are returned as <code>application/problem+json</code>: type, title, status, detail, hint, field.</p>`,
     table(["type", "status", "title", "what to do"], Object.entries(PROBLEM_KINDS).map(problemRow)),
     "</body></html>",
   ].join("\n");
@@ -64,23 +64,23 @@ function renderRoute(method: string, path: string, route: DocumentedRoute): stri
   const { parameters, requestBody, responses } = route;
   const rows = parameters.map(({ name, in: place, required, description = "", schema }) => {
     const { default: value } = schema;
-    const assumed = value === undefined || value === "" ? "" : ` Default: ${JSON.stringify(value).replaceAll('"', "")}.`;
-    return [`<code>${text(name)}</code>`, place, required ? "yes" : "", `${text(description)}${text(assumed)}`];
+    const defaultText = value === undefined || value === "" ? "" : ` Default: ${JSON.stringify(value).replaceAll('"', "")}.`;
+    return [`<code>${text(name)}</code>`, place, required ? "yes" : "", `${text(description)}${text(defaultText)}`];
   });
   return [
     `<h2 id="${text(route.operationId)}"><span class="method">${method}</span> <code>${text(path)}</code></h2>`,
     `<p>${text(route.summary)}. ${text(route.description ?? "")}</p>`,
     `<pre>${text(route["x-example"])}</pre>`,
-    rows.length === 0 ? "" : table(["parameter", "in", "needed", "meaning"], rows),
-    requestBody === undefined ? "" : renderContent("The body", requestBody.content),
-    table(["status", "meaning"], Object.entries(responses).map(answerRow)),
+    rows.length === 0 ? "" : table(["parameter", "in", "required", "meaning"], rows),
+    requestBody === undefined ? "" : renderContent("Request body", requestBody.content),
+    table(["status", "meaning"], Object.entries(responses).map(responseRow)),
     ...Object.entries(responses).map(([status, { content }]) =>
-      Number(status) < 400 ? renderContent(`The answer ${status}`, content) : "",
+      Number(status) < 400 ? renderContent(`Response ${status}`, content) : "",
     ),
   ].join("\n");
 }
 
-function answerRow([status, { description, headers = {} }]: readonly [string, DocumentedAnswer]): string[] {
+function responseRow([status, { description, headers = {} }]: readonly [string, DocumentedAnswer]): string[] {
   const names = Object.entries(headers).map(([name, header]) => `<br><code>${text(name)}</code>: ${text(header.description ?? "")}`);
   return [text(status), `${text(description)}${names.join("")}`];
 }
@@ -95,7 +95,7 @@ function renderContent(what: string, content: DocumentedAnswer["content"] = {}):
     .join("");
 }
 
-/** Of cells that are HTML. */
+/** The cells must already be HTML. */
 function table(heads: readonly string[], rows: readonly (readonly string[])[]): string {
   const head = heads.map((cell) => `<th>${cell}</th>`).join("");
   const body = rows.map((row) => `<tr>${row.map((cell) => `<td>${cell}</td>`).join("")}</tr>`).join("\n");

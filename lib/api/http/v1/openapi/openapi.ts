@@ -1,8 +1,7 @@
 /**
- * GET /openapi.json: the OpenAPI 3.1 document, made of the same schemas that requests are checked against. Made when it is first asked for.
+ * GET /openapi.json: the OpenAPI 3.1 document, generated on first use from the schemas that validate requests.
  *
- * By hand: the libraries that make such documents bring their own decoding of URLs, which repairs what it is given (url.ts says why that will
- * not do).
+ * The usual generator libraries bring their own lenient URL decoding, which is unsafe for keys (see exchange/url.ts).
  */
 import { toJsonSchema, type JsonSchema } from "@valibot/to-json-schema";
 import type { GenericSchema } from "valibot";
@@ -25,14 +24,14 @@ export interface DocumentedAnswer {
   readonly content?: Readonly<Record<string, { readonly schema: JsonSchema | { readonly $ref: string } }>>;
 }
 
-/** A row of the table of routes, as far as the document tells of it. */
+/** The parts of a route table row that the document needs. */
 export interface DescribedRoute {
   readonly method: string;
   readonly path: string;
   /** Who may call it. */
   readonly who: string;
   readonly operation: Description;
-  /** Refusals are problems; or else objects with this one member. */
+  /** The field name in error responses. Undefined for RFC 9457 problem documents. */
   readonly refusesWith?: "error" | "message" | undefined;
 }
 
@@ -62,29 +61,29 @@ export interface OpenApi {
 }
 
 const DESCRIPTION = [
-  "A replicated key-value store: any node takes reads and writes, and nodes repair what differs. Under /v1 every refusal is a problem of RFC 9457.",
-  "Writes are durable on the node that answers. ETags and conditions are judged by that node alone; two nodes that do not know of each other's writes may both",
-  "accept, and the key then has siblings. A key stands in the path as it is, its slashes too; what a path cannot hold is escaped once, as UTF-8.",
-  "The same keys are there for clients of gRPC, who find the services by server reflection, and for clients of Redis.",
+  "A replicated key-value store: any node accepts reads and writes, and nodes repair their differences. Errors under /v1 are RFC 9457 problem documents.",
+  "A write is durable on the node that responds. That node alone checks ETags and conditions, so two nodes may both accept concurrent",
+  "writes, and the key then has siblings. A key appears in the path as it is, including its slashes; other special characters are percent-encoded once, as UTF-8.",
+  "The same keys are available over gRPC (with server reflection) and the Redis protocol.",
 ].join(" ");
 
 const TOKEN = {
   type: "http",
   scheme: "bearer",
   description:
-    "A token of the node's token file. Its role there is ro, for what only reads, or rw. A node without such a file asks for none.",
+    "A token from the node's token file, with the role ro (read-only) or rw. A node without a token file needs none.",
 } as const;
 
 const problem = v.object({
   type: v.pipe(v.string(), v.description("Where this kind of problem is explained.")),
-  title: v.pipe(v.string(), v.description("The kind, in words.")),
+  title: v.pipe(v.string(), v.description("The kind of problem.")),
   status: v.number(),
-  detail: v.pipe(v.string(), v.description("What exactly.")),
+  detail: v.pipe(v.string(), v.description("What went wrong in this request.")),
   hint: v.pipe(v.string(), v.description("What to do about it.")),
   field: v.optional(v.pipe(v.string(), v.description("The query parameter, header or place in the body that is at fault."))),
 });
 
-/** `needsToken`: this node's clients show a token; otherwise it is said that they may, since another node may ask for one. */
+/** Without `needsToken` the token is documented as optional, because another node may require one. */
 export function describeApi(routes: readonly DescribedRoute[], version: string, needsToken: boolean): OpenApi {
   const paths: Record<string, Record<string, DocumentedRoute>> = {};
   for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = describeRoute(route, needsToken);
@@ -93,7 +92,7 @@ export function describeApi(routes: readonly DescribedRoute[], version: string, 
     info: {
       title: "Concord",
       version,
-      summary: "Keys and values on several nodes that agree when they meet",
+      summary: "An eventually consistent, replicated key-value store",
       description: DESCRIPTION,
       license: { name: "MIT", identifier: "MIT" },
     },
@@ -111,7 +110,7 @@ function describeRoute({ method, path, who, operation, refusesWith }: DescribedR
           name: "key",
           in: "path",
           required: true,
-          description: "1 to 1,024 bytes of UTF-8; slashes may stand as they are.",
+          description: "1 to 1,024 bytes of UTF-8; slashes need no escaping.",
           schema: { type: "string" },
         },
       ]
@@ -124,7 +123,7 @@ function describeRoute({ method, path, who, operation, refusesWith }: DescribedR
     requestBody:
       operation.body === undefined ? undefined : { required: operation.isBodyOptional !== true, content: contentOf(operation.body) },
     responses: {
-      ...Object.fromEntries(Object.entries(operation.answers).map(([status, about]) => [status, answerOf(about)])),
+      ...Object.fromEntries(Object.entries(operation.answers).map(([status, about]) => [status, responseOf(about)])),
       ...problemsOf(operation, refusesWith),
     },
     security: who === "anybody" ? [] : needsToken ? [token] : [{}, token],
@@ -141,7 +140,7 @@ function parametersOf(fields: Fields, place: "query" | "header"): Parameter[] {
     });
 }
 
-function answerOf({ description, headers, content }: AnswerAbout): DocumentedAnswer {
+function responseOf({ description, headers, content }: AnswerAbout): DocumentedAnswer {
   const described = Object.entries(headers ?? {}).map(([name, field]) => {
     const { description: what, ...schema } = schemaOf(field);
     return [name, { description: what, schema }] as const;
@@ -175,7 +174,7 @@ function titlesOf(status: number): string {
   return `${titles.map(({ title }) => title).join("; or: ")}.`;
 }
 
-/** What goes in, not what a transformation makes of it. */
+/** Describes the input, before any transformation. */
 function schemaOf(schema: GenericSchema<unknown, unknown>): JsonSchema {
   const { $schema: _, ...rest } = toJsonSchema(schema, {
     typeMode: "input",
