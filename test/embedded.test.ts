@@ -127,7 +127,7 @@ test("a node mounted in Express works behind a JSON parser", async (t) => {
       t.regex(rounded.text, /more digits.*mount the node before/);
       t.is(node.kv.get("big"), undefined);
       const form = { "content-type": "application/x-www-form-urlencoded" };
-      t.regex((await send(url, "POST", "/kv/store", { body: '{"key":"f","value":1}', headers: form })).text, /parser for forms/);
+      t.regex((await send(url, "POST", "/kv/store", { body: '{"key":"f","value":1}', headers: form })).text, /form parser/);
     }
   }
 });

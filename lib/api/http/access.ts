@@ -18,7 +18,7 @@ import { answer, CLOSE, RETRY } from "./exchange/answer.ts";
 import { expectBody, readBodyBytes } from "./exchange/body.ts";
 import { rawUrl, type HttpEnv } from "./exchange/call.ts";
 import { reject, respond } from "./exchange/response.ts";
-import { whoMay, type RouteMatch, type Who } from "./routes.ts";
+import { requiredAccess, type RouteMatch, type Who } from "./routes.ts";
 
 export interface Access {
   /** Clients must send a token. */
@@ -100,7 +100,7 @@ export function createAccess(options: AccessOptions): Access {
     },
     authorize: (match) => async (c, next) => {
       const { incoming } = c.env;
-      const who = whoMay(match, incoming.method);
+      const who = requiredAccess(match, incoming.method);
       if (who === "anybody") return next();
       const isForBoth = who === "peer or writer" || who === "peer or reader";
       const signed = who === "peer" || (isForBoth && isSigned(incoming.headers.authorization ?? ""));
@@ -155,7 +155,7 @@ const ROLES: readonly Role[] = ["metrics", "ro", "rw"];
 
 function roleFor({ route }: RouteMatch, who: Who): Role {
   if (who === "writer" || who === "peer or writer") return "rw";
-  return route?.holdsNoData === true ? "metrics" : "ro";
+  return route?.exposesNoData === true ? "metrics" : "ro";
 }
 
 function tokenIn({ authorization = "" }: IncomingMessage["headers"]): string | undefined {

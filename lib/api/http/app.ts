@@ -7,7 +7,7 @@ import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Kv, SeparateWrites } from "../../core/interface/kv.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import type { Log } from "../../core/ports.ts";
-import { isRefusal, type Meter } from "../../net/listener/meter.ts";
+import { isRejection, type Meter } from "../../net/listener/meter.ts";
 import type { Access } from "./access.ts";
 import { admit } from "./admission.ts";
 import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
@@ -15,7 +15,7 @@ import { createClientFileRoutes } from "./client-file.ts";
 import { errorAnswer, HttpError, httpErrorOf, type Answer } from "./exchange/answer.ts";
 import { createBodies } from "./exchange/body.ts";
 import { callOf, createHono, InvalidUrlError, type Call, type Handler, type HttpEnv } from "./exchange/call.ts";
-import { ApiError, problemAnswer, problemOf } from "./exchange/problem.ts";
+import { ApiError, problemResponse, problemOf } from "./exchange/problem.ts";
 import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Upkeep } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
@@ -25,7 +25,7 @@ import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./rout
 import { createKeyRoutes } from "./store/key.ts";
 import { createStoreRoutes, type TakePairs } from "./store/store.ts";
 import type { NodeEvents } from "./v1/node-events.ts";
-import type { MemberDesk } from "./v1/operation.ts";
+import type { MemberAdmin } from "./v1/operation.ts";
 import type { OperationName, Operations } from "./v1/operations.ts";
 
 export interface AppDeps {
@@ -40,7 +40,7 @@ export interface AppDeps {
   readonly takePairs: TakePairs;
   readonly events: NodeEvents;
   readonly cluster: (withHistory: boolean) => Promise<object>;
-  readonly members: MemberDesk;
+  readonly members: MemberAdmin;
   /** Called for each rejected request about keys. */
   readonly onRefused: (request: RefusedRequest) => void;
   readonly log: Log;
@@ -109,7 +109,7 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
         return respond(c, result);
       } catch (error) {
         const result = formatError(error, match, c.req.path) ?? internalError(error, log, match, c.req.path);
-        if (route?.waits === true && isRefusal(result.status)) deps.onRefused(refusedRequest(result.status, error, route, call));
+        if (route?.waits === true && isRejection(result.status)) deps.onRefused(rejectedRequest(result.status, error, route, call));
         return respond(c, result);
       }
     };
@@ -168,7 +168,7 @@ export interface RefusedRequest {
 
 const WHY_CHARS_MAX = 300;
 
-function refusedRequest(status: number, error: unknown, route: Route, call: Call | undefined): RefusedRequest {
+function rejectedRequest(status: number, error: unknown, route: Route, call: Call | undefined): RefusedRequest {
   const key = call?.key === "" ? call.query.get("key") : call?.key;
   return {
     status,
@@ -183,10 +183,10 @@ function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatc
   if (isV1(path) || (first !== undefined && "operation" in first)) {
     const apiError = problemOf(error);
     if (apiError === undefined) return undefined;
-    return problemAnswer(error instanceof InvalidUrlError ? new ApiError(apiError.kind, apiError.message, { field: "URL" }) : apiError);
+    return problemResponse(error instanceof InvalidUrlError ? new ApiError(apiError.kind, apiError.message, { field: "URL" }) : apiError);
   }
   const known = httpErrorOf(error);
-  const field = route !== undefined && "refusesWith" in route ? route.refusesWith : undefined;
+  const field = route !== undefined && "refusesWith" in route ? route.errorField : undefined;
   return known && errorAnswer(known.status, known.message, known.headers, field);
 }
 

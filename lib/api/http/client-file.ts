@@ -3,7 +3,7 @@ import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
 import { answer, errorAnswer } from "./exchange/answer.ts";
 import type { Handler } from "./exchange/call.ts";
-import { isAmong } from "./v1/conditions.ts";
+import { matchesTag } from "./v1/conditions.ts";
 
 const TYPES = { "client.js": "text/javascript; charset=utf-8", "client.d.ts": "text/plain; charset=utf-8" } as const;
 
@@ -25,7 +25,7 @@ function createRoute(name: Name, log: Log): Handler {
       const { text, tag } = await load();
       // Browsers revalidate each time, so after an upgrade a page gets the client that matches the node.
       const headers = { etag: `"${tag}"`, "cache-control": "no-cache", "x-content-type-options": "nosniff" };
-      if (isAmong(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
+      if (matchesTag(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
       return answer(text, { ...headers, "content-type": TYPES[name] });
     } catch (error) {
       log.write("warn", `cannot serve /${name}: ${error instanceof Error ? error.message : String(error)}`);

@@ -10,7 +10,7 @@ import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
 import { RETRY } from "./exchange/answer.ts";
 import type { Bindings, FetchApp } from "./exchange/call.ts";
-import { isReadBefore, readAgain } from "./exchange/parsed-body.ts";
+import { isBodyConsumed, readAgain } from "./exchange/parsed-body.ts";
 
 export interface Mounted {
   readonly meter: Meter;
@@ -53,7 +53,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     if (mount === undefined) return jsonError(404, `this node answers under ${path}`);
     if (app === undefined || isClosed) return jsonError(503, "this node is stopping; use another one", RETRY);
     if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return jsonError(403, ELSEWHERE);
-    const reread = isReadBefore(incoming) ? readAgain(incoming) : undefined;
+    const reread = isBodyConsumed(incoming) ? readAgain(incoming) : undefined;
     if (reread?.ok === false) return jsonError(500, reread.problem);
     const startedMs = performance.now();
     inFlight++;

@@ -10,7 +10,7 @@ import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
 import { answer, errorAnswer, type Answer } from "./exchange/answer.ts";
 import type { Call, Handler } from "./exchange/call.ts";
-import { isAmong } from "./v1/conditions.ts";
+import { matchesTag } from "./v1/conditions.ts";
 
 /** `textFor` builds the response for clients that do not accept HTML. `base` is the requested URL without a trailing slash. */
 export function createPageRoute(log: Log, textFor: (base: string) => string = commandsFor): Handler {
@@ -25,7 +25,7 @@ export function createPageRoute(log: Log, textFor: (base: string) => string = co
         const { text, tag } = await load();
         page = { response: answer(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
       }
-      return isAmong(known, page.tag) ? { ...page.response, status: 304, body: undefined } : page.response;
+      return matchesTag(known, page.tag) ? { ...page.response, status: 304, body: undefined } : page.response;
     } catch (error) {
       log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
       return errorAnswer(503, "the page has not been built: run npm run build");

@@ -7,20 +7,20 @@ const V1_METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 
 export function createRouteMeters(meter: Meter): (route: Route | undefined, method: string, path: string) => RouteMeter | undefined {
   const byLabel = new Map<string, RouteMeter>();
-  const meterFor = (method: string, path: string, answersByStatus = false): RouteMeter => {
+  const meterFor = (method: string, path: string, statusIsResult = false): RouteMeter => {
     const label = `${method} ${path}`;
-    const known = byLabel.get(label) ?? meter.route(method, path, answersByStatus);
+    const known = byLabel.get(label) ?? meter.route(method, path, statusIsResult);
     byLabel.set(label, known);
     return known;
   };
   const v1 = new Map(V1_METHODS.map((method) => [method, meterFor(method, "/v1/*")]));
-  for (const counted of v1.values()) counted.isOfClients = true;
+  for (const counted of v1.values()) counted.isClientRoute = true;
   const byRoute = new Map<Route | undefined, RouteMeter>();
   for (const route of ROUTES) {
-    const { method, path, endless, answersByStatus } = route;
+    const { method, path, endless, statusIsResult } = route;
     if (isV1(path) && endless !== true) continue;
-    const counted = meterFor(method, path.replace(/\{key\}.*/, "*"), answersByStatus);
-    counted.isOfClients = route.waits === true && endless !== true;
+    const counted = meterFor(method, path.replace(/\{key\}.*/, "*"), statusIsResult);
+    counted.isClientRoute = route.waits === true && endless !== true;
     byRoute.set(route, counted);
   }
   return (route, method, path) => {

@@ -38,11 +38,11 @@ interface Common {
   /** Waits for the node's first round of pings, because earlier responses could be stale. */
   readonly waits?: true;
   /** The status is the result, so 503 is not counted as a rejection. */
-  readonly answersByStatus?: true;
+  readonly statusIsResult?: true;
   /** Reads before it writes, so earlier pipelined writes must be durable first. */
-  readonly looksFirst?: true;
+  readonly readsBeforeWriting?: true;
   /** Returns no stored data, so a metrics token is enough. */
-  readonly holdsNoData?: true;
+  readonly exposesNoData?: true;
   /** The response is endless or very large. It has its own metrics label, so that it does not distort other latencies. */
   readonly endless?: true;
 }
@@ -50,7 +50,7 @@ interface Common {
 /** A route with a plain handler. Its errors are `{"error":…}` or `{"message":…}`. */
 interface PlainRoute extends Common {
   readonly handle: (handlers: Handlers) => Handler;
-  readonly refusesWith?: "message";
+  readonly errorField?: "message";
 }
 
 /** A route with a handler and schemas from v1/operations.ts. Its errors are RFC 9457 problem documents. */
@@ -65,14 +65,14 @@ export const ROUTES: readonly Route[] = [
   // For other nodes, including those that only speak the base protocol.
   { method: "GET",    path: "/ping",         who: "anybody",        urgent: true, handle: ({ store }) => store.ping },
   { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer },
-  { method: "POST",   path: "/replicate",    who: "peer or writer", looksFirst: true, handle: ({ store }) => store.replicate },
+  { method: "POST",   path: "/replicate",    who: "peer or writer", readsBeforeWriting: true, handle: ({ store }) => store.replicate },
 
   // For operators.
   { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
-  { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, answersByStatus: true, handle: ({ operator }) => operator.ready },
+  { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, statusIsResult: true, handle: ({ operator }) => operator.ready },
   { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
-  { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, holdsNoData: true, handle: ({ operator }) => operator.metrics },
-  { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, holdsNoData: true, handle: ({ operator }) => operator.status },
+  { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, exposesNoData: true, handle: ({ operator }) => operator.metrics },
+  { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, exposesNoData: true, handle: ({ operator }) => operator.status },
   { method: "POST",   path: "/scrub",        who: "writer",  handle: ({ operator }) => operator.scrub },
   { method: "POST",   path: "/repair",       who: "writer",  handle: ({ operator }) => operator.repair },
   { method: "POST",   path: "/backup",       who: "writer",  endless: true, handle: ({ operator }) => operator.backup },
@@ -86,11 +86,11 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/store/hash",   who: "reader", handle: ({ store }) => store.hash },
 
   // For programs written for a consensus-based store.
-  { method: "POST",   path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.create },
-  { method: "GET",    path: "/key",          who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
-  { method: "DELETE", path: "/key",          who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
-  { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, refusesWith: "message", handle: ({ key }) => key.read },
-  { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, refusesWith: "message", handle: ({ key }) => key.remove },
+  { method: "POST",   path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.create },
+  { method: "GET",    path: "/key",          who: "reader", waits: true, errorField: "message", handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
+  { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, errorField: "message", handle: ({ key }) => key.read },
+  { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
 
   // The /v1 API, in the order of the OpenAPI document.
   { method: "GET",    path: "/v1/kv/{key}",           who: "reader", waits: true, operation: "read" },
@@ -99,18 +99,18 @@ export const ROUTES: readonly Route[] = [
   { method: "POST",   path: "/v1/kv/{key}/touch",     who: "writer", waits: true, operation: "touch" },
   { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, operation: "list" },
   { method: "GET",    path: "/v1/count",              who: "reader", waits: true, operation: "count" },
-  { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, looksFirst: true, operation: "removeMany" },
+  { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, readsBeforeWriting: true, operation: "removeMany" },
   { method: "POST",   path: "/v1/read",               who: "reader", waits: true, operation: "readMany" },
   { method: "POST",   path: "/v1/batch",              who: "writer", waits: true, operation: "batch" },
   { method: "GET",    path: "/v1/export",             who: "reader", waits: true, operation: "export" },
-  { method: "POST",   path: "/v1/import",             who: "writer", waits: true, looksFirst: true, operation: "import" },
+  { method: "POST",   path: "/v1/import",             who: "writer", waits: true, readsBeforeWriting: true, operation: "import" },
   { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
   { method: "GET",    path: "/v1/conflicts",          who: "reader", waits: true, operation: "conflicts" },
   { method: "GET",    path: "/v1/why/{key}",          who: "reader", waits: true, operation: "why" },
   { method: "GET",    path: "/v1/watch",              who: "reader", waits: true, endless: true, operation: "watch" },
   { method: "GET",    path: "/v1/events",             who: "reader", endless: true, operation: "events" },
-  { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, holdsNoData: true, operation: "cluster" },
-  { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, holdsNoData: true, operation: "members" },
+  { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, exposesNoData: true, operation: "cluster" },
+  { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
   { method: "GET",    path: "/openapi.json",          who: "anybody", operation: "document" },
@@ -131,7 +131,7 @@ export interface RouteMatch {
 }
 
 /** A request without a row needs write access, unless its method can only read. */
-export function whoMay({ route, routesOfPath }: RouteMatch, method: string | undefined): Who {
+export function requiredAccess({ route, routesOfPath }: RouteMatch, method: string | undefined): Who {
   if (route !== undefined) return route.who;
   const forPeers = routesOfPath.find(({ who }) => who === "peer" || who === "peer or writer");
   return forPeers?.who ?? (isRead(method) ? "reader" : "writer");
@@ -139,7 +139,7 @@ export function whoMay({ route, routesOfPath }: RouteMatch, method: string | und
 
 export function effectOf({ route }: RouteMatch, method: string | undefined): Effect {
   const onlyReads = isRead(method) || route?.who === "reader";
-  return { reads: onlyReads || route?.looksFirst === true, writes: !onlyReads };
+  return { reads: onlyReads || route?.readsBeforeWriting === true, writes: !onlyReads };
 }
 
 function isRead(method: string | undefined): boolean {

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import type { Answer } from "../../api/http/exchange/answer.ts";
 import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorAnswerAt } from "../../api/http/exchange/problem.ts";
+import { errorResponseForPath } from "../../api/http/exchange/problem.ts";
 import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
 
 /**
@@ -36,8 +36,8 @@ export function handleRequest(app: FetchApp, env: Bindings): void {
 /** The adapter throws RequestError when it cannot build a URL from the request line and the Host header. */
 function describeError(error: unknown, { url = "/" }: IncomingMessage): Answer {
   const path = pathOf(url);
-  if (!(error instanceof RequestError)) return errorAnswerAt(path, 500, "an internal error", {});
+  if (!(error instanceof RequestError)) return errorResponseForPath(path, 500, "internal error", {});
   const target = checkUrl(url);
-  if (!target.ok) return errorAnswerAt(path, target.status, target.problem, {});
-  return errorAnswerAt(path, 400, "the request's Host header is not valid", {});
+  if (!target.ok) return errorResponseForPath(path, target.status, target.problem, {});
+  return errorResponseForPath(path, 400, "the request's Host header is not valid", {});
 }

@@ -25,18 +25,18 @@ export class RouteMeter {
   readonly method: string;
   readonly path: string;
   /** An error status is this route's normal result, and is not counted as a rejection. */
-  readonly answersByStatus: boolean;
+  readonly statusIsResult: boolean;
   /** A client route that reads or writes keys. */
-  isOfClients = false;
+  isClientRoute = false;
   readonly classes: StatusClasses = [0, 0, 0, 0, 0, 0];
   /** One count per latency bound, not cumulative. The last counts requests above all bounds. */
   readonly buckets: number[] = new Array<number>(LATENCY_BOUNDS_S.length + 1).fill(0);
   seconds = 0;
 
-  constructor(method: string, path: string, answersByStatus = false) {
+  constructor(method: string, path: string, statusIsResult = false) {
     this.method = method;
     this.path = path;
-    this.answersByStatus = answersByStatus;
+    this.statusIsResult = statusIsResult;
   }
 
   count(status: number, seconds: number): void {
@@ -64,7 +64,7 @@ const REASONS: Readonly<Record<number, string>> = {
   507: "disk-full",
 };
 
-export function isRefusal(status: number): boolean {
+export function isRejection(status: number): boolean {
   return REASONS[status] !== undefined;
 }
 
@@ -81,8 +81,8 @@ export class Meter {
     return this.routes[0]!;
   }
 
-  route(method: string, path: string, answersByStatus = false): RouteMeter {
-    const route = new RouteMeter(method, path, answersByStatus);
+  route(method: string, path: string, statusIsResult = false): RouteMeter {
+    const route = new RouteMeter(method, path, statusIsResult);
     this.routes.push(route);
     return route;
   }
@@ -99,14 +99,14 @@ export class Meter {
 
   get ofClients(): ClientRequests {
     const buckets = this.other.buckets.map(() => 0);
-    for (const route of this.routes) if (route.isOfClients) route.buckets.forEach((count, at) => (buckets[at]! += count));
+    for (const route of this.routes) if (route.isClientRoute) route.buckets.forEach((count, at) => (buckets[at]! += count));
     return { ...this.asked, refused: [...this.#rejections.values()].reduce((sum, count) => sum + count, 0), buckets };
   }
 
   /** Records a finished request. Status 0 means that the client disconnected first. */
   count(route: RouteMeter | undefined, status: number, seconds: number): void {
     (route ?? this.other).count(status, seconds);
-    if (status >= 400 && route?.answersByStatus !== true) this.#countRejection(status);
+    if (status >= 400 && route?.statusIsResult !== true) this.#countRejection(status);
   }
 
   /** Measures from now until the response closes. */

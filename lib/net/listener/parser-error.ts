@@ -13,7 +13,7 @@ interface ParserError extends Error {
 }
 
 /** Returns the status that was sent, or undefined if none could be. `current` is the response in progress on this socket. */
-export function answerParserError(error: ParserError, socket: Socket, current: ServerResponse | undefined): number | undefined {
+export function respondToParserError(error: ParserError, socket: Socket, current: ServerResponse | undefined): number | undefined {
   // The bad bytes follow a complete request. The client would take a 400 for the response to that request, which is still running.
   if (current !== undefined && current.req.complete && !current.writableFinished && socket.writable) {
     socket.pause();

@@ -12,7 +12,7 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 
 /** A response that knows its request's slot in the connection's pipeline. */
-export interface Placed {
+export interface Pipelined {
   place?: Place | undefined;
 }
 
@@ -25,7 +25,7 @@ export interface Effect {
 
 export interface Pipelines {
   /** Starts the request now, or when the rules above allow it. Must be called in arrival order. */
-  enter(socket: Socket, outgoing: ServerResponse & Placed, effect: Effect, begin: () => void): void;
+  enter(socket: Socket, outgoing: ServerResponse & Pipelined, effect: Effect, begin: () => void): void;
 }
 
 /** With this many requests queued (a few megabytes), the socket is paused. */
@@ -56,7 +56,7 @@ export class Place {
 }
 
 /** Wrap the call that submits a request's last write in this, so that later writes on the connection can start. */
-export function handedOver<T>({ place }: Placed, work: T): T {
+export function handedOver<T>({ place }: Pipelined, work: T): T {
   place?.submit();
   return work;
 }

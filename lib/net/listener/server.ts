@@ -15,19 +15,19 @@ import { createServer as createTlsServer, type Server as TlsServer, type TLSSock
 import { CLOSE, HttpError, RETRY } from "../../api/http/exchange/answer.ts";
 import { arrivalMsMax, BODY_BYTES_MAX } from "../../api/http/exchange/body.ts";
 import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorAnswerAt } from "../../api/http/exchange/problem.ts";
+import { errorResponseForPath } from "../../api/http/exchange/problem.ts";
 import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
 import { createDeadlines, timeOut } from "./deadlines.ts";
-import { CALL_CODES, isCall, refuseCall, type TakeCall } from "./http2/calls.ts";
+import { CALL_CODES, isGrpcCall, refuseCall, type TakeCall } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
 import { createHttp2 } from "./http2/server.ts";
 import { Meter, MeteredResponse } from "./meter.ts";
 import { watchOpenFiles } from "./open-files.ts";
 import { createSlices } from "./overload.ts";
-import { answerParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
+import { respondToParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
 import { createDetector, isHttp2 } from "./protocol.ts";
 
 export interface HttpServerOptions {
@@ -229,7 +229,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   });
   const deadlines = createDeadlines(http1, HANDLER_TIMEOUT_MS, servedMax);
   http1.on("clientError", (error: Error, socket: Socket) => {
-    const status = answerParserError(error, socket, deadlines.answering(socket));
+    const status = respondToParserError(error, socket, deadlines.answering(socket));
     if (status !== undefined) meter.count(undefined, status, 0);
   });
   // Node starts to enforce headersTimeout and to track idle connections on this event.
@@ -246,7 +246,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
       // The HTTP/2 classes match those of HTTP/1.1 in everything that the app uses (http2/messages.ts).
       const env = { incoming, outgoing } as unknown as Bindings & { outgoing: Http1Response };
       meter.watch(env.outgoing);
-      if (isCall(incoming)) handlers.handleGrpc(incoming, outgoing, isOverloaded);
+      if (isGrpcCall(incoming)) handlers.handleGrpc(incoming, outgoing, isOverloaded);
       else handleRequest(handlers.app, { ...env, load: { error: isOverloaded ? TOO_MANY_REQUESTS : undefined, enqueue } });
     },
   });
@@ -269,8 +269,8 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
 }
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
-  if (isCall(incoming)) return refuseCall(outgoing, status === 431 ? CALL_CODES.tooLarge : CALL_CODES.deadlineExceeded, message);
-  const { headers, body } = errorAnswerAt(incoming.url, status, message, RETRY);
+  if (isGrpcCall(incoming)) return refuseCall(outgoing, status === 431 ? CALL_CODES.tooLarge : CALL_CODES.deadlineExceeded, message);
+  const { headers, body } = errorResponseForPath(incoming.url, status, message, RETRY);
   outgoing.writeHead(status, headers).end(body as string);
 }
 

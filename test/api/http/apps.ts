@@ -10,7 +10,7 @@ import { respond } from "../../../lib/api/http/exchange/response.ts";
 import { handleRequest } from "../../../lib/net/listener/adapter.ts";
 
 /** The node's routing and admission middleware, with one handler for every path. */
-export function appAnswering(answerTo: (path: string) => Answer | Promise<Answer>): FetchApp {
+export function appResponding(answerTo: (path: string) => Answer | Promise<Answer>): FetchApp {
   const app = createHono();
   registerRoutes(app, (match) => [admit(match), async (c) => respond(c, await answerTo(c.req.path))]);
   return app;

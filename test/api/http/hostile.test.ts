@@ -41,7 +41,7 @@ async function violationsOf(node: TestNode): Promise<{ readonly peers: Record<st
 }
 
 interface Case {
-  readonly lie: (lied: Fixture) => Lie;
+  readonly lie: (fixture: Fixture) => Lie;
   /** The counter that must increase. */
   readonly reason?: string;
   readonly kept?: boolean;
@@ -52,60 +52,60 @@ interface Case {
 const forged = (dot: Dot) => siblingOf("k1", "forged", dot, { digest: "d".repeat(16) });
 
 const CASES: Readonly<Record<string, Case>> = {
-  "a summary that no answer agrees with": {
+  "a summary that matches no reply": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { summary: peer.summary() }),
+      (request) =>
+        peer.answer(request, { summary: peer.summary() }),
     result: "differs",
   },
-  "pages without end that bring nothing": {
+  "endless empty pages": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { more: true }),
+      (request) =>
+        peer.answer(request, { more: true }),
     reason: "no-progress",
     result: "interrupted",
   },
   "entries whose hashes are wrong": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { entries: [entryOf("k1", [forged({ incarnation: "hostile!", counter: 1 })])] }),
+      (request) =>
+        peer.answer(request, { entries: [entryOf("k1", [forged({ incarnation: "hostile!", counter: 1 })])] }),
     reason: "hash",
     result: "interrupted",
   },
   "other contents under the node's own dots": {
     lie:
       ({ peer, dots }) =>
-      (asked) =>
-        peer.answer(asked, { entries: dots.map((dot, i) => entryOf(`k${i}`, [siblingOf(`k${i}`, "forged", dot)])) }),
+      (request) =>
+        peer.answer(request, { entries: dots.map((dot, i) => entryOf(`k${i}`, [siblingOf(`k${i}`, "forged", dot)])) }),
     reason: "dot",
     result: "differs",
   },
   "a dot that the node never issued": {
     lie:
       ({ peer, dots }) =>
-      (asked) =>
-        peer.answer(asked, { entries: [entryOf("k1", [], [{ ...dots[0]!, counter: 1_000 }])] }),
+      (request) =>
+        peer.answer(request, { entries: [entryOf("k1", [], [{ ...dots[0]!, counter: 1_000 }])] }),
     reason: "dot",
     result: "differs",
   },
   "a context with more dots than the node has issued": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { context: everything(peer.seen) }),
+      (request) =>
+        peer.answer(request, { context: everything(peer.seen) }),
     reason: "context",
     result: "interrupted",
   },
-  "a context of more identities than anybody could read": {
+  "a context with too many identities": {
     lie:
       ({ peer }) =>
-      (asked) => {
+      (request) => {
         const covered = new Context();
         for (let i = 0; i < 40_000; i++) covered.add({ incarnation: String(peer.requests * 40_000 + i).padStart(8, "i"), counter: 1 });
-        return peer.answer(asked, { covered, more: true });
+        return peer.answer(request, { covered, more: true });
       },
     reason: "context",
     result: "interrupted",
@@ -113,88 +113,88 @@ const CASES: Readonly<Record<string, Case>> = {
   "an empty store that has seen everything": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked),
+      (request) =>
+        peer.answer(request),
     kept: true,
     result: "too-many-drops",
   },
-  "the same in pages that name every key": {
+  "an empty store that has seen everything, in pages that name every key": {
     lie:
       ({ peer, dots }) =>
-      (asked) =>
-        peer.answer(asked, { entries: dots.map((_, i) => ({ key: `k${i}`, record: NO_RECORD, gone: [] })) }),
+      (request) =>
+        peer.answer(request, { entries: dots.map((_, i) => ({ key: `k${i}`, record: NO_RECORD, gone: [] })) }),
     kept: true,
     result: "too-many-drops",
   },
   "a sketch that drops everything": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        asked.cells === 0
-          ? peer.answer(asked, { summary: peer.summary() })
-          : peer.answer(asked, { sketch: Buffer.alloc(asked.cells * CELL_BYTES) }),
+      (request) =>
+        request.cells === 0
+          ? peer.answer(request, { summary: peer.summary() })
+          : peer.answer(request, { sketch: Buffer.alloc(request.cells * CELL_BYTES) }),
     kept: true,
     result: "too-many-drops",
   },
-  "sketches that nobody can read": {
+  "undecodable sketches": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, {
+      (request) =>
+        peer.answer(request, {
           summary: peer.summary(),
-          ...(asked.cells > 0 && { sketch: Buffer.alloc(asked.cells * CELL_BYTES, 0x5a) }),
+          ...(request.cells > 0 && { sketch: Buffer.alloc(request.cells * CELL_BYTES, 0x5a) }),
         }),
     result: "differs",
   },
   "a sketch of a million cells": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { summary: peer.summary(), ...(asked.cells > 0 && { sketch: Buffer.alloc(1_000_000 * CELL_BYTES) }) }),
+      (request) =>
+        peer.answer(request, { summary: peer.summary(), ...(request.cells > 0 && { sketch: Buffer.alloc(1_000_000 * CELL_BYTES) }) }),
     reason: "malformed",
     result: "interrupted",
   },
-  "an answer to a sketch that the node has not sent": {
+  "a reply to a sketch that the node has not sent": {
     lie:
       ({ peer, dots }) =>
-      (asked) =>
-        peer.answer(asked, { more: true, found: { result: "decoded", missing: new Context(), drops: Context.of(dots) } }),
+      (request) =>
+        peer.answer(request, { more: true, found: { result: "decoded", missing: new Context(), drops: Context.of(dots) } }),
     reason: "malformed",
     result: "interrupted",
   },
-  "runs of dots that stand for millions of millions": {
+  "dot ranges that cover trillions of dots": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { found: { result: "decoded", missing: everything(peer.seen), drops: everything(peer.seen) } }),
+      (request) =>
+        peer.answer(request, { found: { result: "decoded", missing: everything(peer.seen), drops: everything(peer.seen) } }),
     result: "interrupted",
   },
-  "a context that is told as news, of dots that the node has not issued": {
+  "a context delta with dots that the node has not issued": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { context: { from: "seen", gained: everything(peer.seen), lacked: new Context() } }),
+      (request) =>
+        peer.answer(request, { context: { from: "seen", gained: everything(peer.seen), lacked: new Context() } }),
     reason: "context",
     result: "interrupted",
   },
   "a page that covers dots that the node has not issued": {
     lie:
       ({ peer }) =>
-      (asked) =>
-        peer.answer(asked, { more: true, covered: everything(peer.seen) }),
+      (request) =>
+        peer.answer(request, { more: true, covered: everything(peer.seen) }),
     reason: "context",
     result: "interrupted",
   },
   garbage: { lie: () => () => Buffer.alloc(100_000, 0xc0), result: "interrupted" },
-  "nothing at all": { lie: () => (_asked, outgoing) => void outgoing.destroy(), result: "interrupted" },
+  "nothing at all": { lie: () => (_request, outgoing) => void outgoing.destroy(), result: "interrupted" },
 };
 
 for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES)) {
   test.serial(`malicious repair reply: ${what}`, async (t) => {
-    const lied = await start(t);
-    const { node, peer } = lied;
+    const fixture = await start(t);
+    const { node, peer } = fixture;
     let count = 0;
-    peer.lie = lie(lied);
+    peer.lie = lie(fixture);
     const summary = { ...EMPTY, root: "r".repeat(16), count: 7 };
     peer.summary = () => ({ ...summary, context: String(count++).padStart(8, "c") });
     const hash = node.kv.hash();
@@ -218,11 +218,11 @@ test("comparing with a malicious peer returns the error and changes nothing", as
   const { node, peer } = await start(t);
   const hash = node.kv.hash();
   const lies: readonly Lie[] = [
-    (asked) => peer.answer(asked, { sketch: Buffer.alloc(1_000_000 * CELL_BYTES) }),
-    (asked) => peer.answer(asked, { sketch: Buffer.alloc(asked.cells * CELL_BYTES + 1) }),
-    (asked) =>
-      peer.answer(asked, { sketch: Buffer.alloc(asked.cells * CELL_BYTES), context: everything(peer.seen), summary: peer.summary() }),
-    (asked) => peer.answer(asked),
+    (request) => peer.answer(request, { sketch: Buffer.alloc(1_000_000 * CELL_BYTES) }),
+    (request) => peer.answer(request, { sketch: Buffer.alloc(request.cells * CELL_BYTES + 1) }),
+    (request) =>
+      peer.answer(request, { sketch: Buffer.alloc(request.cells * CELL_BYTES), context: everything(peer.seen), summary: peer.summary() }),
+    (request) => peer.answer(request),
   ];
   peer.summary = () => ({ ...EMPTY, root: "r".repeat(16), count: 7 });
   peer.isThere = true;

@@ -119,7 +119,7 @@ const refusals: readonly (readonly [
   ["an empty key", "POST", "/store", '{"key":"","value":1}', 400, /"key" is empty/],
   ["a key twice", "POST", "/store", '{"key":"a","key":"b","value":1}', 400, /duplicate property "key"/],
   ["deep JSON", "POST", "/store", `{"key":"a","value":${"[".repeat(5_000)}${"]".repeat(5_000)}}`, 400, /nested deeper than 64/],
-  ["a long key", "POST", "/store", `{"key":"${"x".repeat(1_025)}","value":1}`, 413, /"key" has 1025 bytes; 1024 are the most/],
+  ["a long key", "POST", "/store", `{"key":"${"x".repeat(1_025)}","value":1}`, 413, /"key" has 1025 bytes; the limit is 1024/],
   ["a long key in the URL", "GET", `/store/key?key=${"x".repeat(1_025)}`, undefined, 414, /"key" has 1025 bytes/],
   ["a long URL", "GET", `/store/key?key=${"x".repeat(9_000)}`, undefined, 414, /the URL is longer/],
   ["a bad escape", "GET", "/store/key?key=%ff", undefined, 400, /not valid UTF-8/],
@@ -199,9 +199,9 @@ test("POST /peer replies to a frame with a frame, and rejects anything else", as
     { kind: "push-ack", exchange: 7, accepted: true },
     { kind: "pong", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary },
   ] as const) {
-    // prettier-ignore
+   
     const refused = await send(url, "POST", "/peer", { body: encodeFrame(reply), headers: octets });
     t.is(refused.status, 400);
-    t.regex(refused.json.error, /that nobody asked for/);
+    t.regex(refused.json.error, /it matches no request/);
   }
 });

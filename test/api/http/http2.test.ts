@@ -10,7 +10,7 @@ import { send, type Sent } from "../../support/http.ts";
 import { answerOf, connectHttp2 } from "../../support/http2.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
-import { appAnswering } from "./apps.ts";
+import { appResponding } from "./apps.ts";
 
 const LARGE = Buffer.alloc(900_000, "xyz");
 
@@ -107,7 +107,7 @@ test.serial("oversized headers and a reset flood affect only the client that sen
   await t.throwsAsync(ask("GET", "/ping", { headers: { large: "x".repeat(70_000) } }));
   const { session } = await connectHttp2(t, url);
   for (let i = 0; i < 20_000 && !session.destroyed && !session.closed; i++) {
-    session.request({ ":path": "/store" }).on("error", () => undefined).close(constants.NGHTTP2_CANCEL); // prettier-ignore
+    session.request({ ":path": "/store" }).on("error", () => undefined).close(constants.NGHTTP2_CANCEL);
     if (i % 50 === 0) await new Promise(setImmediate);
   }
   await until(t, "the session is closed", () => session.destroyed || session.closed);
@@ -118,7 +118,7 @@ async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): P
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax, connectionsMax: 20 });
   t.teardown(() => server.close(0));
   const large = answer(Buffer.alloc(1_000_000));
-  server.serve(appAnswering((path) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path))));
+  server.serve(appResponding((path) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path))));
   return server;
 }
 

@@ -12,14 +12,14 @@ test("the value size limit is exact, and 1 MiB by default", async (t) => {
   t.is((await send(plain.url, "POST", "/store", { body: pair(MIB, "é") })).status, 200, "bytes, not characters");
   const refused = await send(plain.url, "POST", "/store", { body: pair(MIB + 2, "é") });
   t.is(refused.status, 413);
-  t.regex(refused.json.error, /"value" has 1048578 bytes; 1048576 are the most here/);
+  t.regex(refused.json.error, /"value" has 1048578 bytes; the limit is 1048576/);
   const lines = { body: JSON.stringify({ key: "k", value: "\n".repeat(MIB) }) };
   t.is((await send(plain.url, "POST", "/store", lines)).status, 200, "quotes and escapes do not count");
   for (const [type, body] of [
     ["text/plain", "x".repeat(MIB)],
     ["application/json", JSON.stringify("x".repeat(MIB))],
   ] as const) {
-    // prettier-ignore
+   
     t.is((await send(plain.url, "PUT", "/v1/kv/k", { body, headers: { "content-type": type } })).status, 200, type);
     t.is(
       (await send(plain.url, "PUT", "/v1/kv/k", { body: body.replace("x", "xx"), headers: { "content-type": type } })).status,
@@ -31,7 +31,7 @@ test("the value size limit is exact, and 1 MiB by default", async (t) => {
   t.is((await send(small.url, "POST", "/store", { body: pair(10) })).status, 200);
   for (const path of ["/store", "/replicate"]) t.is((await send(small.url, "POST", path, { body: pair(11) })).status, 413, path);
   const array = await send(small.url, "POST", "/store", { body: `[{"key":"a","value":1},${pair(11)}]` });
-  t.deepEqual([array.status, array.json.error], [413, 'pair 1: "value" has 11 bytes; 10 are the most here (its key is "k")']);
+  t.deepEqual([array.status, array.json.error], [413, 'pair 1: "value" has 11 bytes; the limit is 10 (its key is "k")']);
   t.is((await send(small.url, "GET", "/store/key?key=a")).status, 404, "nothing of an array is stored when one pair is refused");
   await t.throwsAsync(small.kv.write([{ key: "k", value: Buffer.from('"01234567890"') }]), { message: /11 bytes; 10 are the most/ });
 });
@@ -105,7 +105,7 @@ for (const [what, body, error] of BODIES) {
       ["GET", "/store/key"],
       ["DELETE", "/store/key"],
     ] as const) {
-      // prettier-ignore
+     
       const answer = await send(url, method, path, { body });
       t.is(answer.status, 400, `${method} ${path}`);
       t.regex(answer.json.error, error);
@@ -129,7 +129,7 @@ test("a body in another charset or coding is 415", async (t) => {
   }
 });
 
-const ROUTES = [["GET", "/ping"], ["GET", "/store"], ["GET", "/store/hash"], ["GET", "/store/key"], ["GET", "/status"], ["GET", "/livez"], ["GET", "/readyz"], ["GET", "/metrics"], ["POST", "/store"], ["POST", "/replicate"], ["POST", "/peer"], ["POST", "/repair"], ["DELETE", "/store/key"], ["POST", "/key"], ["GET", "/key/k"], ["DELETE", "/key/k"], ["GET", "/v1/kv"], ["GET", "/v1/kv/k"], ["PUT", "/v1/kv/k"], ["POST", "/v1/batch"], ["GET", "/none"]] as const; // prettier-ignore
+const ROUTES = [["GET", "/ping"], ["GET", "/store"], ["GET", "/store/hash"], ["GET", "/store/key"], ["GET", "/status"], ["GET", "/livez"], ["GET", "/readyz"], ["GET", "/metrics"], ["POST", "/store"], ["POST", "/replicate"], ["POST", "/peer"], ["POST", "/repair"], ["DELETE", "/store/key"], ["POST", "/key"], ["GET", "/key/k"], ["DELETE", "/key/k"], ["GET", "/v1/kv"], ["GET", "/v1/kv/k"], ["PUT", "/v1/kv/k"], ["POST", "/v1/batch"], ["GET", "/none"]] as const;
 
 const URLS: readonly (readonly [what: string, query: string, status: number])[] = [
   ["invalid UTF-8", "?key=%ff", 400],

@@ -12,7 +12,7 @@ import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
-import { appAnswering } from "./apps.ts";
+import { appResponding } from "./apps.ts";
 
 const MIB = 1024 * 1024;
 
@@ -112,7 +112,7 @@ async function startCrowded(t: ExecutionContext): Promise<Crowded> {
   t.teardown(() => server.close(0));
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  server.serve(appAnswering((path) => (path === "/hang" ? released.then(() => json("done")) : json(path))));
+  server.serve(appResponding((path) => (path === "/hang" ? released.then(() => json("done")) : json(path))));
   return { server, release };
 }
 

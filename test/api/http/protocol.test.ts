@@ -8,7 +8,7 @@ import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor } from "../../support/secrets.ts";
-import { appAnswering } from "./apps.ts";
+import { appResponding } from "./apps.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\nQUIT\r\n";
 
@@ -73,7 +73,7 @@ test("a connection that stays silent is closed without a reply at the idle timeo
 
 test("silent connections do not lock other clients out, and do not delay a shutdown", async (t) => {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 3, connectionsMax: 6 });
-  server.serve(appAnswering((path) => json(path)));
+  server.serve(appResponding((path) => json(path)));
   const silent: Socket[] = [];
   for (let i = 0; i < 10; i++) {
     silent.push((await open(t, server.port)).resume());

@@ -2,7 +2,7 @@
 import test from "ava";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
 import { callOf, createHono, InvalidUrlError } from "../../../lib/api/http/exchange/call.ts";
-import { effectOf, ROUTES, whoMay, type RouteMatch } from "../../../lib/api/http/routes.ts";
+import { effectOf, ROUTES, requiredAccess, type RouteMatch } from "../../../lib/api/http/routes.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
@@ -72,7 +72,7 @@ test("routing uses the raw path, and keys are decoded", async (t) => {
     t.truthy((await find("GET", url)).badUrl, url);
   t.is((await find("GET", "/v1/kv/%ff")).route?.path, "/v1/kv/{key}", "the error uses this route's format");
   t.deepEqual([...(await find("GET", "/store/key?key=a.b")).query], [["key", "a.b"]]);
-  t.deepEqual([...(await find("GET", "/store/key?key=a+b&x")).query], [["key", "a b"], ["x", ""]]); // prettier-ignore
+  t.deepEqual([...(await find("GET", "/store/key?key=a+b&x")).query], [["key", "a b"], ["x", ""]]);
 });
 
 test("a request without a row needs write access, unless its method is read-only", async (t) => {
@@ -87,7 +87,7 @@ test("a request without a row needs write access, unless its method is read-only
     ["POST", "/v1/read", "reader"],
     ["GET", "/ping", "anybody"],
   ];
-  for (const [method, url, who] of cases) t.is(whoMay(await find(method, url), method), who as never, `${method} ${url}`);
+  for (const [method, url, who] of cases) t.is(requiredAccess(await find(method, url), method), who as never, `${method} ${url}`);
 });
 
 test("read-only requests do not block each other in a pipeline", async (t) => {
@@ -135,7 +135,7 @@ test("route labels in the metrics are stable, and watches have their own label",
   ];
   for (const [method, path, body] of asked) await send(url, method, path, { body });
   const { text } = await send(url, "GET", "/metrics");
-  const counted = Array.from(text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm), ([, name, count]) => `${name}: ${count}`); // prettier-ignore
+  const counted = Array.from(text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm), ([, name, count]) => `${name}: ${count}`);
   t.deepEqual(counted.sort(), [
     "GET /key/*: 1",
     "GET /openapi.json: 1",

@@ -51,7 +51,7 @@ const SLOW_CLIENTS: readonly SlowClient[] = [
     // Over TLS it is rejected at once, because it presents no certificate.
     response: /^HTTP\/1\.1 40[83] .*error/s,
   },
-  { what: "an unfinished request that already has its response", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n", drip: " ", response: /^HTTP\/1\.1 200 / }, // prettier-ignore
+  { what: "an unfinished request that already has its response", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n", drip: " ", response: /^HTTP\/1\.1 200 / },
   { what: "an idle keep-alive connection", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n", response: /^HTTP\/1\.1 200 / },
   { what: "a reader of the store that does not read", head: "GET /store HTTP/1.1\r\nhost: localhost\r\n\r\n", neverReads: true },
   {

@@ -2,14 +2,14 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Hono, type Context } from "hono";
 import type { Routed } from "../../../net/listener/meter.ts";
-import type { Placed } from "../../../net/listener/pipelining.ts";
+import type { Pipelined } from "../../../net/listener/pipelining.ts";
 import { HttpError, type Answer } from "./answer.ts";
 import { checkUrl, pathOf } from "./url.ts";
 
 /** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
 export interface Bindings {
   readonly incoming: IncomingMessage;
-  readonly outgoing: ServerResponse & Routed & Placed & { omitsContentType?: boolean };
+  readonly outgoing: ServerResponse & Routed & Pipelined & { omitsContentType?: boolean };
   /** Set when the node is embedded: the path it is mounted at, such as /kv, and the raw URL after that path. */
   readonly mount?: { readonly path: string; readonly url: string };
   /** The request comes from `node.fetch`, not from a socket. */

@@ -15,7 +15,7 @@ interface Parsed {
 
 export type Reread = { readonly ok: true; readonly incoming: IncomingMessage } | { readonly ok: false; readonly problem: string };
 
-export function isReadBefore({ readableDidRead }: IncomingMessage): boolean {
+export function isBodyConsumed({ readableDidRead }: IncomingMessage): boolean {
   return readableDidRead;
 }
 

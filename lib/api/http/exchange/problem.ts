@@ -77,7 +77,7 @@ export class ApiError extends Error {
   }
 }
 
-export function problemAnswer({ kind, message, details }: ApiError): Answer {
+export function problemResponse({ kind, message, details }: ApiError): Answer {
   const { status, title, hint } = PROBLEM_KINDS[kind];
   const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field: details.field });
   const headers = { ...(RETRYABLE.has(kind) ? RETRY : {}), ...details.headers, "content-type": "application/problem+json" };
@@ -96,9 +96,9 @@ export function problemOf(error: unknown, fieldOf: (operation: number) => string
 }
 
 /** An error raised before the handler runs, in the format that the path uses for errors. */
-export function errorAnswerAt(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
+export function errorResponseForPath(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
   if (!path.startsWith("/v1/")) return errorAnswer(status, text, headers);
-  return problemAnswer(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
+  return problemResponse(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
 }
 
 const RETRYABLE: ReadonlySet<ProblemName> = new Set(["overloaded", "stopping", "behind", "damaged"]);

@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { Context } from "hono";
 import { HttpError, RETRY, type Answer } from "./answer.ts";
 import type { HttpEnv } from "./call.ts";
-import { errorAnswerAt } from "./problem.ts";
+import { errorResponseForPath } from "./problem.ts";
 
 /** Larger bodies are written in chunks of this size, so that the listener can tell a slow reader from a stalled one. */
 export const CHUNK_BYTES = 64 * 1024;
@@ -34,7 +34,7 @@ export function respond(c: Context<HttpEnv>, { status, headers, body }: Answer):
 
 /** An error response from middleware, in the format that the path uses for errors. */
 export function reject(c: Context<HttpEnv>, status: number, message: string, headers: Answer["headers"] = {}): Response {
-  return respond(c, errorAnswerAt(c.req.path, status, message, headers));
+  return respond(c, errorResponseForPath(c.req.path, status, message, headers));
 }
 
 function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {

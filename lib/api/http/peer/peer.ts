@@ -25,10 +25,10 @@ export interface PeerInbox {
   };
   receive(from: string, message: Message, reply: (message: Message | undefined) => void): void;
   /** Reverse polling, for peers that this node cannot reach (lib/cluster/node/reverse-poll.ts). */
-  readonly visits?: VisitDesk | undefined;
+  readonly visits?: ReversePollInbox | undefined;
 }
 
-export interface VisitDesk {
+export interface ReversePollInbox {
   /** The peer waits for this node's next message to it. Returns a function that cancels the wait. */
   wait(ping: Ping, respond: (message: Message | undefined) => void): () => void;
   /** Accepts the peer's reply to such a message. False if no request matches it. */
@@ -120,7 +120,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
         const result = await deliver(from, next, 0);
         return result && adaptExtras(supportsExtras, result);
       };
-      return { pages: pagesOf(message, reply, fetchPage, () => void pagesOpen--) }; // prettier-ignore
+      return { pages: pagesOf(message, reply, fetchPage, () => void pagesOpen--) };
     } finally {
       release();
     }

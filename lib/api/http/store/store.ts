@@ -12,7 +12,7 @@ import { answer, json, errorAnswer, HttpError, type Answer } from "../exchange/a
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
-import { handedOver, type Placed } from "../../../net/listener/pipelining.ts";
+import { handedOver, type Pipelined } from "../../../net/listener/pipelining.ts";
 import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
@@ -58,7 +58,7 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
     return value === undefined ? NOT_FOUND : valueResponse(value);
   };
 
-  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Placed): Promise<Answer> => {
+  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<Answer> => {
     const operation = { key, value: undefined, token: query.get("token") };
     const { changed, copies, tokens } = await handedOver(outgoing, kv.write([operation], writeOptions(query)));
     if (changed[0] !== true) return NOT_FOUND;
@@ -128,7 +128,7 @@ function withToken({ key, value, contentType = "", validated = false, ttlMs }: K
 }
 
 /** Returns how many nodes hold all of them. */
-async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Placed): Promise<number> {
+async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
   let copies = Infinity;
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
     const written = writeSome(kv, all.slice(from, from + BATCH_PAIRS_MAX), options, from);

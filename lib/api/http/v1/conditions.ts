@@ -23,7 +23,7 @@ function noneMatchCondition(ifNoneMatch: string): Condition {
 }
 
 /** Whether the header's list contains the tag, or is `*`. */
-export function isAmong(header: string | undefined, tag: string): boolean {
+export function matchesTag(header: string | undefined, tag: string): boolean {
   if (header === undefined) return false;
   return header.trim() === "*" || tagsIn(header).includes(tag);
 }

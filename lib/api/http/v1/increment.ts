@@ -1,4 +1,4 @@
-/** POST /v1/kv/<key>/increment: adds to a number, so that what all nodes add at once adds up. */
+/** POST /v1/kv/<key>/increment: adds to a counter. Concurrent increments on different nodes all count. */
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
 import { json, withHeaders } from "../exchange/answer.ts";
@@ -10,28 +10,28 @@ import * as schemas from "./schemas.ts";
 
 const body = v.strictObject({ by: v.optional(schemas.by, 1) });
 
-const answer = v.object({
+const responseSchema = v.object({
   key: v.string(),
-  value: v.optional(v.pipe(v.number(), v.description("The number as this node shows it now; absent when it is gone already."))),
-  copies: v.pipe(v.number(), v.description("Nodes that are known to hold the increment on their disks.")),
+  value: v.optional(v.pipe(v.number(), v.description("The counter's current value on this node; absent if it has already expired or been deleted."))),
+  copies: v.pipe(v.number(), v.description("Nodes that are known to have stored the increment.")),
   token: v.string(),
   etag: v.optional(v.string()),
 });
 
-/** A body says one number. */
+/** The body contains one number. */
 const BODY_BYTES_MAX = 1024;
 
 export function createIncrement({ kv, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Adds to a number",
     description:
-      "Increments of all nodes add up, whether they knew of each other or not. The key is empty, or holds a whole number. Sent again after a lost " +
-      "answer, it may count twice. With ttl the counter expires then; without, when it would have anyway: a new one never.",
+      "Concurrent increments on all nodes add up. The key must be missing or hold a whole number. A retry after a lost " +
+      "response may count twice. ttl sets the counter's expiry; without it the expiry is unchanged, and a new counter has none.",
     query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1") },
     headers: { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) },
     body: { "application/json": body },
     isBodyOptional: true,
-    answers: { 200: { description: "Added.", content: { "application/json": answer } } },
+    answers: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
     problems: [400, 412, 413, 503, 507],
     example: `curl localhost:8001/v1/kv/visits/increment -d '{"by":1}'`,
     async handle({ key, query, headers, incoming, outgoing }) {
@@ -56,12 +56,12 @@ function byIn(text: string): number {
   if (text.trim() === "") return 1;
   const checked = validateJson(text);
   const field = "body";
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.error}`, { field, hint: 'Such as {"by":1}.' });
   return parse(body, JSON.parse(checked.text), (path) => ({ field: path === "" ? field : path, hint: 'Such as {"by":1}, or no body.' })).by;
 }
 
-function withHint(problem: ApiError | undefined): ApiError | undefined {
-  if (problem?.kind !== "invalid" || problem.details.hint !== undefined) return problem;
-  const hint = "Only whole numbers are incremented: read the key, and write a number to it first if it is to be one.";
-  return new ApiError("invalid", problem.message, { ...problem.details, hint });
+function withHint(error: ApiError | undefined): ApiError | undefined {
+  if (error?.kind !== "invalid" || error.details.hint !== undefined) return error;
+  const hint = "Only whole numbers can be incremented. Check the key's value, and write a number to it first.";
+  return new ApiError("invalid", error.message, { ...error.details, hint });
 }

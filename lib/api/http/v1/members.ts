@@ -1,27 +1,29 @@
-/** GET /v1/members, and what changes the list: a member leaves in order, or is forgotten because it will not come back. */
+/**
+ * GET /v1/members lists the members. The leave route removes a running member safely; the forget route removes one that will not come back.
+ */
 import * as v from "valibot";
 import { json } from "../exchange/answer.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
 const member = v.object({
-  id: v.pipe(v.string(), v.description("It stays the same for as long as the node keeps its data folder.")),
+  id: v.pipe(v.string(), v.description("Stays the same as long as the node keeps its data folder.")),
   name: v.string(),
-  addresses: v.pipe(v.array(v.string()), v.description("Where the node that was asked reaches it. The first one is in use.")),
-  state: v.pipe(v.picklist(["up", "slow", "down", "unknown"]), v.description("As the node that was asked sees it.")),
-  asked: v.optional(v.pipe(v.literal(true), v.description("It is the node that was asked."))),
-  sinceMs: v.optional(v.pipe(v.number(), v.description("Since when it is up or down."))),
-  inSync: v.optional(v.pipe(v.boolean(), v.description("Whether it holds the same as the node that was asked."))),
-  lagMs: v.optional(v.pipe(v.number(), v.description("For how long it has not."))),
-  joined: v.pipe(v.boolean(), v.description("It was told to join, so it stays a member until it leaves or is forgotten.")),
+  addresses: v.pipe(v.array(v.string()), v.description("Where the responding node reaches the member. The first address is in use.")),
+  state: v.pipe(v.picklist(["up", "slow", "down", "unknown"]), v.description("As seen by the responding node.")),
+  asked: v.optional(v.pipe(v.literal(true), v.description("Marks the responding node."))),
+  sinceMs: v.optional(v.pipe(v.number(), v.description("When the member last went up or down."))),
+  inSync: v.optional(v.pipe(v.boolean(), v.description("Whether it holds the same data as the responding node."))),
+  lagMs: v.optional(v.pipe(v.number(), v.description("How long its data has differed."))),
+  joined: v.pipe(v.boolean(), v.description("It joined explicitly, so it stays a member until it leaves or is forgotten.")),
   why: v.optional(v.pipe(v.string(), v.description("Why it is down."))),
 });
 
 const cluster = v.object({
   name: v.optional(v.pipe(v.string(), v.description("As given to the node with --cluster."))),
-  id: v.optional(v.pipe(v.string(), v.description("Drawn when the first nodes had met."))),
+  id: v.optional(v.pipe(v.string(), v.description("Generated when the first nodes met."))),
 });
 
-const named = v.pipe(v.string(), v.minLength(1), v.description("The member's name, an address of it, or its id."));
+const memberName = v.pipe(v.string(), v.minLength(1), v.description("The member's name, address or id."));
 
 export function createMemberList({ members }: OperationDeps): Operation {
   return createOperation({
@@ -39,13 +41,13 @@ export function createLeave({ members }: OperationDeps): Operation {
   return createOperation({
     summary: "A member leaves the cluster",
     description:
-      "It refuses writes, waits until a member that stays confirms that it has stored all the data, says goodbye, and stops. Started again, it is a member again.",
-    query: { name: v.optional(named) },
+      "The member rejects writes, waits until a remaining member confirms that it has stored all the data, announces its departure, and stops. If restarted, it rejoins.",
+    query: { name: v.optional(memberName) },
     headers: {},
     answers: {
       200: { description: "It has left.", content: { "application/json": v.object({ left: v.literal(true) }) } },
       202: {
-        description: "Others still take over what it holds. Ask again.",
+        description: "Other members are still copying its data. Repeat the request.",
         content: { "application/json": v.object({ left: v.literal(false) }) },
       },
     },
@@ -61,8 +63,8 @@ export function createLeave({ members }: OperationDeps): Operation {
 export function createForget({ members }: OperationDeps): Operation {
   return createOperation({
     summary: "Forgets a member that will not come back",
-    description: "No node pings it, counts it or waits for it any more. If it does come back, it is a member again.",
-    query: { name: named },
+    description: "Nodes stop pinging it, counting it and waiting for it. If it does come back, it rejoins.",
+    query: { name: memberName },
     headers: {},
     answers: { 200: { description: "It is forgotten.", content: { "application/json": v.object({ forgotten: v.string() }) } } },
     problems: [400],

@@ -21,13 +21,13 @@ export interface OperationDeps {
   readonly events: NodeEvents;
   /** The status of every node, optionally with the history of the last hour. */
   readonly cluster: (withHistory: boolean) => Promise<object>;
-  readonly members: MemberDesk;
+  readonly members: MemberAdmin;
   /** Aborted when the node begins to stop. Watchers are then disconnected, so that they do not delay the shutdown. */
   readonly stopping: AbortSignal;
 }
 
 /** Reads and changes the member list. Methods throw or reject with ConcordError. */
-export interface MemberDesk {
+export interface MemberAdmin {
   list(): object;
   /** Without a name, this node leaves. Resolves with false while leaving is still in progress. */
   leave(name: string | undefined): Promise<boolean>;
@@ -44,7 +44,7 @@ export interface Checked<Q extends Fields, H extends Fields> extends Omit<Call, 
 }
 
 /** Describes one response for the OpenAPI document. */
-export interface AnswerAbout {
+export interface ResponseSpec {
   readonly description: string;
   readonly headers?: Fields;
   /** Media type → schema; undefined for bytes of any kind. */
@@ -57,10 +57,10 @@ export interface OperationOptions<Q extends Fields, H extends Fields> {
   readonly query: Q;
   /** Names in lower case, as Node gives them. */
   readonly headers: H;
-  readonly body?: AnswerAbout["content"];
+  readonly body?: ResponseSpec["content"];
   /** The request is also valid without a body. */
   readonly isBodyOptional?: boolean;
-  readonly answers: Readonly<Record<number, AnswerAbout>>;
+  readonly answers: Readonly<Record<number, ResponseSpec>>;
   /** Error statuses specific to this operation. Those common to all operations need not be listed. */
   readonly problems: readonly number[];
   /** A curl command. */

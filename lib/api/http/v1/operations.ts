@@ -99,7 +99,7 @@ function describeRoutes(routes: readonly TableRow[], operations: Operations): re
   );
   const others = Object.entries(PLAIN_ROUTES).flatMap(([name, operation]) => {
     const route = routes.find(({ method, path }) => name === `${method} ${path}`);
-    return route === undefined ? [] : [{ ...route, operation, refusesWith: route.refusesWith ?? ("error" as const) }];
+    return route === undefined ? [] : [{ ...route, operation, errorField: route.errorField ?? ("error" as const) }];
   });
   return [...v1Routes, ...others];
 }

@@ -2,7 +2,7 @@
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import { answer, type Answer } from "../exchange/answer.ts";
-import { etagOf, isAmong } from "./conditions.ts";
+import { etagOf, matchesTag } from "./conditions.ts";
 import { ApiError } from "../exchange/problem.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -15,7 +15,7 @@ import * as v from "valibot";
  */
 const SANDBOX_HEADERS = { "content-security-policy": "sandbox; default-src 'none'", "x-content-type-options": "nosniff" } as const;
 
-const { etag, token, siblings, expiresIn: expiry } = schemas.answerHeaders;
+const { etag, token, siblings, expiresIn: expiry } = schemas.responseHeaders;
 const valueHeaders = { etag, "concord-token": token, "concord-siblings": siblings, "concord-expires-in": expiry };
 
 /** One of several values of a key. */
@@ -65,10 +65,10 @@ export function createRead({ kv }: OperationDeps): Operation {
       const metadata = headersOf(value);
       // In this order (RFC 9110, 13.2.2).
       const ifMatch = headers["if-match"];
-      if (ifMatch !== undefined && !isAmong(ifMatch, value.tag)) {
+      if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
         throw new ApiError("condition-failed", "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
       }
-      if (isAmong(headers["if-none-match"], value.tag)) return answer(undefined, metadata, 304);
+      if (matchesTag(headers["if-none-match"], value.tag)) return answer(undefined, metadata, 304);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
         return siblingsResponse(key, kv.siblings(key), metadata);
       }

@@ -76,7 +76,7 @@ export const ifNoneMatch = tags("412 if the key's ETag is one of these. With *: 
 export const ifMatchRead = tags("412 unless the key's ETag is one of these.");
 export const ifNoneMatchRead = tags("304 if the key's ETag is one of these.");
 
-export const answerHeaders = {
+export const responseHeaders = {
   etag: v.pipe(v.string(), v.description("Identifies the key's state and changes with each write. Equal on all nodes that are in sync.")),
   token: v.pipe(v.string(), v.description("Covers all values of the key. Send it with a write that replaces them.")),
   siblings: v.pipe(

@@ -6,7 +6,7 @@ import { withoutMark } from "../../../core/json/text.ts";
 import type { Kv, KvOperation } from "../../../core/interface/kv.ts";
 import { answer, type Answer } from "../exchange/answer.ts";
 import { BODY_BYTES_MAX } from "../exchange/body.ts";
-import { handedOver, type Placed } from "../../../net/listener/pipelining.ts";
+import { handedOver, type Pipelined } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { ApiError, problemOf } from "../exchange/problem.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -17,10 +17,10 @@ const conditions = { "if-match": v.optional(schemas.ifMatch), "if-none-match": v
 const writeHeaders = { ...conditions, "concord-token": v.optional(schemas.token) };
 const stored = {
   description: "Stored on the requested number of nodes.",
-  headers: { etag: schemas.answerHeaders.etag, "concord-token": schemas.answerHeaders.token },
+  headers: { etag: schemas.responseHeaders.etag, "concord-token": schemas.responseHeaders.token },
   content: { "application/json": schemas.receipt },
 };
-const deleted = { ...stored, headers: { "concord-token": schemas.answerHeaders.token } };
+const deleted = { ...stored, headers: { "concord-token": schemas.responseHeaders.token } };
 
 export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
   const put = createOperation({
@@ -77,7 +77,7 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
   return { write: put, remove, touch };
 }
 
-async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Placed): Promise<Answer> {
+async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<Answer> {
   const { key, condition } = operation;
   const receipt = await handedOver(outgoing, kv.write([operation], { copies })).catch((error: unknown) => {
     const apiError = problemOf(error, () => fieldOf(condition));

@@ -7,7 +7,7 @@ export const CALL_CODES = { deadlineExceeded: 4, tooLarge: 8, unimplemented: 12,
 /** `isOverloaded`: the listener has too many connections or requests. */
 export type TakeCall = (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
 
-export function isCall({ headers }: Http2Request): boolean {
+export function isGrpcCall({ headers }: Http2Request): boolean {
   return /^application\/grpc(?:\+(?:proto|json))?(?:;|$)/.test(headers["content-type"] ?? "");
 }
 

@@ -76,7 +76,7 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
     if (nextActor === "reader" && ms > STALLED_MS) outgoing.stream.close(constants.NGHTTP2_CANCEL);
     if (nextActor === "node" && ms > handlerMsMax)
       refuse(incoming, outgoing, 503, "the request took too long; what it wrote, if anything, may be stored");
-    if (nextActor === "sender" && ms > arrivalMsMax(ARRIVAL_MS, incoming.bytesCome)) {
+    if (nextActor === "sender" && ms > arrivalMsMax(ARRIVAL_MS, incoming.bytesReceived)) {
       if (outgoing.headersSent) outgoing.stream.close(constants.NGHTTP2_CANCEL);
       else refuse(incoming, outgoing, 408, "the request took too long to arrive");
     }

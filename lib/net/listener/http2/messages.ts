@@ -15,7 +15,7 @@ import type { Meter, Routed, RouteMeter } from "../meter.ts";
 
 export class Http2Request extends Http2ServerRequest {
   /** Body bytes received so far. */
-  bytesCome = 0;
+  bytesReceived = 0;
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, options: ReadableOptions, rawHeaders: readonly string[]) {
     const { ":authority": authority } = headers;
@@ -33,7 +33,7 @@ export class Http2Request extends Http2ServerRequest {
   }
 
   override push(chunk: unknown, encoding?: BufferEncoding): boolean {
-    if (chunk instanceof Uint8Array) this.bytesCome += chunk.length;
+    if (chunk instanceof Uint8Array) this.bytesReceived += chunk.length;
     return super.push(chunk, encoding);
   }
 }

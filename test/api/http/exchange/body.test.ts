@@ -264,7 +264,7 @@ test("a compressed body is rejected", async (t) => {
   const { port } = await serve(t);
   for (const encoding of ["gzip", "br", "identity, gzip", "x-unknown"]) {
     const outcome = await send(port, { headers: { "Content-Encoding": encoding }, parts: [gzipSync("{}")] });
-    t.is(outcome, `415 the body is encoded as "${encoding}"; send it plain`);
+    t.is(outcome, `415 the body is encoded as "${encoding}"; send it uncompressed`);
   }
 });
 

@@ -7,7 +7,7 @@ import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { createDeadlines, type Deadlines } from "../../../../lib/net/listener/deadlines.ts";
 import { send } from "../../../support/http.ts";
 import { pause } from "../../../support/nodes.ts";
-import { appAnswering } from "../apps.ts";
+import { appResponding } from "../apps.ts";
 
 async function start(t: ExecutionContext, handler: RequestListener, limitMs = 1_000): Promise<string> {
   return (await startWith(t, handler, limitMs)).url;
@@ -103,7 +103,7 @@ test("a response that makes progress is never aborted", async (t) => {
 
 test("a slow reader of a large, unstreamed response is not disconnected", async (t) => {
   const bytes = 24 * 1024 * 1024;
-  const app = appAnswering(() => answer(Buffer.alloc(bytes)));
+  const app = appResponding(() => answer(Buffer.alloc(bytes)));
   const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
   let received = 0;
   let pauses = 0;

@@ -6,7 +6,7 @@ import { getRequestListener } from "@hono/node-server";
 import test from "ava";
 import fc from "fast-check";
 import { Hono } from "hono";
-import { createPipelines, type Placed } from "../../../../lib/net/listener/pipelining.ts";
+import { createPipelines, type Pipelined } from "../../../../lib/net/listener/pipelining.ts";
 import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
@@ -216,10 +216,10 @@ test("the socket is paused while too many requests are queued", (t) => {
   const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++, once: () => socket };
   const pipelines = createPipelines();
   let begun = 0;
-  const send = (method: string, isFirst = false): Placed => {
-    const outgoing = { socket: isFirst ? socket : null } as Placed;
+  const send = (method: string, isFirst = false): Pipelined => {
+    const outgoing = { socket: isFirst ? socket : null } as Pipelined;
     const effect = { reads: method === "GET", writes: method !== "GET" };
-    pipelines.enter(socket as unknown as Socket, outgoing as ServerResponse & Placed, effect, () => void begun++);
+    pipelines.enter(socket as unknown as Socket, outgoing as ServerResponse & Pipelined, effect, () => void begun++);
     return outgoing;
   };
   const first = send("POST", true);

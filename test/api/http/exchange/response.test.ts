@@ -7,10 +7,10 @@ import { answer, json, type Answer } from "../../../../lib/api/http/exchange/ans
 import type { Bindings } from "../../../../lib/api/http/exchange/call.ts";
 import { send } from "../../../support/http.ts";
 import { until } from "../../../support/nodes.ts";
-import { appAnswering, serveApp } from "../apps.ts";
+import { appResponding, serveApp } from "../apps.ts";
 
 function serve(t: ExecutionContext, answerTo: (path: string) => Answer): Promise<string> {
-  return serveApp(t, appAnswering(answerTo));
+  return serveApp(t, appResponding(answerTo));
 }
 
 /** A stream of `count` parts that records how it is consumed. */
@@ -72,7 +72,7 @@ test("a client that keeps sending an unread body gets the response and is then d
 
 test("other servers get an equivalent Response object", async (t) => {
   const env = { incoming: { url: "/", socket: {} }, outgoing: {} } as Bindings;
-  const toResponse = async (given: Answer) => appAnswering(() => given).fetch(new Request("http://inside/"), env);
+  const toResponse = async (given: Answer) => appResponding(() => given).fetch(new Request("http://inside/"), env);
   const given = await toResponse(json('{"a":"é"}', 202));
   t.true(given instanceof Response);
   t.deepEqual([given.status, given.headers.get("content-length"), await given.text()], [202, "10", '{"a":"é"}']);

@@ -45,6 +45,6 @@ test("/key and /store share their data, for any key and value", async (t) => {
 test("exactly one of many concurrent creations of a key succeeds", async (t) => {
   const { url } = await startTestNode(t);
   const answers = await Promise.all(Array.from({ length: 20 }, (_, i) => send(url, "POST", "/key", { body: `{"k":${i}}` })));
-  t.deepEqual(answers.map(({ status }) => status).sort(), [200, ...Array.from({ length: 19 }, () => 409)]); // prettier-ignore
+  t.deepEqual(answers.map(({ status }) => status).sort(), [200, ...Array.from({ length: 19 }, () => 409)]);
   t.is((await send(url, "GET", "/key/k")).text, answers.find(({ status }) => status === 200)!.text);
 });

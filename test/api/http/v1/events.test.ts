@@ -61,7 +61,7 @@ test("pings, pushes and data changes are streamed as they happen", async (t) => 
   await until(t, "the deletion is pushed", () =>
     second.events.some(({ event, data }) => event === "push" && data["deletes"][0] === "pear"),
   );
-  await until(t, "a ping that found both equal", () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }), nodes); // prettier-ignore
+  await until(t, "a ping that found both equal", () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }), nodes);
 });
 
 test("events report a peer going down, coming back and being repaired", async (t) => {
@@ -93,10 +93,10 @@ test("a reader resumes after a disconnect, and gets a reset for an unknown id", 
   t.like(second.events[0], { event: "store", data: { keys: 2, changed: ["b"] } });
   const recent = await listen(t, node.url, "?recent=true");
   await until(t, "all since the first reader", () => recent.events.length > 3);
-  t.deepEqual(recent.events.map(({ data }) => data["changed"] as unknown), [undefined, ["a"], ["b"], undefined]); // prettier-ignore
+  t.deepEqual(recent.events.map(({ data }) => data["changed"] as unknown), [undefined, ["a"], ["b"], undefined]);
   const lost = await listen(t, node.url, "", "0123456789ab-7");
   await until(t, "the first events arrive", () => lost.events.length > 1);
-  t.deepEqual(lost.events.map(({ event }) => event), ["reset", "store"]); // prettier-ignore
+  t.deepEqual(lost.events.map(({ event }) => event), ["reset", "store"]);
   const refused = await send(node.url, "GET", "/v1/events?key=a");
   t.like(refused.json, { status: 400, field: "key" });
   await node.stop();
@@ -113,7 +113,7 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
   t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
   const told = (await look()).json as { nodes: ReceivedEvent["data"][] };
   const shown = told.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
-  t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]); // prettier-ignore
+  t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]);
 
   await three.stop();
   await until(t, "the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);

@@ -41,7 +41,7 @@ function visibleState({ kv }: TestNode, key: string): unknown {
 }
 
 const json = fc.json({ maxDepth: 3 }).map((text) => ({ value: Buffer.from(text), contentType: "" }));
-const spaced = fc.jsonValue({ maxDepth: 2 }).map((value) => ({ value: Buffer.from(`${JSON.stringify(value, null, 2)}\n`), contentType: "" })); // prettier-ignore
+const spaced = fc.jsonValue({ maxDepth: 2 }).map((value) => ({ value: Buffer.from(`${JSON.stringify(value, null, 2)}\n`), contentType: "" }));
 const text = fc
   .string({ unit: anyCharacter })
   .map((letters) => ({ value: Buffer.from(letters), contentType: "text/plain; charset=utf-8" }));
@@ -61,7 +61,7 @@ const counter: fc.Arbitrary<readonly Write[]> = fc
 const fields: fc.Arbitrary<readonly Write[]> = fc
   .tuple(fc.dictionary(name, fc.jsonValue({ maxDepth: 1 })), fc.dictionary(name, fc.integer({ min: 60_000, max: 10 ** 9 })))
   .map(([value, times]) => [
-    { value: Buffer.from(JSON.stringify(value)), parts: "fields", partTtlsMs: new Map(Object.entries(times).filter(([one]) => Object.hasOwn(value, one))) }, // prettier-ignore
+    { value: Buffer.from(JSON.stringify(value)), parts: "fields", partTtlsMs: new Map(Object.entries(times).filter(([one]) => Object.hasOwn(value, one))) },
   ]);
 const union: fc.Arbitrary<readonly Write[]> = fc
   .array(fc.integer({ max: 9, min: 0 }))
@@ -143,8 +143,8 @@ test("export filters by prefix, resumes after a key, spans pages, and has the do
   t.is((await send(node.url, "GET", "/v1/export?after=")).status, 400);
   const many = Array.from({ length: 1_700 }, (_, i) => ({ key: `m/${String(i).padStart(4, "0")}`, value: Buffer.from("1") }));
   await node.kv.write(many);
-  const keys = (await exported(node, "?prefix=m/")).trimEnd().split("\n").map((line) => (JSON.parse(line) as { key: string }).key); // prettier-ignore
-  t.deepEqual(keys, many.map(({ key }) => key)); // prettier-ignore
+  const keys = (await exported(node, "?prefix=m/")).trimEnd().split("\n").map((line) => (JSON.parse(line) as { key: string }).key);
+  t.deepEqual(keys, many.map(({ key }) => key));
 });
 
 const merge: readonly PolicyRule[] = [{ prefix: "n:", policy: "counter" }];
@@ -153,7 +153,7 @@ test("an invalid line is reported with its number and key, and the others are st
   const node = await startTestNode(t, { merge, valueBytesMax: 100 });
   const bad: readonly (readonly [line: string, key: string | undefined, why: RegExp])[] = [
     ['{"key":"","value":1}', "", /empty/],
-    [`{"key":"${"k".repeat(1_025)}","value":1}`, "k".repeat(1_025), /1025 bytes; 1024 are the most/],
+    [`{"key":"${"k".repeat(1_025)}","value":1}`, "k".repeat(1_025), /1025 bytes; the limit is 1024/],
     [`{"key":"large","value":"${"x".repeat(101)}"}`, "large", /101 bytes; 100 are the most/],
     ['{"key":"a"}', "a", /"value" is missing/],
     ['{"key":"lost","waiting":true}', "lost", /"value" is missing/],
@@ -162,7 +162,7 @@ test("an invalid line is reported with its number and key, and the others are st
     ['{"key":"n:text","value":"x"}', "n:text", /merge policy of this key is counter/],
     ['{"key":"a","value":1,"ttl":"soon"}', "a", /"ttl" is/],
     ['{"key":"a","value":"?","encoding":"base64"}', "a", /base64/],
-    ['{"key":"a","value":"?","encoding":"hex"}', "a", /there is only "base64"/],
+    ['{"key":"a","value":"?","encoding":"hex"}', "a", /only "base64" is supported/],
     ['{"key":"a","value":"e30s","encoding":"base64","contentType":"application/json"}', "a", /not the JSON/],
     ['{"key":"a","value":1,"contentType":"text/plain"}', "a", /no text/],
     ['{"key":"a","value":"","contentType":"text"}', "a", /media type/],
@@ -175,7 +175,7 @@ test("an invalid line is reported with its number and key, and the others are st
   const lines = bad.flatMap(([line], i) => [line, `{"key":"good${i}","value":${i},"flags":0}`]);
   const told = await taken(node, `\ufeff${lines.join("\r\n")}\n\n`);
   t.deepEqual([told.new, told.changed, told.equal, told.ignored], [bad.length, 0, 0, ["flags"]]);
-  t.deepEqual(told.refused.map(({ line, key }) => [line, key]), bad.map(([, key], i) => [i * 2, key])); // prettier-ignore
+  t.deepEqual(told.refused.map(({ line, key }) => [line, key]), bad.map(([, key], i) => [i * 2, key]));
   for (const [i, { why }] of told.refused.entries()) t.regex(why, bad[i]![2]);
   t.is(node.kv.status().keys, bad.length);
   t.is((await take(node, Buffer.from([0xff, 0xfe, 0x61, 0]))).status, 400);
@@ -202,9 +202,9 @@ test("an import restores deleted keys on all nodes", async (t) => {
   await taken(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
   await until(t, "the peer has both", () => other.kv.status().keys === 2, nodes);
   const lines = await exported(other);
-  await other.kv.write([{ key: "a", value: undefined }, { key: "n", value: undefined }]); // prettier-ignore
+  await other.kv.write([{ key: "a", value: undefined }, { key: "n", value: undefined }]);
   await until(t, "they are gone everywhere", () => one.kv.status().keys === 0, nodes);
   t.like(await taken(one, lines), { new: 2, refused: [] });
-  await until(t, "they are back everywhere", () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2, nodes); // prettier-ignore
+  await until(t, "they are back everywhere", () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2, nodes);
   t.is(await exported(other), lines);
 });

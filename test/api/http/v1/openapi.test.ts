@@ -66,7 +66,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
         );
         t.not(wrong.json.field, undefined);
         t.true(["nobody", parameter.name, ...needed].includes(wrong.json.field), wrong.text);
-        t.false(wrong.text.includes(`"\\"${parameter.name}\\" is not known here"`), wrong.text);
+        t.false(wrong.text.includes(`"\\"${parameter.name}\\" is unknown"`), wrong.text);
       }
     }
   }

@@ -158,7 +158,7 @@ test("a slow reader gets overrun and is disconnected, and its queue is bounded",
 test("the number of watchers is limited, and a disconnect frees a slot", async (t) => {
   const { open, stopping } = createFixture({});
   const [first] = [await open(), await open()];
-  await t.throwsAsync(open(), { message: /2 watch already/ });
+  await t.throwsAsync(open(), { message: /limit of 2 watchers/ });
   await first.cancel();
   const third = await open();
   stopping.abort();
@@ -194,7 +194,7 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
     t.true(kept.length > 5 && kept.length <= 11, String(kept.length));
     kept.forEach((id, i) => {
       const numbers = feed.since(id)!.map(({ number }) => number);
-      t.deepEqual(numbers, Array.from({ length: kept.length - 1 - i }, (_, j) => 1_000 - kept.length + 2 + i + j), id); // prettier-ignore
+      t.deepEqual(numbers, Array.from({ length: kept.length - 1 - i }, (_, j) => 1_000 - kept.length + 2 + i + j), id);
     });
   }
 });

@@ -5,7 +5,7 @@
  * MB to every installation; it can be pointed at /openapi.json instead.
  */
 import { createHash } from "node:crypto";
-import type { DocumentedAnswer, DocumentedRoute, OpenApi } from "./openapi.ts";
+import type { DocumentedResponse, DocumentedRoute, OpenApi } from "./openapi.ts";
 import { PROBLEM_KINDS } from "../../exchange/problem.ts";
 
 const STYLE = `
@@ -80,12 +80,12 @@ function renderRoute(method: string, path: string, route: DocumentedRoute): stri
   ].join("\n");
 }
 
-function responseRow([status, { description, headers = {} }]: readonly [string, DocumentedAnswer]): string[] {
+function responseRow([status, { description, headers = {} }]: readonly [string, DocumentedResponse]): string[] {
   const names = Object.entries(headers).map(([name, header]) => `<br><code>${text(name)}</code>: ${text(header.description ?? "")}`);
   return [text(status), `${text(description)}${names.join("")}`];
 }
 
-function renderContent(what: string, content: DocumentedAnswer["content"] = {}): string {
+function renderContent(what: string, content: DocumentedResponse["content"] = {}): string {
   return Object.entries(content)
     .filter(([, { schema }]) => Object.keys(schema).length > 0)
     .map(

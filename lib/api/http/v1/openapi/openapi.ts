@@ -7,7 +7,7 @@ import { toJsonSchema, type JsonSchema } from "@valibot/to-json-schema";
 import type { GenericSchema } from "valibot";
 import * as v from "valibot";
 import { PROBLEM_KINDS } from "../../exchange/problem.ts";
-import type { AnswerAbout, Fields } from "../operation.ts";
+import type { ResponseSpec, Fields } from "../operation.ts";
 import type { Description } from "./base-routes.ts";
 
 export interface Parameter {
@@ -18,7 +18,7 @@ export interface Parameter {
   readonly schema: JsonSchema;
 }
 
-export interface DocumentedAnswer {
+export interface DocumentedResponse {
   readonly description: string;
   readonly headers?: Readonly<Record<string, { readonly description?: string | undefined; readonly schema: JsonSchema }>>;
   readonly content?: Readonly<Record<string, { readonly schema: JsonSchema | { readonly $ref: string } }>>;
@@ -32,7 +32,7 @@ export interface DescribedRoute {
   readonly who: string;
   readonly operation: Description;
   /** The field name in error responses. Undefined for RFC 9457 problem documents. */
-  readonly refusesWith?: "error" | "message" | undefined;
+  readonly errorField?: "error" | "message" | undefined;
 }
 
 export interface DocumentedRoute {
@@ -40,8 +40,8 @@ export interface DocumentedRoute {
   readonly summary: string;
   readonly description: string | undefined;
   readonly parameters: readonly Parameter[];
-  readonly requestBody: { readonly required: boolean; readonly content: DocumentedAnswer["content"] } | undefined;
-  readonly responses: Readonly<Record<string, DocumentedAnswer>>;
+  readonly requestBody: { readonly required: boolean; readonly content: DocumentedResponse["content"] } | undefined;
+  readonly responses: Readonly<Record<string, DocumentedResponse>>;
   readonly security: readonly Readonly<Record<string, readonly string[]>>[];
   readonly "x-example": string;
 }
@@ -102,7 +102,7 @@ export function describeApi(routes: readonly DescribedRoute[], version: string, 
   };
 }
 
-function describeRoute({ method, path, who, operation, refusesWith }: DescribedRoute, needsToken: boolean): DocumentedRoute {
+function describeRoute({ method, path, who, operation, errorField }: DescribedRoute, needsToken: boolean): DocumentedRoute {
   const token = { token: [who === "reader" || who === "peer or reader" ? "ro" : "rw"] };
   const key: Parameter[] = path.includes("{key}")
     ? [
@@ -124,7 +124,7 @@ function describeRoute({ method, path, who, operation, refusesWith }: DescribedR
       operation.body === undefined ? undefined : { required: operation.isBodyOptional !== true, content: contentOf(operation.body) },
     responses: {
       ...Object.fromEntries(Object.entries(operation.answers).map(([status, about]) => [status, responseOf(about)])),
-      ...problemsOf(operation, refusesWith),
+      ...problemsOf(operation, errorField),
     },
     security: who === "anybody" ? [] : needsToken ? [token] : [{}, token],
     "x-example": operation.example,
@@ -140,7 +140,7 @@ function parametersOf(fields: Fields, place: "query" | "header"): Parameter[] {
     });
 }
 
-function responseOf({ description, headers, content }: AnswerAbout): DocumentedAnswer {
+function responseOf({ description, headers, content }: ResponseSpec): DocumentedResponse {
   const described = Object.entries(headers ?? {}).map(([name, field]) => {
     const { description: what, ...schema } = schemaOf(field);
     return [name, { description: what, schema }] as const;
@@ -152,19 +152,19 @@ function responseOf({ description, headers, content }: AnswerAbout): DocumentedA
   };
 }
 
-function contentOf(content: NonNullable<AnswerAbout["content"]>): DocumentedAnswer["content"] {
+function contentOf(content: NonNullable<ResponseSpec["content"]>): DocumentedResponse["content"] {
   return Object.fromEntries(
     Object.entries(content).map(([type, schema]) => [type, { schema: schema === undefined ? {} : schemaOf(schema) }]),
   );
 }
 
-function problemsOf(operation: Description, refusesWith: DescribedRoute["refusesWith"]): Record<string, DocumentedAnswer> {
-  const content: DocumentedAnswer["content"] =
-    refusesWith === undefined
+function problemsOf(operation: Description, errorField: DescribedRoute["refusesWith"]): Record<string, DocumentedResponse> {
+  const content: DocumentedResponse["content"] =
+    errorField === undefined
       ? { "application/problem+json": { schema: { $ref: "#/components/schemas/Problem" } } }
-      : { "application/json": { schema: schemaOf(v.object({ [refusesWith]: v.string() })) } };
+      : { "application/json": { schema: schemaOf(v.object({ [errorField]: v.string() })) } };
   const own = operation.problems.map((status) => [String(status), { description: titlesOf(status), content }]);
-  return { ...(Object.fromEntries(own) as Record<string, DocumentedAnswer>), default: { description: "Any other problem.", content } };
+  return { ...(Object.fromEntries(own) as Record<string, DocumentedResponse>), default: { description: "Any other problem.", content } };
 }
 
 function titlesOf(status: number): string {
