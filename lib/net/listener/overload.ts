@@ -55,7 +55,7 @@ export function createSlices<T>(handle: (item: T) => void): Slices<T> {
       else waiting.push(item);
     },
     hurry() {
-      // Also when nobody waits yet: the requests of this round may come after the connection.
+      // Schedule even with an empty queue: this iteration's requests may arrive after the connection.
       schedule();
       hasAccepted = true;
     },

@@ -190,13 +190,13 @@ test("with a cluster key and no tokens, only local clients are served", async (t
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t) });
   t.is((await send(node.url, "POST", "/store", { body: PAIR })).status, 200);
 
-  const refusals: string[] = [];
+  const denials: string[] = [];
   const options = {
     verifier: undefined,
     tokens: () => undefined,
     certificates: false,
     ownMachine: { names: new Set(["n1.example.org"]), addresses: () => new Set(["192.0.2.7", "2001:db8::7", "fe80::7"]) },
-    onRefused: (from: string) => void refusals.push(from),
+    onRefused: (from: string) => void denials.push(from),
   };
   const answerTo = async (clients: "this machine" | "anybody", remoteAddress: string | undefined, more: object = {}) => {
     const incoming = { method: "GET", url: "/store", headers: {}, httpVersion: "1.1", socket: { remoteAddress }, ...more };
@@ -210,7 +210,7 @@ test("with a cluster key and no tokens, only local clients are served", async (t
     t.is(await statusFor("this machine", far), 403, far);
     t.is(await statusFor("anybody", far), 200, far);
   }
-  t.is(refusals.length, 7);
+  t.is(denials.length, 7);
   for (const name of ["forwarded", "x-forwarded-for"]) {
     const forwarded = await answerTo("this machine", "127.0.0.1", { headers: { [name]: "198.51.100.9" } });
     t.is(forwarded.status, 403, "forwarded by a local proxy");

@@ -40,7 +40,7 @@ test("a page whose own server proxies its requests, as development servers do, c
   const write = async (headers: Record<string, string>, to = url) => (await send(to, "POST", "/store", { body: PAIR, headers })).status;
   t.is(await write({ origin: page, "sec-fetch-site": "same-origin" }), 200);
   t.is(await write({ origin: "http://node1.lan", "sec-fetch-site": "same-origin" }), 200);
-  t.is(await write({ origin: "http://192.168.1.5:5173", "x-forwarded-host": "192.168.1.5:5173" }), 200, "plain HTTP: the proxy tells it");
+  t.is(await write({ origin: "http://192.168.1.5:5173", "x-forwarded-host": "192.168.1.5:5173" }), 200, "plain HTTP: X-Forwarded-Host counts");
   for (const site of ["same-site", "cross-site", "none"])
     t.is(await write({ origin: page, "sec-fetch-site": site, "x-forwarded-host": "localhost:5173" }), 403, site);
   t.is(await write({ origin: page, "x-forwarded-host": "localhost:8001" }), 403, "a page on another port");
@@ -55,10 +55,10 @@ test("a page whose own server proxies its requests, as development servers do, c
 
 test("a preflight allows tracing headers", async (t) => {
   const { url } = await startTestNode(t, { allowOrigins: [APP] });
-  const asked = ["traceparent", "baggage", "sentry-trace", "x-request-id", "if-match"];
-  const headers = { origin: APP, "access-control-request-method": "PUT", "access-control-request-headers": `${asked.join(",")},no name` };
+  const requested = ["traceparent", "baggage", "sentry-trace", "x-request-id", "if-match"];
+  const headers = { origin: APP, "access-control-request-method": "PUT", "access-control-request-headers": `${requested.join(",")},no name` };
   const allowed = (await send(url, "OPTIONS", "/v1/kv/k", { headers })).headers["access-control-allow-headers"]!.split(", ");
-  for (const name of asked) t.is(allowed.filter((one) => one === name).length, 1, name);
+  for (const name of requested) t.is(allowed.filter((one) => one === name).length, 1, name);
   t.false(allowed.includes("no name"));
 });
 

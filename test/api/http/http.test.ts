@@ -103,7 +103,7 @@ test("a value that is not JSON is returned as base64 with its type", async (t) =
   t.is((await send(url, "GET", "/store")).text, `[{"key":"p",${field}}]\n`);
 });
 
-const refusals: readonly (readonly [
+const badRequests: readonly (readonly [
   what: string,
   method: string,
   path: string,
@@ -136,7 +136,7 @@ const refusals: readonly (readonly [
   ["a broken path", "GET", "/%zz", undefined, 400, /bad percent escape/],
 ];
 
-for (const [what, method, path, body, status, error] of refusals) {
+for (const [what, method, path, body, status, error] of badRequests) {
   test(`rejects: ${what}`, async (t) => {
     const { url, lines } = await startTestNode(t);
     const answer = await send(url, method, path, { body, headers: JSON_TYPE });

@@ -15,7 +15,7 @@ import { appResponding } from "./apps.ts";
 const LARGE = Buffer.alloc(900_000, "xyz");
 
 /** Order matters: later requests read what earlier ones wrote. */
-const ASKED: readonly (readonly [method: string, path: string, sent?: Sent])[] = [
+const REQUESTS: readonly (readonly [method: string, path: string, sent?: Sent])[] = [
   ["GET", "/ping"],
   ["POST", "/store", { body: '{"key":"hello","value":"world"}' }],
   ["GET", "/store/key", { body: '{"key":"hello"}', headers: { "content-type": "application/json" } }],
@@ -35,7 +35,7 @@ const ASKED: readonly (readonly [method: string, path: string, sent?: Sent])[] =
 test("responses match those of HTTP/1.1, for sequential and concurrent requests", async (t) => {
   const [first, second] = [await startTestNode(t), await startTestNode(t)];
   const { ask } = await connectHttp2(t, second.url);
-  for (const [method, path, sent] of ASKED) {
+  for (const [method, path, sent] of REQUESTS) {
     const [one, other] = [await send(first.url, method, path, sent), await ask(method, path, sent)];
     t.is(other.status, one.status, `${method} ${path}`);
     t.is(other.headers["content-type"], one.headers["content-type"]);
@@ -129,8 +129,8 @@ test("clients over the connection limit get 503, but a ping is served", async (t
   const hanging = clients.map(({ ask }) => ask("GET", "/hang"));
   await until(t, "all are connected", () => server.connections === 3);
   const late = await connectHttp2(t, server.url);
-  const told = await late.ask("GET", "/quick");
-  t.deepEqual([told.status, told.headers["retry-after"]], [503, "1"]);
+  const rejected = await late.ask("GET", "/quick");
+  t.deepEqual([rejected.status, rejected.headers["retry-after"]], [503, "1"]);
   t.is((await late.ask("GET", "/ping")).text, "/ping");
   t.is((await send(server.url, "GET", "/quick")).status, 503, "they count for HTTP/1.1 too");
   release();

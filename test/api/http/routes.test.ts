@@ -120,7 +120,7 @@ test("a wrong method gets 405 with an Allow header", async (t) => {
 
 test("route labels in the metrics are stable, and watches have their own label", async (t) => {
   const { url } = await startTestNode(t);
-  const asked: [method: string, path: string, body?: string][] = [
+  const requests: [method: string, path: string, body?: string][] = [
     ["POST", "/store", '{"key":"k","value":1}'],
     ["GET", "/store/key?key=k"],
     ["HEAD", "/store/key?key=k"],
@@ -133,7 +133,7 @@ test("route labels in the metrics are stable, and watches have their own label",
     ["GET", "/nothing"],
     ["PATCH", "/store"],
   ];
-  for (const [method, path, body] of asked) await send(url, method, path, { body });
+  for (const [method, path, body] of requests) await send(url, method, path, { body });
   const { text } = await send(url, "GET", "/metrics");
   const counted = Array.from(text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm), ([, name, count]) => `${name}: ${count}`);
   t.deepEqual(counted.sort(), [

@@ -42,9 +42,9 @@ test("a stream arrives completely, is not read for HEAD, and is cancelled when t
   t.is((await send(url, "HEAD", "/")).text, "");
   t.is(endless.seen.made, 0);
   endless.seen.isCancelled = false;
-  const asked = get(url, { agent: false });
-  asked.on("error", () => undefined);
-  const [incoming] = (await once(asked, "response")) as [IncomingMessage];
+  const outgoing = get(url, { agent: false });
+  outgoing.on("error", () => undefined);
+  const [incoming] = (await once(outgoing, "response")) as [IncomingMessage];
   await once(incoming, "data");
   incoming.destroy();
   await until(t, "the stream is cancelled", () => endless.seen.isCancelled);

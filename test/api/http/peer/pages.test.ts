@@ -41,10 +41,10 @@ const isStreamed = ({ incoming }: OpenResponse): boolean => incoming.headers["pr
 
 test("eight streams run at once; further peers get one page until a stream ends", async (t) => {
   const node = await startFilled(t);
-  const asked = await Promise.all(Array.from({ length: 10 }, () => requestRepair(t, node)));
-  t.is(asked.filter(isStreamed).length, 8);
+  const opened = await Promise.all(Array.from({ length: 10 }, () => requestRepair(t, node)));
+  t.is(opened.filter(isStreamed).length, 8);
   t.false(isStreamed(await requestRepair(t, node)));
-  asked.find(isStreamed)?.outgoing.destroy();
+  opened.find(isStreamed)?.outgoing.destroy();
   await until(t, "another peer gets a stream", async () => isStreamed(await requestRepair(t, node)));
 });
 

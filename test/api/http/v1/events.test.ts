@@ -108,16 +108,16 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
   const [one, two, three] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
   const peersOf = ({ kv }: typeof one) => kv.status().peers;
   await until(t, "all agree", () => nodes.every((node) => peersOf(node).every(({ inSync }) => inSync === true)), nodes);
-  const look = (query = "") => send(one.url, "GET", `/v1/cluster${query}`, { headers: { authorization: `Bearer ${READ_TOKEN}` } });
+  const getCluster = (query = "") => send(one.url, "GET", `/v1/cluster${query}`, { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.is((await send(one.url, "GET", "/v1/cluster")).status, 401);
   t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
-  const told = (await look()).json as { nodes: ReceivedEvent["data"][] };
-  const shown = told.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
+  const view = (await getCluster()).json as { nodes: ReceivedEvent["data"][] };
+  const shown = view.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
   t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]);
 
   await three.stop();
   await until(t, "the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
-  const { nodes: now } = (await look("?history=true")).json as { nodes: ReceivedEvent["data"][] };
+  const { nodes: now } = (await getCluster("?history=true")).json as { nodes: ReceivedEvent["data"][] };
   t.like(
     now.find(({ name }) => name === three.name),
     { state: "down", why: "connection refused", status: undefined },
@@ -132,13 +132,13 @@ test("a peer that does not respond blocks nothing, and gets no second request me
   let asked = 0;
   const hangs = (): Promise<never> => (asked++, new Promise(() => undefined));
   const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 7 };
-  const look = createCluster({
+  const getCluster = createCluster({
     ...{ name: "n", address: "http://n", deadlineMs: 1, status: () => ({}) },
     replica: { membership: { members: () => [member] } } as never,
     clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
     links: { request: hangs, sideOf: () => undefined },
   });
-  for (let i = 0; i < 2; i++) t.like(await look(false), { nodes: [{ name: "n" }, { state: "up", lagMs: 7, why: "no answer in time" }] });
+  for (let i = 0; i < 2; i++) t.like(await getCluster(false), { nodes: [{ name: "n" }, { state: "up", lagMs: 7, why: "no answer in time" }] });
   t.is(asked, 1);
 });
 
@@ -150,13 +150,13 @@ test("a peer's error is reported in place of its status", async (t) => {
   ] as const;
   for (const [status, text, why] of answers) {
     const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 0 };
-    const look = createCluster({
+    const getCluster = createCluster({
       ...{ name: "n", address: "http://n", status: () => ({}) },
       replica: { membership: { members: () => [member] } } as never,
       clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
       links: { request: () => Promise.resolve({ status, body: Buffer.from(text) }), sideOf: () => undefined },
     });
-    t.like(await look(false), { nodes: [{ name: "n" }, { state: "up", why }] });
+    t.like(await getCluster(false), { nodes: [{ name: "n" }, { state: "up", why }] });
   }
 });
 

@@ -21,7 +21,7 @@ interface ImportResult {
 const exported = async ({ url }: TestNode, query = ""): Promise<string> => (await send(url, "GET", `/v1/export${query}`)).text;
 const take = ({ url }: TestNode, body: string | Uint8Array, query = ""): Promise<Answer> =>
   send(url, "POST", `/v1/import${query}`, { body });
-const taken = async (node: TestNode, body: string, query = ""): Promise<ImportResult> => (await take(node, body, query)).json as ImportResult;
+const importLines = async (node: TestNode, body: string, query = ""): Promise<ImportResult> => (await take(node, body, query)).json as ImportResult;
 
 /** Sorted, because parts have no order. */
 function partsOf(value: Uint8Array): string[] {
@@ -91,10 +91,10 @@ test("every kind of value survives export and import, also over existing data; a
         .split("\n")
         .filter((line) => keys.some(([one]) => line.startsWith(`{"key":${JSON.stringify(one)},`)));
       assert.equal(lines.length, keys.length);
-      const told = await taken(to, lines.join("\n"));
-      assert.deepEqual(told.refused, []);
+      const result = await importLines(to, lines.join("\n"));
+      assert.deepEqual(result.refused, []);
       for (const [one] of keys) assert.deepEqual(visibleState(to, one), visibleState(from, one), one);
-      assert.deepEqual(await taken(to, lines.join("\n")), { new: 0, changed: 0, equal: keys.length, kept: 0, refused: [] });
+      assert.deepEqual(await importLines(to, lines.join("\n")), { new: 0, changed: 0, equal: keys.length, kept: 0, refused: [] });
     }),
     { numRuns: 60 },
   );
@@ -105,7 +105,7 @@ test("an imported counter replaces bytes that look like a number, and siblings",
   await node.kv.write([{ key: "n", value: Buffer.from("5"), contentType: "image/png" }]);
   for (const value of ['"x"', "5"]) await node.kv.write([{ key: "m", value: Buffer.from(value), beside: true }]);
   const lines = ["n", "m"].map((key) => `{"key":"${key}","value":5,"merge":"counter"}`);
-  t.like(await taken(node, lines.join("\n")), { changed: 2, refused: [] });
+  t.like(await importLines(node, lines.join("\n")), { changed: 2, refused: [] });
   for (const key of ["n", "m"]) t.like(node.kv.get(key), { value: Buffer.from("5"), contentType: "", rule: "counter" });
 });
 
@@ -114,7 +114,7 @@ test("an imported counter replaces any number, even one that is too large to inc
   const numbers = ["9007199254740992", "-9007199254740992", "-9007199254740991", "1e30", "1e300", "1e-30", "-0", "1.0"];
   await node.kv.write(numbers.map((key) => ({ key, value: Buffer.from(key) })));
   const lines = numbers.map((key) => `{"key":"${key}","value":7.1,"merge":"counter"}`);
-  t.like(await taken(node, lines.join("\n")), { changed: numbers.length, refused: [] });
+  t.like(await importLines(node, lines.join("\n")), { changed: numbers.length, refused: [] });
   for (const key of numbers) t.like(node.kv.get(key), { value: Buffer.from("7.1"), rule: "counter" }, key);
 });
 
@@ -173,10 +173,10 @@ test("an invalid line is reported with its number and key, and the others are st
     ['{"key":"a","value":1,"siblings":[2]}', "a", /siblings/],
   ];
   const lines = bad.flatMap(([line], i) => [line, `{"key":"good${i}","value":${i},"flags":0}`]);
-  const told = await taken(node, `\ufeff${lines.join("\r\n")}\n\n`);
-  t.deepEqual([told.new, told.changed, told.equal, told.ignored], [bad.length, 0, 0, ["flags"]]);
-  t.deepEqual(told.refused.map(({ line, key }) => [line, key]), bad.map(([, key], i) => [i * 2, key]));
-  for (const [i, { why }] of told.refused.entries()) t.regex(why, bad[i]![2]);
+  const result = await importLines(node, `\ufeff${lines.join("\r\n")}\n\n`);
+  t.deepEqual([result.new, result.changed, result.equal, result.ignored], [bad.length, 0, 0, ["flags"]]);
+  t.deepEqual(result.refused.map(({ line, key }) => [line, key]), bad.map(([, key], i) => [i * 2, key]));
+  for (const [i, { why }] of result.refused.entries()) t.regex(why, bad[i]![2]);
   t.is(node.kv.status().keys, bad.length);
   t.is((await take(node, Buffer.from([0xff, 0xfe, 0x61, 0]))).status, 400);
   t.is((await take(node, "\n".repeat(20_000))).status, 413);
@@ -185,13 +185,13 @@ test("an invalid line is reported with its number and key, and the others are st
 test("only new keys, a dry run, and two lines for one key", async (t) => {
   const node = await startTestNode(t);
   const lines = ['{"key":"a","value":1}', '{"key":"b","value":2}', '{"key":"c","value":3}'].join("\n");
-  await taken(node, '{"key":"a","value":1}\n{"key":"b","value":1}');
-  t.like(await taken(node, lines, "?dryRun"), { new: 1, changed: 1, equal: 1, kept: 0 });
+  await importLines(node, '{"key":"a","value":1}\n{"key":"b","value":1}');
+  t.like(await importLines(node, lines, "?dryRun"), { new: 1, changed: 1, equal: 1, kept: 0 });
   t.is(node.kv.status().keys, 2);
-  t.like(await taken(node, lines, "?onlyNew=true&dryRun=true"), { new: 1, changed: 0, equal: 1, kept: 1 });
-  t.like(await taken(node, lines, "?onlyNew=true"), { new: 1, changed: 0, equal: 1, kept: 1 });
+  t.like(await importLines(node, lines, "?onlyNew=true&dryRun=true"), { new: 1, changed: 0, equal: 1, kept: 1 });
+  t.like(await importLines(node, lines, "?onlyNew=true"), { new: 1, changed: 0, equal: 1, kept: 1 });
   t.is(Buffer.from(node.kv.get("b")!.value).toString(), "1");
-  t.like(await taken(node, '{"key":"b","value":5}\n{"key":"b","value":1}'), { changed: 2 });
+  t.like(await importLines(node, '{"key":"b","value":5}\n{"key":"b","value":1}'), { changed: 2 });
   t.is(Buffer.from(node.kv.get("b")!.value).toString(), "1", "the last one stays");
 });
 
@@ -199,12 +199,12 @@ test("an import restores deleted keys on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, other] = nodes as [TestNode, TestNode];
   await until(t, "they see each other", () => one.kv.status().peers[0]?.status === "alive", nodes);
-  await taken(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
+  await importLines(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
   await until(t, "the peer has both", () => other.kv.status().keys === 2, nodes);
   const lines = await exported(other);
   await other.kv.write([{ key: "a", value: undefined }, { key: "n", value: undefined }]);
   await until(t, "they are gone everywhere", () => one.kv.status().keys === 0, nodes);
-  t.like(await taken(one, lines), { new: 2, refused: [] });
+  t.like(await importLines(one, lines), { new: 2, refused: [] });
   await until(t, "they are back everywhere", () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2, nodes);
   t.is(await exported(other), lines);
 });

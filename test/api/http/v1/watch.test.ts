@@ -125,8 +125,8 @@ function createFixture(limits: Partial<StreamLimits>) {
     const response = await app.request("/", {}, { incoming: { url: "/", headers: {} } });
     return response.body!.getReader();
   };
-  const tell = (key: string): void => listeners.forEach((listener) => listener({ kind: "delete", key, value: undefined, token: "t" }));
-  return { open, tell, stopping };
+  const emit = (key: string): void => listeners.forEach((listener) => listener({ kind: "delete", key, value: undefined, token: "t" }));
+  return { open, emit, stopping };
 }
 
 async function readRest(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<string> {
@@ -136,11 +136,11 @@ async function readRest(reader: ReadableStreamDefaultReader<Uint8Array>): Promis
 }
 
 test("a slow reader gets overrun and is disconnected, and its queue is bounded", async (t) => {
-  const { open, tell } = createFixture({});
+  const { open, emit } = createFixture({});
   const [slow, quick] = [await open(), await open()];
   let read = 0;
   for (let i = 0; i < 100; i++) {
-    tell(`k${i}`);
+    emit(`k${i}`);
     for (let quiet = false; !quiet;) {
       const chunk = await Promise.race([quick.read(), new Promise<undefined>((resolve) => setImmediate(() => resolve(undefined)))]);
       if (chunk === undefined) quiet = true;
@@ -167,9 +167,9 @@ test("the number of watchers is limited, and a disconnect frees a slot", async (
 });
 
 test("a heartbeat carries the latest id, even of events that the watcher filtered out", async (t) => {
-  const { open, tell } = createFixture({ heartbeatMs: 5 });
+  const { open, emit } = createFixture({ heartbeatMs: 5 });
   const reader = await open();
-  tell("k");
+  emit("k");
   let text = "";
   let chunks = 0;
   while (chunks++ < 5 && !/\n: \nid: [0-9a-f]{12}-1\n\n/.test(text)) text += Buffer.from((await reader.read()).value!).toString();
@@ -182,12 +182,12 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
     { eventsMax: 10, bytesMax: 1e6 },
     { eventsMax: 1e6, bytesMax: 700 },
   ]) {
-    let tell: (event: KvEvent) => void = () => undefined;
-    const kv = { watch: (_: string, listener: typeof tell) => ((tell = listener), () => undefined) } as unknown as Kv;
+    let emit: (event: KvEvent) => void = () => undefined;
+    const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as Kv;
     const feed = createFeed(kv, { ...limits, valueBytesMax: 100 });
     const ids = [feed.lastId];
     for (let i = 1; i <= 1_000; i++) {
-      tell({ kind: "delete", key: `k${i}`, value: undefined, token: "t" });
+      emit({ kind: "delete", key: `k${i}`, value: undefined, token: "t" });
       ids.push(feed.lastId);
     }
     const kept = ids.filter((id) => feed.since(id) !== undefined);
