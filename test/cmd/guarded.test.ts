@@ -43,7 +43,7 @@ test("keygen and certs make what a node and its clients need", async (t) => {
   });
   const reading = [...asking.slice(0, 2), `--token-file=${await secretFile(t, readFileSync(tokens, "utf8").replace(/^rw.*$/m, ""))}`];
   t.is((await runCommand(get, ["hello", ...reading])).stdout, "world\n");
-  t.regex((await runCommand(del, ["hello", ...reading])).failure, /refused: this token may read and not write: /);
+  t.regex((await runCommand(del, ["hello", ...reading])).failure, /refused: this token is read-only: /);
 });
 
 test("a token that goes over a network unencrypted is worth a word", async (t) => {

@@ -98,7 +98,7 @@ test("what the node refuses is exit code 3, with its words", async (t) => {
   const run = await start(t);
   const long = await run(["put", "k".repeat(2_000), "1"]);
   t.is(long.exitCode, 3);
-  t.regex(long.failure, /^http:\/\/127\.0\.0\.1:\d+ refused: .*2000 bytes; 1024 are the most/);
+  t.regex(long.failure, /^http:\/\/127\.0\.0\.1:\d+ refused: .*2000 bytes; the limit is 1024/);
   t.regex((await run(["put", "k", '{"a":1,"a":2}'])).failure, /refused: .*duplicate property "a"/);
   t.is((await run(["get", ""])).exitCode, 3);
 });

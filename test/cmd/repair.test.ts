@@ -107,7 +107,7 @@ test("the route: parameters that are missing, unknown or of another kind", async
   };
   t.deepEqual(await ask(""), [400, '"peer" is missing: /repair?peer=http://localhost:8002']);
   t.deepEqual(await ask("?peer=b&dryRun=1"), [400, '"dryRun" is true or false, not "1"']);
-  t.deepEqual(await ask("?peer=b&dry=true"), [400, '"dry" is no parameter of /repair']);
+  t.deepEqual(await ask("?peer=b&dry=true"), [400, '"dry" is not a parameter of /repair']);
   t.deepEqual(await ask("?peer=b"), [400, "b is no peer of this node; it has none"]);
   t.is((await send(node.url, "GET", "/repair?peer=b")).status, 405);
 });

@@ -21,12 +21,12 @@ test("connections leave room for files and peers; what is said once is not said 
   const low = create(64);
   for (let i = 0; i < 3; i++) low.turnedAway();
   t.is(told.length, 1);
-  t.regex(told[0]!, /may have 64 files open, room for 32 connections; .*ulimit -n 4096.*LimitNOFILE=4096/);
+  t.regex(told[0]!, /limit of 64 open files allows only 32 connections; .*ulimit -n 4096.*LimitNOFILE=4096/);
   nowMs = 60_000;
   low.refused(Object.assign(new Error("accept EMFILE"), { code: "EMFILE" }));
   nowMs = 120_000;
   low.refused(Object.assign(new Error("accept ENFILE"), { code: "ENFILE" }));
-  t.regex(told[1]!, /this process has as many files open as it may; .*ulimit/);
+  t.regex(told[1]!, /this process has reached its open-file limit; .*ulimit/);
   t.regex(told[2]!, /this machine .* fs\.file-max/);
   t.is(told.length, 3);
 });

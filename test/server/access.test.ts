@@ -37,7 +37,7 @@ test("three nodes with one key: a write at one is read at all, also by ?w=3", as
   await t.throwsAsync(reader.put("hello", 2), {
     instanceOf: ConcordError,
     code: "not-allowed",
-    message: /refused: this token may read and not write: /,
+    message: /refused: this token is read-only: /,
   });
 });
 

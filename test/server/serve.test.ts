@@ -38,9 +38,9 @@ test("peers and clients may have a port each, and are refused at the other's", a
   t.is((await send(one.url, "POST", "/store?w=2", { body: '{"key":"k","value":1}' })).status, 200);
   t.is((await send(two.url, "GET", "/store/key?key=k")).json.value, 1);
   const atPeers = await send(peers[0]!, "GET", "/store/key?key=k");
-  t.deepEqual([atPeers.status, atPeers.json.error], [403, `clients of this node are answered on port ${one.port} (--port)`]);
+  t.deepEqual([atPeers.status, atPeers.json.error], [403, `clients of this node must use port ${one.port} (--port)`]);
   const atClients = await send(one.url, "POST", "/peer", { body: "x" });
-  t.deepEqual([atClients.status, atClients.json.error], [403, `peers of this node are answered on port ${ports[0]} (--peer-port)`]);
+  t.deepEqual([atClients.status, atClients.json.error], [403, `peers of this node must use port ${ports[0]} (--peer-port)`]);
   for (const url of [one.url, peers[0]!]) t.is((await send(url, "GET", "/livez")).status, 200);
   await one.stop();
   await t.throwsAsync(send(peers[0]!, "GET", "/livez"));

@@ -67,9 +67,9 @@ test("a peer gets in with a certificate of the CA, and in no other way", async (
   t.is((await sendFrame(node, peerOf(good))).status, 200);
   t.is((await sendFrame(node, peerOf(good, "n2"))).status, 200, "that of any node");
   const refused: readonly (readonly [what: string, options: RequestOptions, why: RegExp])[] = [
-    ["no certificate", { ca }, /CA here, and there was none/],
-    ["wrong CA, right name", { ...peerOf(foreign), ca }, /the one shown is refused: UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
-    ["expired", { ...peerOf(await expired(t, good)), ca }, /the one shown is refused: CERT_HAS_EXPIRED/],
+    ["no certificate", { ca }, /CA, but there was none/],
+    ["wrong CA, right name", { ...peerOf(foreign), ca }, /the one presented was rejected: UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
+    ["expired", { ...peerOf(await expired(t, good)), ca }, /the one presented was rejected: CERT_HAS_EXPIRED/],
   ];
   for (const [what, options, why] of refused) {
     const { status, text } = await sendFrame(node, options);
@@ -190,7 +190,10 @@ test("with a key, a peer without a certificate is told what is missing", async (
   const peer = await startTestNode(t, { clusterKeyFile: key, tls: other.paths("localhost"), peers: [node.address] });
   await until(t, "it is told", () => peer.lines.length > 1, [peer]);
   t.is(peer.lines[0], "peers refuse this node's certificate: it is not signed by the CA");
-  t.regex(peer.lines[1] ?? "", /is down: it answered 403: peers show a certificate of the cluster's CA here, and the one shown is refused/);
+  t.regex(
+    peer.lines[1] ?? "",
+    /is down: it answered 403: peers must present a certificate from the cluster's CA, but the one presented was rejected/,
+  );
 });
 
 test("renewed certificates are taken over while the node runs, and broken ones are not", async (t) => {

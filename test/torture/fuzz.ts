@@ -73,7 +73,7 @@ async function playLane(node: TestNode, nextSeed: () => number | undefined, figu
     }
     hash = now;
   }
-  const complaints = node.lines.filter((line) => /in a way that it should not|has stopped/.test(line));
+  const complaints = node.lines.filter((line) => /unexpected error in a request|in a way that it should not|has stopped/.test(line));
   figures.broken.push(...complaints.slice(0, 5));
 }
 

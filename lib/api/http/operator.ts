@@ -84,7 +84,8 @@ export function createOperatorRoutes(
 
     /** Only known peers are accepted, so this route can do nothing that anti-entropy would not do anyway. */
     async repair({ query }) {
-      for (const name of query.keys()) if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is not a parameter of /repair`);
+      for (const name of query.keys())
+        if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is not a parameter of /repair`);
       const peer = query.get("peer");
       const dryRun = flagOf(query, "dryRun");
       const acceptRemovals = flagOf(query, "acceptRemovals");

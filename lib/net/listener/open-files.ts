@@ -47,7 +47,8 @@ export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
   };
   const refused = ({ code, message }: NodeJS.ErrnoException): void => {
     if (code === "EMFILE") warnRarely(`cannot accept connections: this process has reached its open-file limit; ${RAISE_LIMIT}`);
-    else if (code === "ENFILE") warnRarely("cannot accept connections: this machine has reached its open-file limit; raise fs.file-max with sysctl");
+    else if (code === "ENFILE")
+      warnRarely("cannot accept connections: this machine has reached its open-file limit; raise fs.file-max with sysctl");
     else warnRarely(`cannot accept a connection: ${message}`);
   };
   const check = (): void => {

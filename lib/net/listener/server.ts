@@ -333,5 +333,7 @@ function listenError(error: NodeJS.ErrnoException, hostname: string, port: numbe
     EADDRNOTAVAIL: `${hostname} is not an address of this machine`,
     ENOTFOUND: `${hostname} is not an address of this machine`,
   };
-  return new ConcordError("invalid", messages[error.code ?? ""] ?? `cannot listen on ${hostname}:${port}: ${error.message}`, { cause: error });
+  return new ConcordError("invalid", messages[error.code ?? ""] ?? `cannot listen on ${hostname}:${port}: ${error.message}`, {
+    cause: error,
+  });
 }

@@ -161,7 +161,6 @@ test("a body that does not match its signature is rejected", async (t) => {
     ["/replicate", PAIR],
     ["/replicate", long],
   ] as const) {
-   
     const { status, body } = await ask({ path, body: sent, tamper: true });
     t.deepEqual([status, Buffer.from(body).toString()], [400, '{"error":"the body is not the one that was signed"}'], path);
   }

@@ -40,7 +40,11 @@ test("a page whose own server proxies its requests, as development servers do, c
   const write = async (headers: Record<string, string>, to = url) => (await send(to, "POST", "/store", { body: PAIR, headers })).status;
   t.is(await write({ origin: page, "sec-fetch-site": "same-origin" }), 200);
   t.is(await write({ origin: "http://node1.lan", "sec-fetch-site": "same-origin" }), 200);
-  t.is(await write({ origin: "http://192.168.1.5:5173", "x-forwarded-host": "192.168.1.5:5173" }), 200, "plain HTTP: X-Forwarded-Host counts");
+  t.is(
+    await write({ origin: "http://192.168.1.5:5173", "x-forwarded-host": "192.168.1.5:5173" }),
+    200,
+    "plain HTTP: X-Forwarded-Host counts",
+  );
   for (const site of ["same-site", "cross-site", "none"])
     t.is(await write({ origin: page, "sec-fetch-site": site, "x-forwarded-host": "localhost:5173" }), 403, site);
   t.is(await write({ origin: page, "x-forwarded-host": "localhost:8001" }), 403, "a page on another port");
@@ -56,7 +60,11 @@ test("a page whose own server proxies its requests, as development servers do, c
 test("a preflight allows tracing headers", async (t) => {
   const { url } = await startTestNode(t, { allowOrigins: [APP] });
   const requested = ["traceparent", "baggage", "sentry-trace", "x-request-id", "if-match"];
-  const headers = { origin: APP, "access-control-request-method": "PUT", "access-control-request-headers": `${requested.join(",")},no name` };
+  const headers = {
+    origin: APP,
+    "access-control-request-method": "PUT",
+    "access-control-request-headers": `${requested.join(",")},no name`,
+  };
   const allowed = (await send(url, "OPTIONS", "/v1/kv/k", { headers })).headers["access-control-allow-headers"]!.split(", ");
   for (const name of requested) t.is(allowed.filter((one) => one === name).length, 1, name);
   t.false(allowed.includes("no name"));
@@ -74,7 +82,11 @@ test("a node that trusts its own machine rejects unknown host names", async (t) 
   const guarded = await startTestNode(t, files);
   t.is((await send(guarded.url, "GET", "/ping", { headers: { host: "any.example" } })).status, 200, "with tokens, the token decides");
   const keyed = await startTestNode(t, { clusterKeyFile: files.clusterKeyFile });
-  t.is((await send(keyed.url, "GET", "/store", { headers: { host: "any.example" } })).status, 403, "local clients need no key, so the name is checked");
+  t.is(
+    (await send(keyed.url, "GET", "/store", { headers: { host: "any.example" } })).status,
+    403,
+    "local clients need no key, so the name is checked",
+  );
 });
 
 test("an allowed origin passes the preflight and can read the response headers", async (t) => {
@@ -97,7 +109,11 @@ test("an allowed origin passes the preflight and can read the response headers",
   const refused = await send(url, "GET", "/v1/kv/k", { headers: { origin: APP } });
   t.deepEqual([refused.status, refused.headers["access-control-allow-origin"]], [401, APP], "the page can read the error");
   t.is((await send(url, "GET", "/v1/kv/k", { headers: { ...headers, origin: "https://other.example.com" } })).status, 403);
-  t.is((await send(url, "OPTIONS", "/v1/kv/k", { headers: { origin: APP } })).status, 401, "an OPTIONS request that is not a preflight needs a token");
+  t.is(
+    (await send(url, "OPTIONS", "/v1/kv/k", { headers: { origin: APP } })).status,
+    401,
+    "an OPTIONS request that is not a preflight needs a token",
+  );
 });
 
 test("an allowed origin must be in the form that browsers send", async (t) => {

@@ -76,7 +76,13 @@ test("metrics count requests, writes and repairs", async (t) => {
   const [a, b] = await startCluster(t, 2);
   await until(t, "both are up", () => [a!, b!].every(({ lines }) => lines.includes("All peers are up")), [a!, b!]);
   await send(a!.url, "POST", "/store?w=2", { body: '{"key":"k","value":1}' });
-  await a!.kv.write([{ key: "l", value: Buffer.from("1") }, { key: "l", value: Buffer.from("2"), beside: true }], { local: true });
+  await a!.kv.write(
+    [
+      { key: "l", value: Buffer.from("1") },
+      { key: "l", value: Buffer.from("2"), beside: true },
+    ],
+    { local: true },
+  );
   await send(a!.url, "POST", "/store", { body: "{" });
   for (let i = 0; i < 3; i++) await send(a!.url, "GET", `/store/key?key=${i === 0 ? "k" : "none"}`);
   await until(t, "b repairs", () => b!.kv.get("l") !== undefined, [a!, b!]);

@@ -199,7 +199,6 @@ test("POST /peer replies to a frame with a frame, and rejects anything else", as
     { kind: "push-ack", exchange: 7, accepted: true },
     { kind: "pong", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary },
   ] as const) {
-   
     const refused = await send(url, "POST", "/peer", { body: encodeFrame(reply), headers: octets });
     t.is(refused.status, 400);
     t.regex(refused.json.error, /it matches no request/);

@@ -107,7 +107,10 @@ test.serial("oversized headers and a reset flood affect only the client that sen
   await t.throwsAsync(ask("GET", "/ping", { headers: { large: "x".repeat(70_000) } }));
   const { session } = await connectHttp2(t, url);
   for (let i = 0; i < 20_000 && !session.destroyed && !session.closed; i++) {
-    session.request({ ":path": "/store" }).on("error", () => undefined).close(constants.NGHTTP2_CANCEL);
+    session
+      .request({ ":path": "/store" })
+      .on("error", () => undefined)
+      .close(constants.NGHTTP2_CANCEL);
     if (i % 50 === 0) await new Promise(setImmediate);
   }
   await until(t, "the session is closed", () => session.destroyed || session.closed);

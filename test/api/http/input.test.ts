@@ -19,7 +19,6 @@ test("the value size limit is exact, and 1 MiB by default", async (t) => {
     ["text/plain", "x".repeat(MIB)],
     ["application/json", JSON.stringify("x".repeat(MIB))],
   ] as const) {
-   
     t.is((await send(plain.url, "PUT", "/v1/kv/k", { body, headers: { "content-type": type } })).status, 200, type);
     t.is(
       (await send(plain.url, "PUT", "/v1/kv/k", { body: body.replace("x", "xx"), headers: { "content-type": type } })).status,
@@ -105,7 +104,6 @@ for (const [what, body, error] of BODIES) {
       ["GET", "/store/key"],
       ["DELETE", "/store/key"],
     ] as const) {
-     
       const answer = await send(url, method, path, { body });
       t.is(answer.status, 400, `${method} ${path}`);
       t.regex(answer.json.error, error);
@@ -129,7 +127,29 @@ test("a body in another charset or coding is 415", async (t) => {
   }
 });
 
-const ROUTES = [["GET", "/ping"], ["GET", "/store"], ["GET", "/store/hash"], ["GET", "/store/key"], ["GET", "/status"], ["GET", "/livez"], ["GET", "/readyz"], ["GET", "/metrics"], ["POST", "/store"], ["POST", "/replicate"], ["POST", "/peer"], ["POST", "/repair"], ["DELETE", "/store/key"], ["POST", "/key"], ["GET", "/key/k"], ["DELETE", "/key/k"], ["GET", "/v1/kv"], ["GET", "/v1/kv/k"], ["PUT", "/v1/kv/k"], ["POST", "/v1/batch"], ["GET", "/none"]] as const;
+const ROUTES = [
+  ["GET", "/ping"],
+  ["GET", "/store"],
+  ["GET", "/store/hash"],
+  ["GET", "/store/key"],
+  ["GET", "/status"],
+  ["GET", "/livez"],
+  ["GET", "/readyz"],
+  ["GET", "/metrics"],
+  ["POST", "/store"],
+  ["POST", "/replicate"],
+  ["POST", "/peer"],
+  ["POST", "/repair"],
+  ["DELETE", "/store/key"],
+  ["POST", "/key"],
+  ["GET", "/key/k"],
+  ["DELETE", "/key/k"],
+  ["GET", "/v1/kv"],
+  ["GET", "/v1/kv/k"],
+  ["PUT", "/v1/kv/k"],
+  ["POST", "/v1/batch"],
+  ["GET", "/none"],
+] as const;
 
 const URLS: readonly (readonly [what: string, query: string, status: number])[] = [
   ["invalid UTF-8", "?key=%ff", 400],

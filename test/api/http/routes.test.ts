@@ -72,7 +72,13 @@ test("routing uses the raw path, and keys are decoded", async (t) => {
     t.truthy((await find("GET", url)).badUrl, url);
   t.is((await find("GET", "/v1/kv/%ff")).route?.path, "/v1/kv/{key}", "the error uses this route's format");
   t.deepEqual([...(await find("GET", "/store/key?key=a.b")).query], [["key", "a.b"]]);
-  t.deepEqual([...(await find("GET", "/store/key?key=a+b&x")).query], [["key", "a b"], ["x", ""]]);
+  t.deepEqual(
+    [...(await find("GET", "/store/key?key=a+b&x")).query],
+    [
+      ["key", "a b"],
+      ["x", ""],
+    ],
+  );
 });
 
 test("a request without a row needs write access, unless its method is read-only", async (t) => {
@@ -135,7 +141,10 @@ test("route labels in the metrics are stable, and watches have their own label",
   ];
   for (const [method, path, body] of requests) await send(url, method, path, { body });
   const { text } = await send(url, "GET", "/metrics");
-  const counted = Array.from(text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm), ([, name, count]) => `${name}: ${count}`);
+  const counted = Array.from(
+    text.matchAll(/^concord_http_request_duration_seconds_count\{route="(.*)"\} (\d+)$/gm),
+    ([, name, count]) => `${name}: ${count}`,
+  );
   t.deepEqual(counted.sort(), [
     "GET /key/*: 1",
     "GET /openapi.json: 1",

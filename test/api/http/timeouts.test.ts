@@ -51,7 +51,12 @@ const SLOW_CLIENTS: readonly SlowClient[] = [
     // Over TLS it is rejected at once, because it presents no certificate.
     response: /^HTTP\/1\.1 40[83] .*error/s,
   },
-  { what: "an unfinished request that already has its response", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n", drip: " ", response: /^HTTP\/1\.1 200 / },
+  {
+    what: "an unfinished request that already has its response",
+    head: "GET /ping HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000\r\n\r\n",
+    drip: " ",
+    response: /^HTTP\/1\.1 200 /,
+  },
   { what: "an idle keep-alive connection", head: "GET /ping HTTP/1.1\r\nhost: localhost\r\n\r\n", response: /^HTTP\/1\.1 200 / },
   { what: "a reader of the store that does not read", head: "GET /store HTTP/1.1\r\nhost: localhost\r\n\r\n", neverReads: true },
   {
@@ -59,7 +64,11 @@ const SLOW_CLIENTS: readonly SlowClient[] = [
     head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n",
     neverReads: true,
   },
-  { what: "many pipelined requests whose responses are not read", head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(50), neverReads: true },
+  {
+    what: "many pipelined requests whose responses are not read",
+    head: "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n\r\n".repeat(50),
+    neverReads: true,
+  },
 ];
 
 /** Resolves with the received text when the server closes the connection, or with undefined if it does not in time. */

@@ -28,9 +28,7 @@ export function readAgain(source: IncomingMessage): Reread {
   if (typeof body === "string") return { ok: true, incoming: withBody(source, Buffer.from(body)) };
   if (body === undefined) return failure("something in the program has read this request's body before the node");
   if (/^application\/x-www-form-urlencoded/i.test(source.headers["content-type"] ?? "")) {
-    return failure(
-      "the program's form parser has read this request's body before the node: send it with Content-Type: application/json",
-    );
+    return failure("the program's form parser has read this request's body before the node: send it with Content-Type: application/json");
   }
   let text: string;
   try {

@@ -79,7 +79,11 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   };
 
   /** Handles a reverse poll, or the reply that a polling peer delivers. Returns null for any other message. Throws HttpError. */
-  const handleReversePoll = (message: Message, { headers }: IncomingMessage, outgoing: ServerResponse): Promise<Message | undefined> | null => {
+  const handleReversePoll = (
+    message: Message,
+    { headers }: IncomingMessage,
+    outgoing: ServerResponse,
+  ): Promise<Message | undefined> | null => {
     const { visits } = inbox;
     if (visits === undefined) return null;
     if (message.kind === "ping" && headers.prefer === VISIT.prefer) {
@@ -99,7 +103,11 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   };
 
   /** Decodes and processes the frame within the memory budget. Throws HttpError. */
-  const handleFrame = async (incoming: IncomingMessage, frame: Uint8Array, outgoing: ServerResponse): Promise<Message | Pages | undefined> => {
+  const handleFrame = async (
+    incoming: IncomingMessage,
+    frame: Uint8Array,
+    outgoing: ServerResponse,
+  ): Promise<Message | Pages | undefined> => {
     const { headers } = incoming;
     const release = budget.enter(frame);
     try {

@@ -11,17 +11,18 @@ const node = v.object({
   asked: v.optional(v.pipe(v.literal(true), v.description("Marks the responding node."))),
   sinceMs: v.optional(v.pipe(v.number(), v.description("When the node last went up or down."))),
   roundTripMs: v.optional(v.number()),
-  lagMs: v.optional(
-    v.pipe(v.number(), v.description("How long its data has differed from the responding node's; 0 if it is the same.")),
+  lagMs: v.optional(v.pipe(v.number(), v.description("How long its data has differed from the responding node's; 0 if it is the same."))),
+  status: v.optional(
+    v.pipe(v.record(v.string(), v.unknown()), v.description("Its response to GET /status; absent if the request failed.")),
   ),
-  status: v.optional(v.pipe(v.record(v.string(), v.unknown()), v.description("Its response to GET /status; absent if the request failed."))),
   why: v.optional(v.pipe(v.string(), v.description("Why there is no status."))),
 });
 
 export function createClusterView({ cluster }: OperationDeps): Operation {
   return createOperation({
     summary: "Every node's status",
-    description: "The node queries its peers and responds within two seconds. For a peer that does not respond, it reports what it last knew.",
+    description:
+      "The node queries its peers and responds within two seconds. For a peer that does not respond, it reports what it last knew.",
     query: { history: v.optional(schemas.flag("Includes the history of the last hour in each status."), "false") },
     headers: {},
     answers: { 200: { description: "The nodes.", content: { "application/json": v.object({ nowMs: v.number(), nodes: v.array(node) }) } } },

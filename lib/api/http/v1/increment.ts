@@ -12,7 +12,9 @@ const body = v.strictObject({ by: v.optional(schemas.by, 1) });
 
 const responseSchema = v.object({
   key: v.string(),
-  value: v.optional(v.pipe(v.number(), v.description("The counter's current value on this node; absent if it has already expired or been deleted."))),
+  value: v.optional(
+    v.pipe(v.number(), v.description("The counter's current value on this node; absent if it has already expired or been deleted.")),
+  ),
   copies: v.pipe(v.number(), v.description("Nodes that are known to have stored the increment.")),
   token: v.string(),
   etag: v.optional(v.string()),

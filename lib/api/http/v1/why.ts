@@ -48,7 +48,9 @@ const responseSchema = v.object({
       address: v.string(),
       holds: v.pipe(
         v.picklist(["here", "same", "other", "nothing", "unknown", "away"]),
-        v.description("Whether the node currently holds the same writes, other writes or nothing. unknown if it did not respond within 2 s."),
+        v.description(
+          "Whether the node currently holds the same writes, other writes or nothing. unknown if it did not respond within 2 s.",
+        ),
       ),
       writes: v.optional(dots("Which writes it holds.")),
     }),

@@ -29,7 +29,10 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
       "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
       "only the values that the token covers are replaced, and newer ones stay as siblings. Without a token, all values on this node are replaced.",
     query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
-    headers: { ...writeHeaders, "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; application/octet-stream by default."))) },
+    headers: {
+      ...writeHeaders,
+      "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; application/octet-stream by default."))),
+    },
     body: { "*/*": undefined },
     answers: { 200: stored },
     problems: [400, 412, 413, 503, 507],

@@ -71,7 +71,8 @@ export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2D
   const checkRequest = (watched: StreamState): void => {
     const { incoming, outgoing } = watched;
     const [nextActor, bufferedBytes] = [nextActorOf(watched), outgoing.stream.writableLength];
-    if (nextActor !== watched.nextActor || bufferedBytes !== watched.bufferedBytes) return void Object.assign(watched, { nextActor, bufferedBytes, checks: 0 });
+    if (nextActor !== watched.nextActor || bufferedBytes !== watched.bufferedBytes)
+      return void Object.assign(watched, { nextActor, bufferedBytes, checks: 0 });
     const ms = ++watched.checks * CHECK_EVERY_MS;
     if (nextActor === "reader" && ms > STALLED_MS) outgoing.stream.close(constants.NGHTTP2_CANCEL);
     if (nextActor === "node" && ms > handlerMsMax)

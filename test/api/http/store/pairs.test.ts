@@ -104,5 +104,8 @@ test("a byte order mark is removed from a body, also from JSON under /v1", async
   t.is((await send(url, "POST", "/store", { body: '\ufeff[{"key":"a","value":1}]\n' })).json.stored, 1);
   await send(url, "PUT", "/v1/kv/b", { body: '\ufeff{"a":1}', headers: { "content-type": "application/json" } });
   await send(url, "PUT", "/v1/kv/c", { body: "\ufeffc", headers: { "content-type": "text/plain" } });
-  t.deepEqual(["a", "b", "c"].map((key) => Buffer.from(kv.get(key)!.value).toString()), ["1", '{"a":1}', "\ufeffc"]);
+  t.deepEqual(
+    ["a", "b", "c"].map((key) => Buffer.from(kv.get(key)!.value).toString()),
+    ["1", '{"a":1}', "\ufeffc"],
+  );
 });

@@ -61,7 +61,12 @@ test("pings, pushes and data changes are streamed as they happen", async (t) => 
   await until(t, "the deletion is pushed", () =>
     second.events.some(({ event, data }) => event === "push" && data["deletes"][0] === "pear"),
   );
-  await until(t, "a ping that found both equal", () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }), nodes);
+  await until(
+    t,
+    "a ping that found both equal",
+    () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }),
+    nodes,
+  );
 });
 
 test("events report a peer going down, coming back and being repaired", async (t) => {
@@ -93,10 +98,16 @@ test("a reader resumes after a disconnect, and gets a reset for an unknown id", 
   t.like(second.events[0], { event: "store", data: { keys: 2, changed: ["b"] } });
   const recent = await listen(t, node.url, "?recent=true");
   await until(t, "all since the first reader", () => recent.events.length > 3);
-  t.deepEqual(recent.events.map(({ data }) => data["changed"] as unknown), [undefined, ["a"], ["b"], undefined]);
+  t.deepEqual(
+    recent.events.map(({ data }) => data["changed"] as unknown),
+    [undefined, ["a"], ["b"], undefined],
+  );
   const lost = await listen(t, node.url, "", "0123456789ab-7");
   await until(t, "the first events arrive", () => lost.events.length > 1);
-  t.deepEqual(lost.events.map(({ event }) => event), ["reset", "store"]);
+  t.deepEqual(
+    lost.events.map(({ event }) => event),
+    ["reset", "store"],
+  );
   const refused = await send(node.url, "GET", "/v1/events?key=a");
   t.like(refused.json, { status: 400, field: "key" });
   await node.stop();
@@ -113,7 +124,10 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
   t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
   const view = (await getCluster()).json as { nodes: ReceivedEvent["data"][] };
   const shown = view.nodes.map(({ name, state, asked, lagMs, status }) => [name, state, asked, lagMs, status.hash, status.history]);
-  t.deepEqual(shown, [[one.name, "up", true, undefined, one.kv.hash(), undefined], ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined])]);
+  t.deepEqual(shown, [
+    [one.name, "up", true, undefined, one.kv.hash(), undefined],
+    ...peersOf(one).map(({ name }) => [name, "up", undefined, 0, one.kv.hash(), undefined]),
+  ]);
 
   await three.stop();
   await until(t, "the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
@@ -138,7 +152,8 @@ test("a peer that does not respond blocks nothing, and gets no second request me
     clock: { now: () => ({ wallMs: 1, monotonicMs: 1 }) },
     links: { request: hangs, sideOf: () => undefined },
   });
-  for (let i = 0; i < 2; i++) t.like(await getCluster(false), { nodes: [{ name: "n" }, { state: "up", lagMs: 7, why: "no answer in time" }] });
+  for (let i = 0; i < 2; i++)
+    t.like(await getCluster(false), { nodes: [{ name: "n" }, { state: "up", lagMs: 7, why: "no answer in time" }] });
   t.is(asked, 1);
 });
 
@@ -168,7 +183,10 @@ test("the history records agreement, repairs and rejections", async (t) => {
   await until(t, "the peer is down", () => one.kv.status().peers[0]?.status === "dead", [one]);
   const again = await startTestNode(t, { port: two.port, peers: [one.address], tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
   await again.kv.write([put("meanwhile", "1")], { local: true });
-  await until(t, "the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [one, again]);
+  await until(t, "the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [
+    one,
+    again,
+  ]);
   t.is((await send(one.url, "PUT", "/v1/kv/report%3A1", { body: "x".repeat(200) })).status, 413);
   const { history, requests, repairing } = (await send(one.url, "GET", "/status?history=true")).json;
   t.deepEqual([requests.writes, requests.refused, repairing], [1, 1, undefined]);

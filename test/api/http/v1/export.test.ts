@@ -21,7 +21,8 @@ interface ImportResult {
 const exported = async ({ url }: TestNode, query = ""): Promise<string> => (await send(url, "GET", `/v1/export${query}`)).text;
 const take = ({ url }: TestNode, body: string | Uint8Array, query = ""): Promise<Answer> =>
   send(url, "POST", `/v1/import${query}`, { body });
-const importLines = async (node: TestNode, body: string, query = ""): Promise<ImportResult> => (await take(node, body, query)).json as ImportResult;
+const importLines = async (node: TestNode, body: string, query = ""): Promise<ImportResult> =>
+  (await take(node, body, query)).json as ImportResult;
 
 /** Sorted, because parts have no order. */
 function partsOf(value: Uint8Array): string[] {
@@ -41,7 +42,9 @@ function visibleState({ kv }: TestNode, key: string): unknown {
 }
 
 const json = fc.json({ maxDepth: 3 }).map((text) => ({ value: Buffer.from(text), contentType: "" }));
-const spaced = fc.jsonValue({ maxDepth: 2 }).map((value) => ({ value: Buffer.from(`${JSON.stringify(value, null, 2)}\n`), contentType: "" }));
+const spaced = fc
+  .jsonValue({ maxDepth: 2 })
+  .map((value) => ({ value: Buffer.from(`${JSON.stringify(value, null, 2)}\n`), contentType: "" }));
 const text = fc
   .string({ unit: anyCharacter })
   .map((letters) => ({ value: Buffer.from(letters), contentType: "text/plain; charset=utf-8" }));
@@ -61,7 +64,11 @@ const counter: fc.Arbitrary<readonly Write[]> = fc
 const fields: fc.Arbitrary<readonly Write[]> = fc
   .tuple(fc.dictionary(name, fc.jsonValue({ maxDepth: 1 })), fc.dictionary(name, fc.integer({ min: 60_000, max: 10 ** 9 })))
   .map(([value, times]) => [
-    { value: Buffer.from(JSON.stringify(value)), parts: "fields", partTtlsMs: new Map(Object.entries(times).filter(([one]) => Object.hasOwn(value, one))) },
+    {
+      value: Buffer.from(JSON.stringify(value)),
+      parts: "fields",
+      partTtlsMs: new Map(Object.entries(times).filter(([one]) => Object.hasOwn(value, one))),
+    },
   ]);
 const union: fc.Arbitrary<readonly Write[]> = fc
   .array(fc.integer({ max: 9, min: 0 }))
@@ -143,8 +150,14 @@ test("export filters by prefix, resumes after a key, spans pages, and has the do
   t.is((await send(node.url, "GET", "/v1/export?after=")).status, 400);
   const many = Array.from({ length: 1_700 }, (_, i) => ({ key: `m/${String(i).padStart(4, "0")}`, value: Buffer.from("1") }));
   await node.kv.write(many);
-  const keys = (await exported(node, "?prefix=m/")).trimEnd().split("\n").map((line) => (JSON.parse(line) as { key: string }).key);
-  t.deepEqual(keys, many.map(({ key }) => key));
+  const keys = (await exported(node, "?prefix=m/"))
+    .trimEnd()
+    .split("\n")
+    .map((line) => (JSON.parse(line) as { key: string }).key);
+  t.deepEqual(
+    keys,
+    many.map(({ key }) => key),
+  );
 });
 
 const merge: readonly PolicyRule[] = [{ prefix: "n:", policy: "counter" }];
@@ -175,7 +188,10 @@ test("an invalid line is reported with its number and key, and the others are st
   const lines = bad.flatMap(([line], i) => [line, `{"key":"good${i}","value":${i},"flags":0}`]);
   const result = await importLines(node, `\ufeff${lines.join("\r\n")}\n\n`);
   t.deepEqual([result.new, result.changed, result.equal, result.ignored], [bad.length, 0, 0, ["flags"]]);
-  t.deepEqual(result.refused.map(({ line, key }) => [line, key]), bad.map(([, key], i) => [i * 2, key]));
+  t.deepEqual(
+    result.refused.map(({ line, key }) => [line, key]),
+    bad.map(([, key], i) => [i * 2, key]),
+  );
   for (const [i, { why }] of result.refused.entries()) t.regex(why, bad[i]![2]);
   t.is(node.kv.status().keys, bad.length);
   t.is((await take(node, Buffer.from([0xff, 0xfe, 0x61, 0]))).status, 400);
@@ -202,9 +218,17 @@ test("an import restores deleted keys on all nodes", async (t) => {
   await importLines(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
   await until(t, "the peer has both", () => other.kv.status().keys === 2, nodes);
   const lines = await exported(other);
-  await other.kv.write([{ key: "a", value: undefined }, { key: "n", value: undefined }]);
+  await other.kv.write([
+    { key: "a", value: undefined },
+    { key: "n", value: undefined },
+  ]);
   await until(t, "they are gone everywhere", () => one.kv.status().keys === 0, nodes);
   t.like(await importLines(one, lines), { new: 2, refused: [] });
-  await until(t, "they are back everywhere", () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2, nodes);
+  await until(
+    t,
+    "they are back everywhere",
+    () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2,
+    nodes,
+  );
   t.is(await exported(other), lines);
 });

@@ -66,7 +66,13 @@ test("keys with slashes, escapes, dots and Unicode stay distinct", async (t) => 
   const { url, kv } = await startTestNode(t);
   const keys = ["a/b", "a//b", "a%b", "..", "a/../b", "ключ/🙂", "a b", "touch", "a/touch", "?#", "a+b"];
   for (const key of keys) await send(url, "PUT", `/v1/kv/${encodeURIComponent(key)}`, { body: key });
-  t.deepEqual(kv.list({ limit: 100 }).entries.map(({ key }) => key).sort(), [...keys].sort());
+  t.deepEqual(
+    kv
+      .list({ limit: 100 })
+      .entries.map(({ key }) => key)
+      .sort(),
+    [...keys].sort(),
+  );
   for (const key of keys) t.is((await send(url, "GET", `/v1/kv/${encodeURIComponent(key)}`)).text, key);
   t.is((await send(url, "GET", "/v1/kv/a/../b")).text, "a/../b", "the path is not normalised");
   t.is((await send(url, "POST", "/v1/kv/a/touch/touch?ttl=9")).json.key, "a/touch");
@@ -233,7 +239,14 @@ test("r=2 merges and repairs two nodes; w and r above the cluster size are rejec
   t.is((await send(a.url, "GET", "/v1/kv/l")).text, "2");
   const seen = await send(a.url, "GET", "/v1/kv/k", { headers: { "concord-token": tokens[0]! } });
   t.is(seen.text, "1", "with a token from b, a returns nothing older");
-  for (const [method, path] of [["GET", "?r=3"], ["PUT", "?w=3"], ["DELETE", "?w=3"], ["GET", "?r=0"], ["PUT", "?w=x"]] as const) t.is((await send(a.url, method, `/v1/kv/k${path}`)).status, 400, path);
+  for (const [method, path] of [
+    ["GET", "?r=3"],
+    ["PUT", "?w=3"],
+    ["DELETE", "?w=3"],
+    ["GET", "?r=0"],
+    ["PUT", "?w=x"],
+  ] as const)
+    t.is((await send(a.url, method, `/v1/kv/k${path}`)).status, 400, path);
   await b.stop();
   await until(t, "b is down", () => a.kv.status().peers[0]?.status === "dead", [a]);
   const refused = await send(a.url, "GET", "/v1/kv/k?r=2");

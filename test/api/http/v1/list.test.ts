@@ -46,12 +46,16 @@ test("pages: every key once, in the order of bytes, whatever the limit", async (
     }
   };
   for (const limit of [1, 3, 8, 100]) t.deepEqual(await collect(`limit=${limit}`), sorted);
-  t.deepEqual(await collect("prefix=a/&limit=1"), sorted.filter((name) => name.startsWith("a/")));
+  t.deepEqual(
+    await collect("prefix=a/&limit=1"),
+    sorted.filter((name) => name.startsWith("a/")),
+  );
   t.deepEqual(await collect(`prefix=${encodeURIComponent("б/")}&limit=1`), ["б/1", "б/2"]);
   t.deepEqual(await collect("prefix=none"), []);
   const { json } = await send(url, "GET", "/v1/kv?limit=1&prefix=a/");
   t.is((await send(url, "GET", `/v1/kv?limit=1&prefix=b&cursor=${json.cursor}`)).json.field, "cursor");
-  for (const bad of ["limit=0", "limit=1001", "limit=x", "cursor=x", "values=maybe", "prefx=a"]) t.is((await send(url, "GET", `/v1/kv?${bad}`)).status, 400, bad);
+  for (const bad of ["limit=0", "limit=1001", "limit=x", "cursor=x", "values=maybe", "prefx=a"])
+    t.is((await send(url, "GET", `/v1/kv?${bad}`)).status, 400, bad);
 });
 
 test("values are listed only on request, and a page of large values ends early", async (t) => {
@@ -80,7 +84,10 @@ test("values are listed only on request, and a page of large values ends early",
 
 test("a batch: each kind of operation, and a receipt for each", async (t) => {
   const { url, kv } = await startTestNode(t);
-  await kv.write([{ key: "old", value: Buffer.from("1") }, { key: "kept", value: Buffer.from("1") }]);
+  await kv.write([
+    { key: "old", value: Buffer.from("1") },
+    { key: "kept", value: Buffer.from("1") },
+  ]);
   const operations = [
     '{"op":"put","key":"a","value":{"n":12345678901234567890, "__proto__":1.0},"ttl":1000.5}',
     '{"op":"put","key":"b","value":"AAH/","encoding":"base64","contentType":"image/png","ifNoneMatch":"*"}',
@@ -91,11 +98,19 @@ test("a batch: each kind of operation, and a receipt for each", async (t) => {
   ];
   const { status, json, text } = await send(url, "POST", "/v1/batch", { body: `{"operations":[${operations.join(",\n")}]}` });
   t.is(status, 200, text);
-  t.deepEqual((json.results as { changed: boolean }[]).map(({ changed }) => changed), [true, true, true, false, true, true]);
+  t.deepEqual(
+    (json.results as { changed: boolean }[]).map(({ changed }) => changed),
+    [true, true, true, false, true, true],
+  );
   t.is((await send(url, "GET", "/v1/kv/a")).text, '{"n":12345678901234567890,"__proto__":1.0}');
   t.deepEqual(Buffer.from(kv.get("b")!.value), Buffer.from([0, 1, 255]));
   t.deepEqual([kv.get("old"), kv.get("j")!.contentType], [undefined, ""]);
-  for (const [i, name] of [[0, "a"], [1, "b"], [4, "kept"]] as const) t.is(json.results[i].etag, (await send(url, "GET", `/v1/kv/${name}`)).headers.etag);
+  for (const [i, name] of [
+    [0, "a"],
+    [1, "b"],
+    [4, "kept"],
+  ] as const)
+    t.is(json.results[i].etag, (await send(url, "GET", `/v1/kv/${name}`)).headers.etag);
   t.is(json.results[2].etag, undefined);
 });
 
@@ -119,7 +134,8 @@ test("an invalid batch is rejected as a whole, and the error names the field", a
     const { status: got, json, text } = await send(url, "POST", "/v1/batch", { body: `{"operations":[${fine},${operation}]}` });
     t.deepEqual([got, json.field], [status, field], `${operation} ${text}`);
   }
-  for (const body of ["", "[]", "{}", '{"operations":{}}', '{"operations":[]}', `{"operations":[${fine}],"w":2}`, "{"]) t.is((await send(url, "POST", "/v1/batch", { body })).status, 400, body);
+  for (const body of ["", "[]", "{}", '{"operations":{}}', '{"operations":[]}', `{"operations":[${fine}],"w":2}`, "{"])
+    t.is((await send(url, "POST", "/v1/batch", { body })).status, 400, body);
   const many = `{"operations":[${Array.from({ length: 1_001 }, () => fine).join(",")}]}`;
   t.is((await send(url, "POST", "/v1/batch", { body: many })).status, 413);
   t.is(kv.get("fine"), undefined);

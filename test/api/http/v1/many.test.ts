@@ -14,7 +14,10 @@ test("one request reads a thousand keys in order and omits missing ones", async 
   t.is(json.next, undefined);
   t.deepEqual(
     (json.entries as { key: string; value: string }[]).map(({ key, value }) => [key, value]),
-    names.filter((_, i) => i % 2 === 0).toReversed().map((key) => [key, key.slice(2)]),
+    names
+      .filter((_, i) => i % 2 === 0)
+      .toReversed()
+      .map((key) => [key, key.slice(2)]),
   );
   const [{ key, etag, token }] = json.entries;
   t.deepEqual([etag, token], [`"${kv.get(key)!.tag}"`, kv.get(key)!.token]);
@@ -35,11 +38,11 @@ test("a full response gives the position to continue from, and errors name the k
     [[], "keys"],
     [Array.from({ length: 1_001 }, () => "a"), "keys"],
   ] as const) {
-   
     const { status, json, text } = await read(url, keys);
     t.deepEqual([status, json.field], [400, field], text);
   }
-  for (const body of ["", "[]", "{}", '{"keys":"a"}', '{"keys":["a"],"r":2}']) t.is((await send(url, "POST", "/v1/read", { body })).status, 400, body);
+  for (const body of ["", "[]", "{}", '{"keys":"a"}', '{"keys":["a"],"r":2}'])
+    t.is((await send(url, "POST", "/v1/read", { body })).status, 400, body);
 });
 
 test("with a token from another node, the read catches up or fails with 503", async (t) => {
@@ -63,7 +66,10 @@ test("listing by folder, by range and in reverse", async (t) => {
     const keys = (json.entries as { key: string }[] | undefined)?.map(({ key }) => key);
     return json.folders === undefined ? keys : [keys, json.folders];
   };
-  t.deepEqual(await list("separator=/"), [["a", "c"], ["a/", "b/"]]);
+  t.deepEqual(await list("separator=/"), [
+    ["a", "c"],
+    ["a/", "b/"],
+  ]);
   t.deepEqual(await list("separator=/&prefix=a/"), [["a/1", "a/3"], ["a/2/"]]);
   t.deepEqual(await list("start=a/2&end=b/1"), ["a/2/x", "a/2/y", "a/3"]);
   t.deepEqual(await list("reverse&limit=2"), ["c", "b/1"]);
@@ -79,7 +85,10 @@ test("all keys with a prefix are deleted, and counted", async (t) => {
   await write(Array.from({ length: 2_345 }, (_, i) => `s/${i}`));
   await write(["s", "t/1", "r/1"]);
   t.deepEqual((await send(url, "DELETE", "/v1/kv?prefix=s/")).json, { deleted: 2_345, copies: 1 });
-  t.deepEqual(kv.list({ limit: 10 }).entries.map(({ key }) => key), ["r/1", "s", "t/1"]);
+  t.deepEqual(
+    kv.list({ limit: 10 }).entries.map(({ key }) => key),
+    ["r/1", "s", "t/1"],
+  );
   t.deepEqual((await send(url, "DELETE", "/v1/kv?prefix=s/")).json, { deleted: 0, copies: 1 });
   for (const query of ["", "?prefix=", "?prefx=r"]) t.is((await send(url, "DELETE", `/v1/kv${query}`)).status, 400, query);
   t.is(kv.list({ limit: 10 }).entries.length, 3);

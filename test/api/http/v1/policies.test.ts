@@ -19,8 +19,18 @@ test("increments add the amount in the body, or 1; invalid ones get 400 with a h
   t.like((await send(url, "POST", "/v1/kv/a%2Fb/increment?ttl=60", { body: "{}" })).json, { key: "a/b", value: 1 });
   t.is((await send(url, "GET", "/v1/kv/n")).text, "-4");
   t.deepEqual((await send(url, "GET", "/store/key?key=n")).json, { value: -4 });
-  const batch = JSON.stringify({ operations: [{ op: "increment", key: "n", by: 2 }, { op: "increment", key: "m" }] });
-  t.like((await send(url, "POST", "/v1/batch", { body: batch })).json, { results: [{ key: "n", changed: true }, { key: "m", changed: true }] });
+  const batch = JSON.stringify({
+    operations: [
+      { op: "increment", key: "n", by: 2 },
+      { op: "increment", key: "m" },
+    ],
+  });
+  t.like((await send(url, "POST", "/v1/batch", { body: batch })).json, {
+    results: [
+      { key: "n", changed: true },
+      { key: "m", changed: true },
+    ],
+  });
   await send(url, "PUT", "/v1/kv/text", { body: '"x"', headers: JSON_TYPE });
   for (const [path, body] of [
     ["/v1/kv/text/increment", ""],
@@ -46,7 +56,12 @@ test("values that a policy does not support, and internal media types, are rejec
   const own = await send(url, "PUT", "/v1/kv/x", { body: "{}", headers: { "content-type": "application/vnd.concord.union" } });
   t.is(own.status, 400);
   t.is((await send(url, "POST", "/store", { body: '{"key":"cart:1","value":1}' })).status, 400);
-  const batch = JSON.stringify({ operations: [{ op: "put", key: "ok", value: 1 }, { op: "put", key: "cart:1", value: 1 }] });
+  const batch = JSON.stringify({
+    operations: [
+      { op: "put", key: "ok", value: 1 },
+      { op: "put", key: "cart:1", value: 1 },
+    ],
+  });
   t.like((await send(url, "POST", "/v1/batch", { body: batch })).json, { field: "operations[1]" });
   t.is((await send(url, "GET", "/v1/kv/ok")).status, 404);
 });

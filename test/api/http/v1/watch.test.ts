@@ -194,7 +194,11 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
     t.true(kept.length > 5 && kept.length <= 11, String(kept.length));
     kept.forEach((id, i) => {
       const numbers = feed.since(id)!.map(({ number }) => number);
-      t.deepEqual(numbers, Array.from({ length: kept.length - 1 - i }, (_, j) => 1_000 - kept.length + 2 + i + j), id);
+      t.deepEqual(
+        numbers,
+        Array.from({ length: kept.length - 1 - i }, (_, j) => 1_000 - kept.length + 2 + i + j),
+        id,
+      );
     });
   }
 });

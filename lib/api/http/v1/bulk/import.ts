@@ -192,7 +192,8 @@ async function writeTogether(
     await kv.write(operations);
     return undefined;
   } catch (error) {
-    if (error instanceof ConcordError && (LINE_ERRORS.has(error.code) || error.code === "condition-failed")) return kv.writeEach(operations);
+    if (error instanceof ConcordError && (LINE_ERRORS.has(error.code) || error.code === "condition-failed"))
+      return kv.writeEach(operations);
     throw error;
   }
 }

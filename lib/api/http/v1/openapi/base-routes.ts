@@ -53,7 +53,8 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
       schema: v.union([v.object({ ...receipt, stored: v.boolean() }), v.object({ stored: v.number(), copies: v.number() })]),
     },
     {
-      description: "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store. The response lists ignored fields.",
+      description:
+        "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store. The response lists ignored fields.",
       query: { w, ttl, token },
       body: jsonBody(pairs),
       problems: [400, 413, 503, 507],
@@ -91,14 +92,22 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
     { description: "The pair.", schema: oneMember },
     { description: "409 when this node holds the key already.", body: jsonBody(oneMember), problems: [400, 413, 503, 507] },
   ),
-  "GET /key/{key}": describe("Reads a pair", "localhost:8001/key/key1", { description: "The pair.", schema: oneMember }, { problems: [404] }),
+  "GET /key/{key}": describe(
+    "Reads a pair",
+    "localhost:8001/key/key1",
+    { description: "The pair.", schema: oneMember },
+    { problems: [404] },
+  ),
   "DELETE /key/{key}": describe(
     "Deletes a pair",
     "-X DELETE localhost:8001/key/key1",
     { description: "Deleted.", schema: v.object({ message: v.string() }) },
     { problems: [404, 503, 507] },
   ),
-  "GET /ping": describe("Checks that the node responds", "localhost:8001/ping", { description: "The node is running.", schema: v.object({ message: v.string() }) }),
+  "GET /ping": describe("Checks that the node responds", "localhost:8001/ping", {
+    description: "The node is running.",
+    schema: v.object({ message: v.string() }),
+  }),
   "GET /livez": describe("Liveness check", "localhost:8001/livez", {
     description: "The process is running. It may still be opening its data.",
     schema: v.object({ alive: v.boolean() }),
@@ -106,7 +115,10 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
   "GET /readyz": describe(
     "Readiness check",
     "localhost:8001/readyz",
-    { description: "The node is ready for clients.", schema: v.object({ ready: v.boolean(), attention: optional("A warning for the operator; GET /status has the details.") }) },
+    {
+      description: "The node is ready for clients.",
+      schema: v.object({ ready: v.boolean(), attention: optional("A warning for the operator; GET /status has the details.") }),
+    },
     { problems: [503] },
   ),
   "GET /health": describe(
@@ -123,7 +135,10 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
       query: { history: optional("true adds the history of the last hour: agreement between nodes, repairs, requests and rejections.") },
     },
   ),
-  "GET /metrics": describe("Counters and gauges", "localhost:8001/metrics", { description: "In the Prometheus text format.", type: "text/plain" }),
+  "GET /metrics": describe("Counters and gauges", "localhost:8001/metrics", {
+    description: "In the Prometheus text format.",
+    type: "text/plain",
+  }),
   "POST /scrub": describe("Starts verifying all stored data", "-X POST localhost:8001/scrub", {
     status: 202,
     description: "Started. GET /status reports it under this number.",
@@ -163,5 +178,8 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
     description: "A module.",
     type: "text/javascript",
   }),
-  "GET /client.d.ts": describe("The client library's types", "localhost:8001/client.d.ts", { description: "For TypeScript.", type: "text/plain" }),
+  "GET /client.d.ts": describe("The client library's types", "localhost:8001/client.d.ts", {
+    description: "For TypeScript.",
+    type: "text/plain",
+  }),
 };

@@ -74,9 +74,7 @@ function renderRoute(method: string, path: string, route: DocumentedRoute): stri
     rows.length === 0 ? "" : table(["parameter", "in", "required", "meaning"], rows),
     requestBody === undefined ? "" : renderContent("Request body", requestBody.content),
     table(["status", "meaning"], Object.entries(responses).map(responseRow)),
-    ...Object.entries(responses).map(([status, { content }]) =>
-      Number(status) < 400 ? renderContent(`Response ${status}`, content) : "",
-    ),
+    ...Object.entries(responses).map(([status, { content }]) => (Number(status) < 400 ? renderContent(`Response ${status}`, content) : "")),
   ].join("\n");
 }
 

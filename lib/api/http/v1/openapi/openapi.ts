@@ -70,8 +70,7 @@ const DESCRIPTION = [
 const TOKEN = {
   type: "http",
   scheme: "bearer",
-  description:
-    "A token from the node's token file, with the role ro (read-only) or rw. A node without a token file needs none.",
+  description: "A token from the node's token file, with the role ro (read-only) or rw. A node without a token file needs none.",
 } as const;
 
 const problem = v.object({
