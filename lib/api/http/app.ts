@@ -186,7 +186,7 @@ function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatc
     return problemResponse(error instanceof InvalidUrlError ? new ApiError(apiError.kind, apiError.message, { field: "URL" }) : apiError);
   }
   const known = httpErrorOf(error);
-  const field = route !== undefined && "refusesWith" in route ? route.errorField : undefined;
+  const field = route !== undefined && "errorField" in route ? route.errorField : undefined;
   return known && errorAnswer(known.status, known.message, known.headers, field);
 }
 

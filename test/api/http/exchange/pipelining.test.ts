@@ -227,7 +227,7 @@ test("the socket is paused while too many requests are queued", (t) => {
   t.deepEqual([begun, socket.pauses], [1, 0]);
   for (let i = 0; i < 10; i++) send("GET");
   t.deepEqual([begun, socket.pauses, socket.resumes], [1, 10, 0]);
-  first.place?.handOver();
+  first.place?.submit();
   t.is(begun, 1, "a read waits until the write is durable");
   first.place?.answer();
   t.deepEqual([begun, socket.resumes], [1_010, 1]);

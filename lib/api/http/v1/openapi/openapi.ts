@@ -157,7 +157,7 @@ function contentOf(content: NonNullable<ResponseSpec["content"]>): DocumentedRes
   );
 }
 
-function problemsOf(operation: Description, errorField: DescribedRoute["refusesWith"]): Record<string, DocumentedResponse> {
+function problemsOf(operation: Description, errorField: DescribedRoute["errorField"]): Record<string, DocumentedResponse> {
   const content: DocumentedResponse["content"] =
     errorField === undefined
       ? { "application/problem+json": { schema: { $ref: "#/components/schemas/Problem" } } }
