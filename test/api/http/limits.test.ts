@@ -24,7 +24,7 @@ test("a value over the capacity of a key is rejected, whatever the configured va
   const { url } = await startTestNode(t, { valueBytesMax: 8 * 1024 * 1024 });
   const { status, json } = await send(url, "POST", "/store", { body: `{"key":"k","value":"${"x".repeat(9 * 1024 * 1024)}"}` });
   t.is(status, 413);
-  t.regex(json.error, /8388608 are the most/);
+  t.regex(json.error, /the limit is 8388608/);
 });
 
 test("a compressed body is rejected", async (t) => {

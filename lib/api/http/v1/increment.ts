@@ -58,7 +58,7 @@ function byIn(text: string): number {
   if (text.trim() === "") return 1;
   const checked = validateJson(text);
   const field = "body";
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.error}`, { field, hint: 'Such as {"by":1}.' });
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
   return parse(body, JSON.parse(checked.text), (path) => ({ field: path === "" ? field : path, hint: 'Such as {"by":1}, or no body.' })).by;
 }
 

@@ -246,7 +246,7 @@ test("reading a body twice fails an assertion", async (t) => {
   const [incoming] = (await once(server, "request")) as [IncomingMessage];
   incoming.resume();
   await once(incoming, "data");
-  await t.throwsAsync(readBody(incoming, { bytesMax: 10, timeMs: 1_000 }), { message: /broken invariant: a body is read once/ });
+  await t.throwsAsync(readBody(incoming, { bytesMax: 10, timeMs: 1_000 }), { message: /broken invariant: the body has already been read/ });
   socket.destroy();
 });
 

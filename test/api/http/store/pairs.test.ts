@@ -86,7 +86,7 @@ test("an invalid pair is reported with its position and key, and no pair is stor
     ['{"key":"a","value":1},{"key":"b","value":{"x":1,"x":2}}', /pair 1: duplicate property "x" \(its key is "b"\)/],
     [
       '{"key":"a","value":1},{"key":"b","value":"ew==","encoding":"base64","contentType":"application/json"}',
-      /pair 1: .*not the JSON.*"b"/,
+      /pair 1: .*not valid JSON.*"b"/,
     ],
     ['{"key":"a","value":1},{"key":"b","value":"AP8","encoding":"base64"}', /pair 1: .*base64.*its key is "b"/],
   ];

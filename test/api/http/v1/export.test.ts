@@ -167,7 +167,7 @@ test("an invalid line is reported with its number and key, and the others are st
   const bad: readonly (readonly [line: string, key: string | undefined, why: RegExp])[] = [
     ['{"key":"","value":1}', "", /empty/],
     [`{"key":"${"k".repeat(1_025)}","value":1}`, "k".repeat(1_025), /1025 bytes; the limit is 1024/],
-    [`{"key":"large","value":"${"x".repeat(101)}"}`, "large", /101 bytes; 100 are the most/],
+    [`{"key":"large","value":"${"x".repeat(101)}"}`, "large", /101 bytes; the limit is 100/],
     ['{"key":"a"}', "a", /"value" is missing/],
     ['{"key":"lost","waiting":true}', "lost", /"value" is missing/],
     ['{"key":"a","value":1,}', "a", /comma/],

@@ -102,7 +102,7 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
 function parseRequest(text: string): v.InferOutput<typeof body> {
   const checked = validateJson(text);
   const hint = 'Such as {"keys":["a","b"]}.';
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.apiError}`, { field: "body", hint });
+  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field: "body", hint });
   const request = parse(body, JSON.parse(checked.text), (path) => ({
     field: path === "" ? "body" : path.replace(/\.(\d+)/, "[$1]"),
     hint,
