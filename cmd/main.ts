@@ -32,7 +32,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   members: ["lists the members of the cluster", async () => (await import("./commands/members.ts")).members],
   leave: ["removes a running member safely", async () => (await import("./commands/members.ts")).leave],
   forget: ["removes a member that will not come back", async () => (await import("./commands/members.ts")).forget],
-  doctor: ["checks all nodes and says what to fix", async () => (await import("./commands/doctor.ts")).doctor],
+  doctor: ["checks all nodes and reports what to fix", async () => (await import("./commands/doctor.ts")).doctor],
   keygen: ["generates a cluster key, or tokens for clients", async () => (await import("./commands/keygen.ts")).keygen],
   certs: ["generates a CA and certificates for nodes", async () => (await import("./commands/certs.ts")).certs],
   repair: ["repairs a node from a peer now", async () => (await import("./commands/repair.ts")).repair],
@@ -41,7 +41,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   restore: ["restores a data folder or keys from a backup", async () => (await import("./commands/restore.ts")).restore],
   compact: ["shrinks a node's data file", async () => (await import("./commands/compact.ts")).compact],
   lesson: ["lists the lessons and checks their exercises", async () => (await import("./commands/lesson/lesson.ts")).lesson],
-  simulate: ["looks for broken guarantees in simulated clusters", async () => (await import("./commands/simulate.ts")).simulateCommand],
+  simulate: ["tests the guarantees in simulated clusters", async () => (await import("./commands/simulate.ts")).simulateCommand],
 };
 
 /** These run until they are stopped, even after the reader of their output has gone. */
@@ -107,16 +107,18 @@ async function main(argv: readonly string[]): Promise<void> {
 async function dispatch(name: string, argv: readonly string[]): Promise<void> {
   if (!Object.hasOwn(COMMANDS, name)) {
     const near = SYNONYMS.get(name) ?? suggest(name, [...Object.keys(COMMANDS), "help", "version"]);
-    const problem = name.startsWith("-") ? `unknown flag ${name}: a command comes first` : `unknown command ${JSON.stringify(name)}`;
-    throw usageFailure(`${problem}; ${near === undefined ? `there are ${Object.keys(COMMANDS).join(", ")}` : `did you mean ${near}?`}`);
+    const problem = name.startsWith("-") ? `unknown flag ${name}: put the command first` : `unknown command ${JSON.stringify(name)}`;
+    throw usageFailure(
+      `${problem}; ${near === undefined ? `the commands are ${Object.keys(COMMANDS).join(", ")}` : `did you mean ${near}?`}`,
+    );
   }
   // `--` keeps citty from parsing the flags before the command has checked them.
   await runCommand(concord, { rawArgs: [name, "--", ...argv] });
 }
 
 /**
- * A misspelt variable would be ignored in silence, but an unknown one may belong to another command. Finding that out loads other commands,
- * so a short-lived command does it only for a variable that resembles one of its own.
+ * Warns about CONCORD_ variables that match no flag, which are usually typos. A variable may belong to another command, and checking that
+ * loads all commands. So a short-lived command checks only the variables that resemble its own flags.
  */
 async function warnOfUnknownVariables({ flags }: Command, isServer: boolean): Promise<void> {
   const known = [...flags, "node"];
@@ -133,12 +135,12 @@ async function warnOfUnknownVariables({ flags }: Command, isServer: boolean): Pr
 
 function rootHelp(output: Terminal["stdout"]): Promise<string> {
   const exitCodes =
-    "Exit codes: 0 done; 1 key not found (simulate: a guarantee broken; lesson: a goal not reached; scrub: values lost; doctor: something to fix; import: records refused); 2 wrong usage; 3 node unreachable or request refused; 4 storage failed.";
+    "Exit codes: 0 success; 1 key not found (simulate: guarantee violated; lesson: goal not reached; scrub: values lost; doctor: something to fix; import: records rejected); 2 usage error; 3 node unreachable or request rejected; 4 storage failure.";
   const examples = [
-    ["concord up", "three nodes on this machine (npm start in a clone of the repository)"],
-    ["concord --port=8001 --peers=URL,URL", "the same as concord serve"],
-    ["node --import=tsx cmd/main.ts status", "any command in a clone"],
-    ["concord --version", "the version"],
+    ["concord up", "start three nodes on this machine (in a clone of the repository: npm start)"],
+    ["concord --port=8001 --peers=URL,URL", "start one node (short for concord serve)"],
+    ["node --import=tsx cmd/main.ts status", "run a command in a clone of the repository"],
+    ["concord --version", "print the version"],
   ] as const;
   return renderHelp(concord, [exitCodes], examples, output);
 }
@@ -151,8 +153,8 @@ function report(error: unknown): void {
   if (error instanceof Failure)
     return fail(error.exitCode, error.message.replace(/\s*\n\s*/g, " ") + (error.seeHelp ? ` (${prefix} --help)` : ""));
   const { code = "", stack = String(error) } = (error ?? {}) as NodeJS.ErrnoException;
-  if (!/^E[MN]FILE$/.test(code)) return fail(EXIT.bug, `this should not have happened: ${stack}`);
-  const advice = "allow this process 1024 or more, with ulimit -n 1024 in the shell that starts it or LimitNOFILE=1024 in its systemd unit";
+  if (!/^E[MN]FILE$/.test(code)) return fail(EXIT.bug, `internal error: ${stack}`);
+  const advice = "raise the limit to at least 1024, with ulimit -n 1024 in the shell or LimitNOFILE=1024 in the systemd unit";
   fail(EXIT.bug, `too many files are open (${code}): ${advice}`);
 }
 

@@ -1,29 +1,31 @@
-/** What `concord serve` says at its start of who may talk to it: what was asked for, in words, and what is still open. */
+/** The startup log lines of `concord serve` that describe who can access the node. */
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 
-type Given = Pick<ServeOptions, "hostname" | "clusterKeyFile" | "tokenFile" | "tls" | "insecure" | "mqtt" | "mqttBridge">;
+type AccessOptions = Pick<ServeOptions, "hostname" | "clusterKeyFile" | "tokenFile" | "tls" | "insecure" | "mqtt" | "mqttBridge">;
 
-/** The first is what the node believes of its doors; the others say what is open that may not be meant. */
-export function linesOfAccess(given: Given): string[] {
-  const { hostname = "127.0.0.1", clusterKeyFile, tokenFile, tls, insecure = false, mqtt, mqttBridge = true } = given;
-  const isReached = !isLoopback(hostname);
-  if (clusterKeyFile === undefined && tls === undefined && !isReached) {
+/** The first line summarises the authentication settings. Further lines warn about access that may be unintended. */
+export function accessLines(options: AccessOptions): string[] {
+  const { hostname = "127.0.0.1", clusterKeyFile, tokenFile, tls, insecure = false, mqtt, mqttBridge = true } = options;
+  const isExposed = !isLoopback(hostname);
+  if (clusterKeyFile === undefined && tls === undefined && !isExposed) {
     return [
-      `only this machine reaches it, and anybody here may read and write${mqtt === undefined ? "" : ", as whoever publishes at the broker"}`,
+      `reachable from this machine only; any local program can read and write${mqtt === undefined ? "" : ", and so can any publisher on the broker"}`,
     ];
   }
-  const shown = [clusterKeyFile !== undefined && "sign with the cluster key", tls !== undefined && "show a certificate"].filter(Boolean);
-  const peers = shown.length === 0 ? "anybody can be a peer" : `peers ${shown.join(" and ")}`;
+  const proofs = [clusterKeyFile !== undefined && "sign with the cluster key", tls !== undefined && "present a certificate"].filter(
+    Boolean,
+  );
+  const peers = proofs.length === 0 ? "peers are not authenticated" : `peers ${proofs.join(" and ")}`;
   const clients =
-    tokenFile !== undefined ? "clients show a token" : insecure ? "anybody can be a client" : "clients are on this machine only";
+    tokenFile !== undefined ? "clients need a token" : insecure ? "clients are not authenticated" : "only local clients are accepted";
   const lines = [`${peers}, ${clients}`];
-  if (isReached && tls === undefined) {
-    lines.push("what goes over the network can be read there, tokens and values alike: concord certs, and --tls-cert, encrypt it");
+  if (isExposed && tls === undefined) {
+    lines.push("network traffic is not encrypted, including tokens and values; to encrypt it, run concord certs and use --tls-cert");
   }
   if (mqtt !== undefined && mqttBridge)
-    lines.push("whoever may publish at the broker can write here, without a token; --no-mqtt-bridge prevents that");
+    lines.push("any publisher on the broker can write to this node without a token; --no-mqtt-bridge prevents that");
   else if (mqtt !== undefined)
-    lines.push(`clients of the broker can read${clusterKeyFile === undefined ? " and write" : ""} what nodes send each other`);
+    lines.push(`clients of the broker can read${clusterKeyFile === undefined ? " and write" : ""} the messages between nodes`);
   return lines;
 }

@@ -1,6 +1,7 @@
 /**
- * The check in front of citty's parser. On its own, citty accepts unknown flags, splits `-port=8001` and `-5` into letters, takes the next
- * flag for a missing value, and keeps only the last of repeated flags. Types, defaults, positionals and required arguments are left to it.
+ * Validates the command line before citty parses it. On its own, citty accepts unknown flags, splits `-port=8001` and `-5` into letters,
+ * uses the next flag as a missing value, and keeps only the last of repeated flags. citty still handles types, defaults, positionals and
+ * required arguments.
  */
 import { homedir } from "node:os";
 import type { ArgDef, ArgsDef } from "citty";
@@ -14,9 +15,9 @@ export interface ArgumentRules {
 }
 
 export interface Checked {
-  /** In the one spelling that citty cannot misread: `--name=value`, then `--`, then the positionals. */
+  /** Normalised so that citty cannot misread them: `--name=value`, then `--`, then the positionals. */
   readonly rawArgs: string[];
-  /** The flags that were typed. */
+  /** The flags given on the command line. */
   readonly typed: ReadonlyMap<string, string>;
 }
 
@@ -59,25 +60,25 @@ export function checkValue(source: string, { type, valueHint = "" }: ArgDef, val
   if (type === "boolean") {
     if (/^(?:true|1|yes|on)$/i.test(value)) return true;
     if (/^(?:false|0|no|off)$/i.test(value)) return false;
-    throw usageFailure(`${source} is either true or false, not ${JSON.stringify(value)}`);
+    throw usageFailure(`${source} must be true or false, not ${JSON.stringify(value)}`);
   }
   if (!PATH_HINT.test(valueHint)) return value;
   if (/[\x00-\x1f\x7f]/.test(value))
-    throw usageFailure(`${source}=${JSON.stringify(value)} holds a control character, which no path needs`);
+    throw usageFailure(`${source}=${JSON.stringify(value)} is not a valid path: it contains a control character`);
   // Shells do not expand a ~ after `=`.
   return value.replace(/^~(?=\/|$)/, homedir());
 }
 
-/** What people try when they are asked for a token. */
+/** Flag names that users try when they want to pass a secret directly. */
 const SECRETS = /^(token|bearer|auth|secret|pass|password|passphrase|cluster-?key)$/i;
 
 function unknownFlag(spelling: string, name: string, known: readonly string[]): string {
   const fileFlag = /key/i.test(name) ? "cluster-key-file" : "token-file";
   if (SECRETS.test(name) && known.includes(fileFlag))
-    return `${spelling} is no flag: every program on this machine can see what is typed; write the secret into a file, and give --${fileFlag}=FILE`;
+    return `${spelling} is not supported, because other programs can read the command line; put the secret in a file and use --${fileFlag}=FILE`;
   const near = suggest(name, [...known, "help"]);
   if (near !== undefined) return `unknown flag ${spelling}; did you mean --${near}?`;
-  return `unknown flag ${spelling}; there ${known.length === 1 ? "is" : "are"} ${known.map((flag) => `--${flag}`).join(", ")}`;
+  return `unknown flag ${spelling}; the ${known.length === 1 ? "only flag is" : "flags are"} ${known.map((flag) => `--${flag}`).join(", ")}`;
 }
 
 export function flagNames(args: ArgsDef): string[] {

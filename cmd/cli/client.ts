@@ -1,6 +1,4 @@
-/**
- * What every command that asks a node has in common: which node, what to show it, whom to believe, and what to say when it does not answer.
- */
+/** Shared by all commands that connect to a node: the flags for its URL, token and CA, and advice for connection errors. */
 import { createClient, type Client } from "../../lib/client/sdk/client.ts";
 import { clientFailure, Failure, usageFailure } from "./exit.ts";
 import { readNodeUrl, readPeerUrls } from "./settings.ts";
@@ -10,22 +8,22 @@ export const CLIENT_FLAGS = {
     type: "string",
     valueHint: "http://127.0.0.1:8001",
     default: "http://127.0.0.1:8001",
-    description: "The node to ask.",
+    description: "The node to connect to.",
   },
-  "token-file": { type: "string", valueHint: "FILE", description: "Holds the token to show; its first one counts." },
+  "token-file": { type: "string", valueHint: "FILE", description: "File with the access token. The first token is used." },
   "tls-ca": {
     type: "string",
     valueHint: "ca.crt",
-    description: "The CA's certificate, for a node at https. Default: the CAs that Node.js knows.",
+    description: "CA certificate for an https:// node. Default: the CAs built into Node.js.",
   },
 } as const;
 
-/** For work that takes long enough for a node to be started again meanwhile. */
+/** For long-running commands, during which a node may restart. */
 export const SEVERAL_NODES = {
   ...CLIENT_FLAGS,
   node: {
     ...CLIENT_FLAGS.node,
-    description: "The node to ask. Of several, with commas between them, the next one goes on when one stops.",
+    description: "The node to connect to. With a comma-separated list, the next node takes over if one stops.",
   },
 } as const;
 
@@ -35,19 +33,19 @@ export interface ClientValues {
   readonly "tls-ca": string | undefined;
 }
 
-/** For those who speak with the node in another way than the client does. */
-export interface ShownToNode {
+/** Connection settings, for commands that talk to the node without the HTTP client. */
+export interface NodeConnection {
   readonly url: string;
   readonly token?: string;
   readonly ca?: string;
 }
 
-export async function withClient<T>(values: ClientValues, use: (client: Client, shown: ShownToNode) => Promise<T>): Promise<T> {
+export async function withClient<T>(values: ClientValues, use: (client: Client, connection: NodeConnection) => Promise<T>): Promise<T> {
   return withNodes([readNodeUrl("node", values.node)], values, use);
 }
 
-/** The same for commands with SEVERAL_NODES. */
-export async function withClientOfSeveral<T>(values: ClientValues, use: (client: Client) => Promise<T>): Promise<T> {
+/** Like withClient, for commands with SEVERAL_NODES. */
+export async function withFailoverClient<T>(values: ClientValues, use: (client: Client) => Promise<T>): Promise<T> {
   const [first = "", ...others] = readPeerUrls("node", values.node);
   return withNodes([first === "" ? readNodeUrl("node", values.node) : first, ...others], values, use);
 }
@@ -55,7 +53,7 @@ export async function withClientOfSeveral<T>(values: ClientValues, use: (client:
 async function withNodes<T>(
   [node, ...others]: readonly [string, ...string[]],
   values: ClientValues,
-  use: (client: Client, shown: ShownToNode) => Promise<T>,
+  use: (client: Client, connection: NodeConnection) => Promise<T>,
 ): Promise<T> {
   const files = await readFiles(values);
   const client = createClient({ node, others, ...files });
@@ -68,7 +66,7 @@ async function withNodes<T>(
   }
 }
 
-/** What reads them is loaded where there are some: most processes are over before that. */
+/** Imports the file readers lazily, to keep startup fast when these flags are not used. */
 async function readFiles({
   "token-file": tokenFile,
   "tls-ca": tlsCa,
@@ -82,7 +80,7 @@ async function readFiles({
   }
 }
 
-/** Those that are believed, for requests that show no token. */
+/** Reads only the CA certificates, for requests that send no token. */
 export async function readCa(values: ClientValues): Promise<string | undefined> {
   return (await readFiles({ ...values, "token-file": undefined })).ca;
 }
@@ -95,8 +93,9 @@ function withAdvice(error: unknown, values: ClientValues): unknown {
 
 function adviceOn(problem: string, { node, "token-file": tokenFile, "tls-ca": tlsCa }: ClientValues): string | undefined {
   const { protocol, port } = new URL(node);
-  if (problem.includes("a token is needed") && tokenFile === undefined) return "name the file that holds one with --token-file";
+  if (problem.includes("a token is needed") && tokenFile === undefined) return "pass a token file with --token-file";
   if (!problem.startsWith("no node answers")) return undefined;
-  if (protocol === "https:") return problem.includes("certificate") && tlsCa === undefined ? "name the CA's file with --tls-ca" : undefined;
-  return `start one with: concord serve --port=${port === "" ? "80" : port} --peers=, or name another with --node`;
+  if (protocol === "https:")
+    return problem.includes("certificate") && tlsCa === undefined ? "pass the CA certificate with --tls-ca" : undefined;
+  return `start one with: concord serve --port=${port === "" ? "80" : port} --peers=, or choose another with --node`;
 }

@@ -35,18 +35,18 @@ export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   readonly args: T;
   /** Pairs of flags that exclude each other. */
   readonly conflicts?: readonly (readonly [string, string])[] | undefined;
-  /** Required flags that may be left out when one of the listed flags is given. */
+  /** Required flags that become optional when one of the listed flags is given. */
   readonly unless?: Readonly<Record<string, readonly string[]>> | undefined;
   /** Values for flags from other variables, used when neither the flag nor its own variable is set. */
   readonly otherVariables?: ((env: Environment) => Readonly<Record<string, string | undefined>>) | undefined;
-  /** Flags that are never read from a variable, because one meant for another command could make this one delete data. */
+  /** Flags that are never read from a variable: a variable meant for another command could make this command delete data. */
   readonly typed?: readonly string[] | undefined;
   run(values: Values<T>, terminal: Terminal): Promise<number>;
 }
 
 export interface Command {
   readonly flags: readonly string[];
-  /** `argv`: what follows the command's name. Resolves with the exit code. */
+  /** `argv`: the arguments after the command name. Resolves with the exit code. */
   run(argv: readonly string[], terminal: Terminal): Promise<number>;
 }
 
@@ -58,7 +58,7 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
     async run(argv, terminal) {
       if (argv.slice(0, argv.includes("--") ? argv.indexOf("--") : undefined).some((word) => HELP_FLAG.test(word))) {
         const flag = flags.find((one) => options.typed?.includes(one) !== true) ?? "node";
-        const variables = `Flags can also be set by variables (--${flag} by ${environmentName(flag)}). A typed flag wins.`;
+        const variables = `Flags can also be set by environment variables (--${flag} by ${environmentName(flag)}). The command line takes precedence.`;
         const command = { meta: { name: `concord ${name}`, description: summary }, args };
         terminal.stdout.write(await renderHelp(command, [...details, variables], examples, terminal.stdout));
         return 0;
@@ -69,7 +69,7 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
       try {
         return await options.run(values, terminal);
       } catch (error) {
-        // A message starts with the flag that is wrong. If a variable set that flag, name the variable.
+        // Usage errors start with the invalid flag. If its value came from a variable, name the variable instead.
         const flag = error instanceof Failure ? /^--([\w-]+)/.exec(error.message)?.[1] : undefined;
         if (!(error instanceof Failure) || flag === undefined || !fromEnvironment.has(flag)) throw error;
         throw new Failure(error.exitCode, error.message.replace(`--${flag}`, environmentName(flag)), error);
@@ -78,7 +78,7 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
   };
 }
 
-/** Variables reach citty as the flags' defaults, so a typed flag wins. */
+/** Variables are passed to citty as defaults, so the command line takes precedence. */
 function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptions<T>, env: Environment) {
   const { args, conflicts = [], unless = {} } = options;
   const checked = checkFlags(argv, options);
@@ -94,7 +94,7 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
   }
   const given = new Map([...typed, ...fromEnvironment]);
   const conflict = conflicts.find((pair) => pair.every((flag) => isOn(flag, given)));
-  if (conflict !== undefined) throw usageFailure(`--${conflict[0]} and --${conflict[1]} exclude each other: leave one out`);
+  if (conflict !== undefined) throw usageFailure(`--${conflict[0]} and --${conflict[1]} cannot be used together`);
   const definitions = Object.entries(args).map(([name, arg]) => {
     const isWaived = unless[name]?.some((other) => given.has(other)) === true;
     return [name, { ...arg, default: fromEnvironment.get(name) ?? (isWaived ? "" : arg.default) } as ArgDef] as const;
@@ -119,7 +119,7 @@ function parseOrExplain({ rawArgs, typed }: Checked, args: ArgsDef): Readonly<Re
   }
   const expected = Object.keys(args).length - flagNames(args).length;
   if (parsed._.length <= expected) return parsed;
-  const advice = expected === 0 ? "this command takes only flags" : "put quotes around what holds spaces";
+  const advice = expected === 0 ? "this command takes only flags" : "put quotes around values that contain spaces";
   throw usageFailure(`unexpected argument ${JSON.stringify(parsed._[expected])}: ${advice}`);
 }
 
@@ -128,5 +128,5 @@ function plainTokenWarning({ node, "token-file": tokenFile }: Readonly<Record<st
   const urls = node.split(",").flatMap((one) => (URL.canParse(one) ? [new URL(one)] : []));
   const open = urls.find(({ protocol, hostname }) => protocol === "http:" && !isLoopback(hostname.replace(/^\[(.*)\]$/, "$1")));
   if (open === undefined) return undefined;
-  return `the token goes to ${open.hostname} unencrypted, and can be read on the way; nodes with --tls-cert are asked at https://`;
+  return `the token is sent to ${open.hostname} unencrypted; start the node with --tls-cert and use an https:// URL`;
 }

@@ -6,7 +6,7 @@ export function environmentName(flag: string): string {
   return `CONCORD_${flag.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/** Env files that no shell has read leave quotes and Windows line ends in their values. */
+/** Strips quotes and Windows line endings, which remain when an env file is loaded without a shell. */
 export function readVariable(env: Environment, variable: string): string | undefined {
   const text = env[variable]?.replace(/\r$/, "");
   return text === undefined || isFromKubernetes(variable, text) ? undefined : text.replace(/^(["'])(.*)\1$/s, "$2");

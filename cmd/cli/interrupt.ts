@@ -1,13 +1,13 @@
-/** For commands that leave nothing half done: Ctrl-C, SIGTERM and a terminal that closes end them, and what they have begun is taken away first. */
+/** Aborts a command on Ctrl-C, SIGTERM or a closed terminal, and lets it clean up its partial work before it exits. */
 import { EXIT, Failure } from "./exit.ts";
 import { listenForStop } from "./signals.ts";
 
-/** `whatIs`: how things are then, for the message. */
-export async function untilInterrupted<T>(whatIs: string, work: (stopping: AbortSignal) => Promise<T>): Promise<T> {
+/** `outcome` describes the state after an interruption, for the error message. */
+export async function untilInterrupted<T>(outcome: string, work: (stopping: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();
-  const stopped = new Failure(EXIT.impatient, `stopped; ${whatIs}`);
+  const stopped = new Failure(EXIT.interrupted, `stopped; ${outcome}`);
   const stop = listenForStop(() => undefined);
-  void stop.asked.then(() => controller.abort(stopped));
+  void stop.requested.then(() => controller.abort(stopped));
   try {
     return await work(controller.signal);
   } catch (error) {

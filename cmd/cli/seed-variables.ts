@@ -1,15 +1,15 @@
 /**
- * The environment of nodes that are started with NODE_ID, HOST, PORT and SEED_NODE_ADDR, as a compose file for a store on a ring has it: it starts a
- * node here as well. Flags, and variables that begin with CONCORD_, win.
+ * Maps NODE_ID, HOST, PORT, SEED_NODE_ADDR and related variables to flags, so that compose files written for ring-based stores can start a
+ * Concord node. Flags and CONCORD_ variables take precedence.
  */
 import { dirname, join } from "node:path";
 import type { Environment } from "./environment.ts";
 
 type Flags = Readonly<Record<string, string | undefined>>;
 
-/** By the flag. Nothing unless NODE_ID and PORT are there: PORT alone means something else on many machines. */
-export function flagsOfSeedVariables(env: Environment): Flags {
-  // A compose file hands on a variable that nobody has set as an empty one.
+/** Returns values by flag name. Requires both NODE_ID and PORT, because many hosts set PORT for other purposes. */
+export function flagsFromSeedVariables(env: Environment): Flags {
+  // Compose passes an unset variable as an empty string.
   const set: Environment = Object.fromEntries(Object.entries(env).filter(([, text]) => text !== ""));
   const { NODE_ID: id, PORT: port, HOST: host, SEED_NODE_ADDR: seed, TLS_CERT_PATH: cert, TLS_KEY_PATH: key, TLS_CA_PATH: ca } = set;
   if (id === undefined || port === undefined) return {};
@@ -18,9 +18,9 @@ export function flagsOfSeedVariables(env: Environment): Flags {
     id,
     port,
     host: host === "localhost" ? "127.0.0.1" : host,
-    // The first node has none.
+    // The first node has no seed.
     ...(seed === undefined ? { peers: "" } : { join: seed.includes("://") ? seed : `${hasTls ? "https" : "http"}://${seed}` }),
-    // concord certs writes the three files side by side.
+    // `concord certs` writes all three files to one folder.
     ...(hasTls && { "tls-cert": cert, "tls-key": key, "tls-ca": ca ?? join(dirname(cert), "ca.crt") }),
     pingfreq: secondsOf(set["HEARTBEAT_INTERVAL"]),
     timeout: secondsOf(set["MESSAGE_TIMEOUT"]),
@@ -28,7 +28,7 @@ export function flagsOfSeedVariables(env: Environment): Flags {
   };
 }
 
-/** 5s, 1m: a number and a unit. What is none is left for the flag to refuse. */
+/** Converts durations such as 5s or 1m. Other text is passed through, and the flag's own validation rejects it. */
 function secondsOf(text: string | undefined): string | undefined {
   const [, number, unit] = /^([0-9]+)(s|m)?$/.exec(text ?? "") ?? [];
   return number === undefined ? text : String(Number(number) * (unit === "m" ? 60 : 1));

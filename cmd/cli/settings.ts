@@ -1,64 +1,64 @@
-/**
- * Reads the values of flags: each is checked for what it must be, and refused with what to write instead.
- */
+/** Parses and validates flag values. Each error message shows a valid example. */
 import { isIP } from "node:net";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { parsePolicyRule, type PolicyRule } from "../../lib/core/policy/names.ts";
 import { EXIT, Failure, usageFailure } from "./exit.ts";
 
 const PORT_MAX = 65_535;
-/** A day: whoever writes more has probably meant milliseconds. */
+/** One day. A larger value was probably meant as milliseconds. */
 const SECONDS_MAX = 86_400;
-/** Fits the name of a folder and of a node (255 bytes), also when each character takes four. */
+/** Keeps folder and node names within 255 bytes, even at four bytes per character. */
 const ID_LENGTH_MAX = 60;
 
 export function readPort(flag: string, text: string, portMin: number): number {
   const port = readWhole(text);
   if (port !== undefined && port >= portMin && port <= PORT_MAX) return port;
-  throw usageFailure(`--${flag} is a whole number from ${portMin} to ${PORT_MAX}, such as 8001, not ${quoted(text)}`);
+  throw usageFailure(`--${flag} must be a whole number from ${portMin} to ${PORT_MAX}, such as 8001, not ${quoted(text)}`);
 }
 
 export function readCount(flag: string, text: string, min: number, max: number): number {
   const count = readWhole(text);
   if (count !== undefined && count >= min && count <= max) return count;
-  throw usageFailure(`--${flag} is a whole number from ${min} to ${max}, not ${quoted(text)}`);
+  throw usageFailure(`--${flag} must be a whole number from ${min} to ${max}, not ${quoted(text)}`);
 }
 
-/** Whole seconds, as milliseconds. */
+/** Parses whole seconds and returns milliseconds. */
 export function readSeconds(flag: string, text: string): number {
   const seconds = readWhole(text);
   if (seconds !== undefined && seconds >= 1 && seconds <= SECONDS_MAX) return seconds * 1_000;
   const bare = /^([1-9][0-9]*)(?:s|sec|seconds)$/.exec(text)?.[1];
-  const advice = bare === undefined ? "such as 10" : `so ${bare}`;
-  throw usageFailure(`--${flag} is a whole number of seconds from 1 to ${SECONDS_MAX}, ${advice}, not ${quoted(text)}`);
+  const advice = bare === undefined ? "such as 10" : `such as ${bare}`;
+  throw usageFailure(`--${flag} must be a whole number of seconds from 1 to ${SECONDS_MAX}, ${advice}, not ${quoted(text)}`);
 }
 
 const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 const YEAR_MS = 366 * UNITS_MS.d;
 
-/** A time with its unit: 90s, 30m, 12h, 1d. */
+/** Parses a duration such as 90s, 30m, 12h or 1d and returns milliseconds. */
 export function readDuration(flag: string, text: string): number {
   const [, digits = "", unit = ""] = /^([1-9][0-9]{0,8})([smhd])$/.exec(text) ?? [];
   const ms = Number(digits) * (UNITS_MS[unit as keyof typeof UNITS_MS] ?? NaN);
   if (ms <= YEAR_MS) return ms;
-  throw usageFailure(`--${flag} is a time with its unit, such as 1d, 12h or 30m, and a year at most, not ${quoted(text)}`);
+  throw usageFailure(`--${flag} must be a duration of at most one year, such as 1d, 12h or 30m, not ${quoted(text)}`);
 }
 
-/** A size: 4096, 64KiB, 2MiB; at least a byte. Thousands (kB, MB) are refused rather than guessed. */
+/** Parses a size such as 4096, 64KiB or 2MiB. Rejects kB and MB, which are ambiguous. */
 export function readBytes(flag: string, text: string, bytesMax: number): number {
   const [, digits = "", unit = ""] = /^([0-9]{1,9})(B|KiB|MiB)?$/i.exec(text) ?? [];
   const bytes = Number(digits) * (unit === "" ? 1 : BYTE_UNITS[unit.toLowerCase() as keyof typeof BYTE_UNITS]);
   if (digits !== "" && bytes >= 1 && bytes <= bytesMax) return bytes;
-  throw usageFailure(`--${flag} is a size from 1 to ${bytesMax / BYTE_UNITS.mib}MiB, such as 65536, 64KiB or 1MiB, not ${quoted(text)}`);
+  throw usageFailure(
+    `--${flag} must be a size from 1 to ${bytesMax / BYTE_UNITS.mib}MiB, such as 65536, 64KiB or 1MiB, not ${quoted(text)}`,
+  );
 }
 
 const BYTE_UNITS = { b: 1, kib: 1024, mib: 1024 * 1024 } as const satisfies Record<string, number>;
 
-/** The base URL of a node: it may have a path, behind a proxy or in a program's own server. */
+/** Parses a node's base URL. It may have a path, for a node behind a proxy or mounted in an application's server. */
 export function readNodeUrl(flag: string, text: string): string {
   const url = baseUrlIn(text);
-  // A route of the node was copied along with its URL.
-  return url === undefined || ROUTE.test(url.pathname) ? refuseUrl(flag, text) : url.origin + url.pathname.replace(/\/+$/, "");
+  // Reject a URL that includes one of the node's routes: that is a copy-and-paste mistake.
+  return url === undefined || ROUTE.test(url.pathname) ? rejectUrl(flag, text) : url.origin + url.pathname.replace(/\/+$/, "");
 }
 
 const ROUTE = /\/(?:store|ping|peer|replicate|status|v1|healthz|readyz|metrics)(?:\/|$)/;
@@ -69,20 +69,20 @@ function baseUrlIn(text: string): URL | undefined {
   return url.search === "" && url.hash === "" && url.username === "" ? url : undefined;
 }
 
-function refuseUrl(flag: string, text: string): never {
-  const near = nearUrl(text);
+function rejectUrl(flag: string, text: string): never {
+  const near = suggestUrl(text);
   const advice = near === undefined ? "such as http://localhost:8002" : `did you mean ${near}?`;
-  // What stands before an @ is somebody's password.
+  // Hide any credentials before the @.
   throw usageFailure(`--${flag}: ${quoted(text.replace(/\/\/.*@/s, "//…@"))} is not the URL of a node; ${advice}`);
 }
 
-/** Several, with commas between them; none when the text is empty. */
+/** Parses a comma-separated list, which may be empty. */
 export function readPeerUrls(flag: string, text: string): string[] {
   const parts = text.split(",").map((part) => part.trim());
   return [...new Set(parts.filter((part) => part !== "").map((part) => readNodeUrl(flag, part)))];
 }
 
-/** Merge policies, with commas between them: PREFIX=POLICY. */
+/** Parses a comma-separated list of PREFIX=POLICY. */
 export function readMerge(flag: string, text: string): PolicyRule[] {
   const parts = text.split(",").map((part) => part.trim());
   return parts
@@ -94,28 +94,28 @@ export function readMerge(flag: string, text: string): PolicyRule[] {
     });
 }
 
-/** A name that can also be the name of a folder. */
+/** Parses a node name, which must also be a valid folder name. */
 export function readId(flag: string, text: string): string {
   if (/^[\p{L}\p{N}][\p{L}\p{N}._-]*$/u.test(text) && [...text].length <= ID_LENGTH_MAX) return text;
   throw usageFailure(
-    `--${flag} is a name of ${ID_LENGTH_MAX} letters, digits, dots, dashes and underscores at most, such as node1, not ${quoted(text)}`,
+    `--${flag} must be at most ${ID_LENGTH_MAX} letters, digits, dots, dashes and underscores, such as node1, not ${quoted(text)}`,
   );
 }
 
-/** An interface to listen on. On others than this machine's own a node asks its peers for a key, or is told to let in whoever comes. */
+/** Parses the address to listen on. A non-loopback address requires `isGuarded`: peer authentication, or --insecure. */
 export function readHost(flag: string, text: string, isGuarded: boolean): string {
   const host = text.replace(/^\[(.*)\]$/, "$1");
   if (host === "" || /[\s/]/.test(host) || (host.includes(":") && isIP(host) !== 6)) {
-    throw usageFailure(`--${flag} is the address of an interface, such as 127.0.0.1, not ${quoted(text)}`);
+    throw usageFailure(`--${flag} must be the address of an interface, such as 127.0.0.1, not ${quoted(text)}`);
   }
   if (isLoopback(host) || isGuarded) return host;
   throw new Failure(
     EXIT.usage,
-    `--${flag}=${text} would let anybody on that network read and change the data: add --cluster-key-file=FILE (concord keygen FILE makes one), or --insecure if that is meant`,
+    `--${flag}=${text} would let anyone on that network read and change the data: add --cluster-key-file=FILE (concord keygen FILE creates one), or --insecure to allow it`,
   );
 }
 
-/** Every interface there is: no address under which others could find it. */
+/** Whether the host means "all interfaces". Peers cannot use such an address to reach the node. */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || (isIP(host) === 6 && /^[0:]+$/.test(host));
 }
@@ -124,8 +124,8 @@ function readWhole(text: string): number | undefined {
   return /^[0-9]{1,9}$/.test(text) ? Number(text) : undefined;
 }
 
-/** What was probably meant: the scheme is missing, or there is a path too much. */
-function nearUrl(text: string): string | undefined {
+/** Guesses the intended URL when the scheme is missing or there is an extra path. */
+function suggestUrl(text: string): string | undefined {
   const candidate = /^[0-9]{1,5}$/.test(text)
     ? `http://localhost:${text}`
     : `http://${text.replace(/^\w*:?\/\//, "").replace(/^:/, "localhost:")}`;

@@ -1,44 +1,44 @@
 /**
- * When to stop: SIGINT and SIGTERM, the closing of the terminal that the process was started in, and the end of the process that started this
- * one, as seen by its channel to us (a local cluster's nodes do not outlive `concord up`, however that ends).
+ * Detects a request to stop: SIGINT, SIGTERM, a closed terminal, or the exit of the parent process. The last case ensures that the nodes of
+ * `concord up` never outlive it.
  *
- * A terminal that closes sends SIGHUP. `nohup` asks to live through that, but Node.js forgets it when it starts. What remains to be seen is
- * that nohup has led all three streams away from the terminal. So a hang-up counts only while one of them is a terminal's.
+ * A closing terminal sends SIGHUP. `nohup` sets that signal to be ignored, but Node.js resets it at startup. Since nohup also redirects all
+ * three standard streams, SIGHUP stops the process only if one of them is a terminal.
  *
- * One Ctrl-C may arrive twice at once: from the terminal, and from npm, which passes on what it gets. So only a signal that comes a while
- * after the first means that somebody is out of patience.
+ * One Ctrl-C can arrive twice: from the terminal, and forwarded by npm. So a second signal forces an exit only if it arrives some time
+ * after the first.
  */
 export interface StopRequest {
-  /** Resolves at the first of them, with why, for the log; undefined when whoever asked knows it anyhow. */
-  readonly asked: Promise<string | undefined>;
-  readonly isAsked: boolean;
-  /** Listens no more. */
+  /** Resolves on the first stop request, with a reason for the log. The reason is undefined for SIGINT and SIGTERM. */
+  readonly requested: Promise<string | undefined>;
+  readonly isRequested: boolean;
+  /** Removes the listeners. */
   dispose(): void;
 }
 
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
-/** npm needs some milliseconds; a person's second thought takes longer than that. */
-const IMPATIENT_AFTER_MS = 500;
+/** Longer than npm needs to forward a signal, and shorter than a deliberate second Ctrl-C. */
+const FORCE_AFTER_MS = 500;
 
 const PARENT_POLL_MS = 250;
 
-export function listenForStop(onImpatience: () => void): StopRequest {
+export function listenForStop(onForce: () => void): StopRequest {
   const isInTerminal = [process.stdin, process.stdout, process.stderr].some((stream) => stream.isTTY === true);
-  let askedAtMs: number | undefined;
-  let resolveAsked: (why?: string) => void = () => undefined;
-  const asked = new Promise<string | undefined>((resolve) => (resolveAsked = resolve));
-  const ask = (why?: string): void => {
-    askedAtMs ??= performance.now();
-    resolveAsked(why);
+  let requestedAtMs: number | undefined;
+  let resolveRequested: (why?: string) => void = () => undefined;
+  const requested = new Promise<string | undefined>((resolve) => (resolveRequested = resolve));
+  const requestStop = (why?: string): void => {
+    requestedAtMs ??= performance.now();
+    resolveRequested(why);
   };
   const onSignal = (): void => {
-    if (askedAtMs === undefined) ask();
-    else if (performance.now() - askedAtMs > IMPATIENT_AFTER_MS) onImpatience();
+    if (requestedAtMs === undefined) requestStop();
+    else if (performance.now() - requestedAtMs > FORCE_AFTER_MS) onForce();
   };
   const onHangup = (): void => {
-    if (isInTerminal) ask("its terminal was closed");
+    if (isInTerminal) requestStop("its terminal was closed");
   };
-  const onDisconnect = (): void => ask("the process that started it has ended");
+  const onDisconnect = (): void => requestStop("the process that started it has ended");
   for (const signal of SIGNALS) process.on(signal, onSignal);
   process.on("SIGHUP", onHangup);
   if (process.channel !== undefined) process.on("disconnect", onDisconnect);
@@ -47,9 +47,9 @@ export function listenForStop(onImpatience: () => void): StopRequest {
   const parent = process.ppid;
   const parentPoll = isNpmStart ? setInterval(() => process.ppid !== parent && onDisconnect(), PARENT_POLL_MS).unref() : undefined;
   return {
-    asked,
-    get isAsked() {
-      return askedAtMs !== undefined;
+    requested,
+    get isRequested() {
+      return requestedAtMs !== undefined;
     },
     dispose() {
       clearInterval(parentPoll);

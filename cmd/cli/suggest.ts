@@ -1,30 +1,30 @@
 /**
- * "Did you mean …?": the nearest known name, when it is near enough to be what the hand meant.
+ * Finds the closest known name for a "did you mean …?" hint.
  *
- * Case, dashes and underscores are ignored, so that --pingFreq and --ping-freq find --pingfreq. A third of the letters may
- * be wrong: with more, a suggestion is a guess and only distracts from the list in the help.
+ * Case, dashes and underscores are ignored, so --pingFreq and --ping-freq both find --pingfreq. Up to a third of the letters may differ.
+ * Beyond that, a suggestion is more likely to mislead than to help.
  */
 const WRONG_SHARE_MAX = 1 / 3;
 
 export function suggest(written: string, known: readonly string[]): string | undefined {
-  const wanted = plain(written);
+  const wanted = normalise(written);
   let best: string | undefined;
   let bestDistance = Infinity;
   for (const name of known) {
-    const candidate = plain(name);
+    const candidate = normalise(name);
     const allowed = Math.max(1, Math.floor(Math.max(wanted.length, candidate.length) * WRONG_SHARE_MAX));
-    // Half a word is a good hint as well: --ping for --pingfreq.
+    // A prefix also matches: --ping suggests --pingfreq.
     const distance = wanted.length >= 3 && candidate.startsWith(wanted) ? 0.5 : editDistance(wanted, candidate);
     if (distance <= allowed && distance < bestDistance) [best, bestDistance] = [name, distance];
   }
   return best;
 }
 
-function plain(name: string): string {
+function normalise(name: string): string {
   return name.toLowerCase().replace(/[-_]/g, "");
 }
 
-/** Insertions, deletions, replacements and swaps of two neighbours, each counted one. */
+/** Counts insertions, deletions, substitutions and swaps of adjacent letters (optimal string alignment distance). */
 export function editDistance(a: string, b: string): number {
   const rows = [Array.from({ length: b.length + 1 }, (_, j) => j)];
   const at = (i: number, j: number): number => rows[i]?.[j] ?? 0;

@@ -1,6 +1,4 @@
-/**
- * `concord certs`: a CA and a certificate for each node, without openssl; called again, it renews them.
- */
+/** `concord certs`: creates a CA and a certificate for each node, without openssl. Running it again renews the certificates. */
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { createCommand } from "../cli/command.ts";
@@ -8,50 +6,56 @@ import { EXIT, nodeFailure, usageFailure } from "../cli/exit.ts";
 import { readCount } from "../cli/settings.ts";
 import { table } from "../cli/terminal.ts";
 
-/** A year and a month: whoever renews once a year is never late. */
+/** Thirteen months, which leaves a margin for yearly renewal. */
 const DAYS = "397";
 const DAYS_MAX = 3_650;
-/** More have their own ways. */
+/** Larger clusters should use their own PKI. */
 const HOSTS_MAX = 256;
 
 export const certs = createCommand({
   name: "certs",
-  summary: "makes a CA and certificates for nodes",
+  summary: "generates a CA and certificates for nodes",
   details: [
-    "Writes ca.crt and ca.key, and for each host a certificate and its key, which a node takes as --tls-cert and --tls-key. A host is the name or " +
-      "address in the node's URL; one that has several has them with + between. Each certificate is good for localhost too, where health checks ask.",
-    "When the folder has a CA already, that one signs: called again, it renews the certificates, and running nodes take them over from their files within " +
-      "seconds. Keep ca.key away from the nodes: whoever has it can make peers.",
+    "Writes ca.crt and ca.key, plus a certificate and a key for each host. Pass those to the node as --tls-cert and --tls-key. A " +
+      "host is the name or address in the node's URL. Join several names for one node with +. Every certificate is also valid for " +
+      "localhost, for health checks.",
+    "If the folder already contains a CA, the command uses it to renew the certificates. Running nodes reload the files within " +
+      "seconds. Do not copy ca.key to the nodes: anyone who has it can create a trusted peer.",
   ],
   args: {
-    out: { type: "string", valueHint: "certs", default: "certs", description: "The folder to write to, made when missing." },
-    hosts: { type: "string", valueHint: "n1.example.org,n2.example.org", required: true, description: "The nodes' hosts." },
+    out: { type: "string", valueHint: "certs", default: "certs", description: "The output folder. Created if missing." },
+    hosts: {
+      type: "string",
+      valueHint: "n1.example.org,n2.example.org",
+      required: true,
+      description: "Comma-separated hosts, one per node.",
+    },
     days: {
       type: "string",
       valueHint: DAYS,
       default: DAYS,
-      description: "How long the nodes' certificates are valid. The CA is for ten years.",
+      description: "Validity of the node certificates, in days. The CA is valid for ten years.",
     },
   },
   lists: ["hosts"],
   examples: [
-    ["concord certs --hosts=localhost", "for trying it on this machine"],
-    ["concord certs --out=certs --hosts=n1.example.org,n2.example.org,10.0.0.3", "for three nodes"],
-    ["concord certs --hosts=n1.example.org+10.0.0.1,n2.example.org+10.0.0.2", "for two that are called by name and by address"],
+    ["concord certs --hosts=localhost", "try TLS on this machine"],
+    ["concord certs --out=certs --hosts=n1.example.org,n2.example.org,10.0.0.3", "create certificates for three nodes"],
+    ["concord certs --hosts=n1.example.org+10.0.0.1,n2.example.org+10.0.0.2", "two nodes, each reachable by name and by address"],
   ],
   async run({ out, hosts: hostsText, days: daysText }, { stdout }) {
     const hosts = readHosts(hostsText);
     const days = readCount("days", daysText, 1, DAYS_MAX);
-    if (out === "") throw usageFailure("--out is the name of a folder");
+    if (out === "") throw usageFailure("--out must be the name of a folder");
     const { fillCertificateFolder, OWN_NAMES } = await import("../../lib/net/auth/certificate-folder.ts");
     const names = hosts.map((some) => [...new Set([...some, ...OWN_NAMES])]);
-    const made = await fillCertificateFolder(out, names, days, Date.now()).catch((error: unknown) => {
+    const files = await fillCertificateFolder(out, names, days, Date.now()).catch((error: unknown) => {
       throw nodeFailure(error);
     });
     const rows = [
-      [made.ca, `the CA, for --tls-ca of every node and client${made.isNew ? "" : " (as it was)"}`],
-      [made.caKey, "signs new certificates: keep it away from the nodes"],
-      ...made.certificates.flatMap(({ host, cert, key }) => [
+      [files.ca, `the CA, for --tls-ca of every node and client${files.isNew ? "" : " (unchanged)"}`],
+      [files.caKey, "signs new certificates: keep it away from the nodes"],
+      ...files.certificates.flatMap(({ host, cert, key }) => [
         [cert, `for the node at ${host}, valid for ${days} days`],
         [key, "its key"],
       ]),
@@ -65,8 +69,8 @@ function readHosts(text: string): string[][] {
   const parts = text.split(",").map((part) => part.trim());
   const named = parts.filter((part) => part !== "").map((part) => part.split("+").map((name) => readHostName(name.trim())));
   const hosts = [...new Map(named.map((names) => [names[0]!, names])).values()];
-  if (hosts.length === 0) throw usageFailure("--hosts names no host: write --hosts=localhost, or the names in the nodes' URLs");
-  if (hosts.length > HOSTS_MAX) throw usageFailure(`--hosts names ${hosts.length} hosts; ${HOSTS_MAX} are the most`);
+  if (hosts.length === 0) throw usageFailure("--hosts is empty: use --hosts=localhost, or the host names in the nodes' URLs");
+  if (hosts.length > HOSTS_MAX) throw usageFailure(`--hosts lists ${hosts.length} hosts; the limit is ${HOSTS_MAX}`);
   return hosts;
 }
 
@@ -75,5 +79,5 @@ function readHostName(text: string): string {
   if (isIP(bare) !== 0) return bare;
   const ascii = domainToASCII(bare);
   if (/^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/.test(ascii) && !ascii.includes("..") && ascii.length <= 253 && ascii !== "ca") return ascii;
-  throw usageFailure(`--hosts: ${JSON.stringify(text)} is not the name or the address of a host: leave out http:// and the port`);
+  throw usageFailure(`--hosts: ${JSON.stringify(text)} is not a host name or IP address: leave out http:// and the port`);
 }

@@ -1,4 +1,4 @@
-/** `concord conflicts` and `concord resolve`: which keys hold several values, and a write that settles one of them. */
+/** `concord conflicts` lists the keys that have siblings. `concord resolve` replaces a key's siblings with one value. */
 import { createInterface } from "node:readline/promises";
 import type { Sibling, TextOrBytes } from "../../lib/client/sdk/connect.ts";
 import { createCommand, type Terminal } from "../cli/command.ts";
@@ -8,27 +8,27 @@ import { isJson } from "./kv.ts";
 import { printable, table, writeAll } from "../cli/terminal.ts";
 import { jsonOf } from "../cli/values.ts";
 
-/** More of a value does not fit a line. */
+/** Longer values are truncated to fit on a line. */
 const SHOWN_CHARS_MAX = 120;
 
 export const conflicts = createCommand({
   name: "conflicts",
   summary: "lists the keys that hold several values",
   details: [
-    "Values that were written by nodes which did not hear of each other stay beside each other until somebody writes who has seen them. One line a key: " +
-      "the key, how many values, and the merge policy that makes or chooses what is shown. Equal values are one.",
+    "When nodes write to a key concurrently, the key keeps all the values until a client reads them and writes a replacement. Each " +
+      "line shows the key, the number of distinct values, and the merge policy that decides what a read returns.",
   ],
   args: {
-    prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys that begin with it." },
-    json: { type: "boolean", description: "Each line is JSON: key, siblings, rule, token." },
+    prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys with this prefix." },
+    json: { type: "boolean", description: "Prints one JSON object per line: key, siblings, rule, token." },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord conflicts", "all of them"],
-    ["concord conflicts --prefix=user/ --json", "for a program"],
+    ["concord conflicts", "list all conflicts"],
+    ["concord conflicts --prefix=user/ --json", "list conflicts under user/ as JSON"],
   ],
-  async run({ prefix, json, ...asking }, { stdout }) {
-    await withClient(asking, async ({ store }) => {
+  async run({ prefix, json, ...connection }, { stdout }) {
+    await withClient(connection, async ({ store }) => {
       for await (const conflict of store.conflicts({ prefix })) {
         const { key, siblings, rule } = conflict;
         await writeAll(stdout, json ? `${JSON.stringify(conflict)}\n` : `${printable(key)}\t${siblings} values\t${rule}\n`);
@@ -40,20 +40,21 @@ export const conflicts = createCommand({
 
 export const resolve = createCommand({
   name: "resolve",
-  summary: "settles a key that holds several values",
+  summary: "replaces a key's conflicting values with one",
   details: [
-    "Writes one value in place of those that the node shows: one that you give, or one of them. What is written to the key meanwhile is not " +
-      "replaced, and stays beside it. On a terminal, without a flag, it shows the values and asks. Exit code 1: the key does not hold several values.",
+    "Replaces the conflicting values with one of them, or with a new value. A write that arrives in the meantime is not replaced. " +
+      "On a terminal, if no flag selects a value, the command lists the values and asks you to choose.",
+    "Exit code 1: the key has no conflict.",
   ],
   args: {
     key: { type: "positional", required: true, description: "The key." },
-    value: { type: "string", valueHint: "VALUE", description: "Writes this: JSON, or any text as a string." },
+    value: { type: "string", valueHint: "VALUE", description: "Writes this value. Text that is not JSON is stored as a string." },
     take: {
       type: "string",
       valueHint: "DOT",
-      description: "Writes the value with this dot, as get?siblings and why show it; its first digits are enough.",
+      description: "Keeps the value with this dot, as shown by concord why. A unique prefix is enough.",
     },
-    latest: { type: "boolean", description: "Writes the value with the latest time." },
+    latest: { type: "boolean", description: "Keeps the value with the latest timestamp." },
     json: { type: "boolean", description: "Prints the node's receipt as JSON instead of OK." },
     ...CLIENT_FLAGS,
   },
@@ -63,12 +64,12 @@ export const resolve = createCommand({
     ["take", "latest"],
   ],
   examples: [
-    ["concord resolve user/1", "shows the values and asks"],
-    ["concord resolve user/1 --latest", "keeps the latest"],
-    ['concord resolve user/1 --value=\'{"name":"Ada"}\'', "writes another"],
+    ["concord resolve user/1", "choose a value interactively"],
+    ["concord resolve user/1 --latest", "keep the latest value"],
+    ['concord resolve user/1 --value=\'{"name":"Ada"}\'', "write a new value"],
   ],
-  async run({ key, value, take, latest, json, ...asking }, terminal) {
-    const receipt = await withClient(asking, ({ store }) =>
+  async run({ key, value, take, latest, json, ...connection }, terminal) {
+    const receipt = await withClient(connection, ({ store }) =>
       store.resolve(key, (_, siblings) => choose(siblings, { value, take, latest }, terminal)),
     );
     if (receipt === undefined) throw new Failure(EXIT.keyMissing, `${printable(key)} does not hold several values`);
@@ -84,37 +85,37 @@ interface Choice {
   readonly latest: boolean;
 }
 
-/** The latest first. */
+/** Sorted newest first. */
 type Siblings = readonly Sibling<TextOrBytes>[];
 
 async function choose(siblings: Siblings, { value, take, latest }: Choice, terminal: Terminal): Promise<TextOrBytes> {
   if (value !== undefined) return isJson(value) ? value : JSON.stringify(value);
   if (latest) return siblings[0]!.value;
-  if (take !== undefined) return takeDot(siblings, take);
+  if (take !== undefined) return findByDot(siblings, take);
   if (terminal.stdin.isTTY !== true || terminal.stdout.isTTY !== true) {
-    throw usageFailure("say which value is to stay: --latest, --take=DOT or --value=VALUE");
+    throw usageFailure("choose the value to keep with --latest, --take=DOT or --value=VALUE");
   }
   terminal.stdout.write(renderSiblings(siblings));
-  const asking = createInterface({ input: process.stdin, output: process.stdout });
+  const prompt = createInterface({ input: process.stdin, output: process.stdout });
   try {
-    const answer = await asking.question(`Which one is to stay, 1 to ${siblings.length}? `);
+    const answer = await prompt.question(`Which value do you want to keep (1 to ${siblings.length})? `);
     const chosen = siblings[Number(answer.trim()) - 1];
-    if (chosen === undefined) throw usageFailure(`${JSON.stringify(answer)} is none of them; nothing was written`);
+    if (chosen === undefined) throw usageFailure(`${JSON.stringify(answer)} is not one of the choices; nothing was written`);
     return chosen.value;
   } finally {
-    asking.close();
+    prompt.close();
   }
 }
 
-function takeDot(siblings: Siblings, take: string): TextOrBytes {
+function findByDot(siblings: Siblings, take: string): TextOrBytes {
   const found = siblings.filter(({ dot }) => dot.startsWith(take));
   const [only] = found;
   if (only !== undefined && found.length === 1) return only.value;
-  const dots = siblings.map(({ dot, writtenAt }) => `${dot} of ${writtenAt}`).join(", ");
-  throw usageFailure(`--take=${take} names ${found.length === 0 ? "none" : "several"} of the values; there are ${dots}`);
+  const dots = siblings.map(({ dot, writtenAt }) => `${dot} from ${writtenAt}`).join(", ");
+  throw usageFailure(`--take=${take} matches ${found.length === 0 ? "none" : "several"} of the values; the dots are ${dots}`);
 }
 
-/** A line each, numbered from 1. */
+/** One line per sibling, numbered from 1. */
 export function renderSiblings(siblings: Siblings): string {
   const rows = siblings.map(({ dot, writtenAt, time, value, contentType }, i) => {
     const shown = typeof value === "string" ? value : `${contentType}: ${jsonOf({ contentType, bytes: value })}`;

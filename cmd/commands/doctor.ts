@@ -1,8 +1,8 @@
 /**
- * `concord doctor`: looks at a cluster from outside, as its clients do, and says what a person should mend.
+ * `concord doctor`: checks a cluster from a client's point of view and reports what to fix.
  *
- * What nodes say of themselves comes through one of them (GET /v1/cluster). Who may read and write is tried instead: each node is asked without a token,
- * from here, for a key that is nowhere. So the answer is true for this machine, whatever the nodes believe.
+ * The nodes' status comes from one of them (GET /v1/cluster). Access control is probed instead of trusted: the command reads and deletes a
+ * nonexistent key on each node, without a token. The result is therefore valid for this machine, whatever the nodes report.
  */
 import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
@@ -17,73 +17,74 @@ import { bytesText } from "./status.ts";
 import { createPaint, printable, table, wrap, type Output } from "../cli/terminal.ts";
 import { widthOf } from "../cli/help.ts";
 
-/** A node of the cluster, with what only the whole status tells. */
+/** A cluster node, with the extra fields of its full status. */
 export interface Examined extends Omit<ClusterNode, "status"> {
-  readonly status?: ClusterNode["status"] & Told;
+  readonly status?: ClusterNode["status"] & StatusDetails;
 }
 
-/** Older versions leave some of it out. */
-interface Told {
+/** Older versions omit some of these fields. */
+interface StatusDetails {
   readonly version?: string;
   readonly merge?: readonly { readonly prefix: string; readonly policy: string }[];
   readonly access?: { readonly certificateUntil?: string };
   readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "status" | "connects">[];
 }
 
-/** What happens to whoever comes without a token. */
-export interface Doors {
-  readonly reads: Door;
-  readonly writes: Door;
+/** The result of probing a node without a token. */
+export interface AccessProbe {
+  readonly reads: Access;
+  readonly writes: Access;
 }
 
-export type Door = "open" | "closed" | "not reached";
+export type Access = "open" | "closed" | "not reached";
 
 export interface Examination {
   readonly cluster: Cluster;
-  /** By the nodes' addresses. */
-  readonly doors: ReadonlyMap<string, Doors>;
+  /** Keyed by node address. */
+  readonly access: ReadonlyMap<string, AccessProbe>;
 }
 
-/** A node that is out of reach must not hold up the rest. */
+/** Short, so that an unreachable node does not delay the report. */
 const PROBE_MS = 3_000;
 
 export const doctor = createCommand({
   name: "doctor",
-  summary: "looks at all nodes from outside, and says what to mend",
+  summary: "checks all nodes and reports what to fix",
   details: [
-    "Asks one node for all of them, and each without a token, from this machine, whether it would let anybody read and write. Nothing is written. " +
-      "It looks at who is down or reached from one side only, at data that differs, at clocks, versions, merge policies, certificates and disks.",
-    "Exit code 1: something needs a person.",
+    "Gets the status of all nodes through one of them. Checks for nodes that are down or reachable in one direction only, for data " +
+      "that differs, and for problems with clocks, versions, merge policies, certificates and disks.",
+    "It also tests whether each node allows reads and writes from this machine without a token. No data is changed.",
+    "Exit code 1: something needs to be fixed.",
   ],
-  args: { json: { type: "boolean", description: "Prints what was found as JSON." }, ...CLIENT_FLAGS },
+  args: { json: { type: "boolean", description: "Prints the findings as JSON." }, ...CLIENT_FLAGS },
   examples: [
-    ["concord doctor", "all nodes that the one on 8001 knows"],
-    ["concord doctor --node=https://n1.example.org:8001 --tls-ca=certs/ca.crt --token-file=tokens", "a cluster elsewhere"],
+    ["concord doctor", "check the cluster of the node on port 8001"],
+    ["concord doctor --node=https://n1.example.org:8001 --tls-ca=certs/ca.crt --token-file=tokens", "check a remote cluster"],
   ],
-  async run({ json, ...asking }, { stdout }) {
-    const answer = await withClient(asking, (client) => client.request("GET", "/v1/cluster?history=true"));
-    const cluster = JSON.parse(answer.text) as Cluster;
-    const ca = await readCa(asking);
+  async run({ json, ...connection }, { stdout }) {
+    const response = await withClient(connection, (client) => client.request("GET", "/v1/cluster?history=true"));
+    const cluster = JSON.parse(response.text) as Cluster;
+    const ca = await readCa(connection);
     const probed = cluster.nodes.map(async (node, i) => {
-      // By the name that the person used, which reaches it from here.
-      const url = i === 0 ? asking.node : node.address;
-      return [node.address, await tryDoors(url, ca)] as const;
+      // For the first node, use the URL that the user gave, which is known to work from here.
+      const url = i === 0 ? connection.node : node.address;
+      return [node.address, await probeAccess(url, ca)] as const;
     });
-    const examination = { cluster, doors: new Map(await Promise.all(probed)) };
+    const examination = { cluster, access: new Map(await Promise.all(probed)) };
     const findings = findingsOf(examination);
     if (json)
       stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks: findings }, undefined, 2)}\n`);
     else stdout.write(render(examination, findings, stdout));
-    return findings.some(({ isBad }) => isBad) ? EXIT.needsPerson : EXIT.done;
+    return findings.some(({ isBad }) => isBad) ? EXIT.needsFix : EXIT.done;
   },
 });
 
-async function tryDoors(node: string, ca: string | undefined): Promise<Doors> {
+async function probeAccess(node: string, ca: string | undefined): Promise<AccessProbe> {
   const client = createClient({ node, ca, timeoutMs: PROBE_MS });
   const path = `/v1/kv/concord-doctor-${randomUUID()}`;
-  const tried = async (method: string): Promise<Door> => {
+  const probe = async (method: string): Promise<Access> => {
     try {
-      // It is not there, which only those are told who may ask.
+      // The key does not exist, but only an authorised client gets that response.
       await client.request(method, path);
       return "open";
     } catch (error) {
@@ -93,34 +94,34 @@ async function tryDoors(node: string, ca: string | undefined): Promise<Doors> {
     }
   };
   try {
-    return { reads: await tried("GET"), writes: await tried("DELETE") };
+    return { reads: await probe("GET"), writes: await probe("DELETE") };
   } finally {
     client.close();
   }
 }
 
-/** What is worth a look, the worst first. */
-export function findingsOf({ cluster, doors }: Examination): Finding[] {
+/** Returns all findings, the serious ones first. */
+export function findingsOf({ cluster, access }: Examination): Finding[] {
   const nodes = cluster.nodes as readonly Examined[];
-  const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openDoors(nodes, doors)];
+  const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openAccess(nodes, access)];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 
-/** What all nodes should have in common. */
+/** Reports settings that should be the same on all nodes but are not. */
 function disagreements(nodes: readonly Examined[]): Finding[] {
-  const told = nodes.filter(({ status }) => status !== undefined);
-  const of = (what: string, say: (node: Examined) => string, text: string): Finding[] => {
-    const kinds = [...new Set(told.map(say))];
+  const reporting = nodes.filter(({ status }) => status !== undefined);
+  const compare = (what: string, describe: (node: Examined) => string, text: string): Finding[] => {
+    const kinds = [...new Set(reporting.map(describe))];
     if (kinds.length < 2) return [];
-    const parts = kinds.map((kind) => `${listed(told.filter((node) => say(node) === kind).map(nameOf))}: ${kind}`);
+    const parts = kinds.map((kind) => `${listed(reporting.filter((node) => describe(node) === kind).map(nameOf))}: ${kind}`);
     return [{ what, isBad: false, text: `${parts.join("; ")}. ${text}` }];
   };
   return [
-    ...of("The nodes have different versions", ({ status }) => status?.version ?? "unknown", "During an upgrade that is as it should be."),
-    ...of(
-      "The nodes were told different merge policies",
+    ...compare("The nodes have different versions", ({ status }) => status?.version ?? "unknown", "This is expected during an upgrade."),
+    ...compare(
+      "The nodes have different merge policies",
       ({ status }) => (status?.merge ?? []).map(({ prefix, policy }) => `${prefix}=${policy}`).join(",") || "none",
-      "The same writes may show other values on them: give all nodes the same --merge.",
+      "They may return different values for the same writes: give all nodes the same --merge.",
     ),
   ];
 }
@@ -130,44 +131,44 @@ function oneSided(nodes: readonly Examined[]): Finding[] {
     (node.status?.peers ?? []).flatMap(({ name, address, status, connects }) => {
       if (connects !== "this-node" || status === "dead") return [];
       const peer = name === "" ? address : name;
-      const text = `Data gets through all the same, as it is ${peer} that is asked. Mend the firewall, or the --address of ${nameOf(node)}.`;
+      const text = `Data is still replicated, because ${nameOf(node)} polls ${peer}. Fix the firewall, or the --address of ${nameOf(node)}.`;
       return [{ what: `${peer} cannot reach ${nameOf(node)}`, isBad: false, text }];
     }),
   );
 }
 
-function openDoors(nodes: readonly Examined[], doors: Examination["doors"]): Finding[] {
-  const open = nodes.filter(({ address }) => doors.get(address)?.writes === "open" && !isOwnMachine(address));
+function openAccess(nodes: readonly Examined[], access: Examination["access"]): Finding[] {
+  const open = nodes.filter(({ address }) => access.get(address)?.writes === "open" && !isOwnMachine(address));
   if (open.length === 0) return [];
-  const text = "Whoever reaches them as this machine does may change everything. Start them with --token-file, or without --insecure.";
-  return [{ what: `Anybody may write at ${listed(open.map(nameOf))}`, isBad: true, text }];
+  const text = "Any client that can reach them can change all data. Start them with --token-file, or without --insecure.";
+  return [{ what: `Anyone can write to ${listed(open.map(nameOf))}`, isBad: true, text }];
 }
 
 function isOwnMachine(address: string): boolean {
   return /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\])(?:[:/]|$)/.test(address);
 }
 
-export interface Row extends Doors {
+export interface Row extends AccessProbe {
   readonly name: string;
   readonly address: string;
   readonly state: string;
-  /** The day on which it ends. */
+  /** The expiry date. */
   readonly certificateUntil: string | undefined;
   readonly diskFreeBytes: number | undefined;
-  /** Equal where the data is. */
+  /** Equal on nodes that have the same data. */
   readonly hash: string | undefined;
 }
 
-function rowsOf({ cluster, doors }: Examination): Row[] {
+function rowsOf({ cluster, access }: Examination): Row[] {
   return (cluster.nodes as readonly Examined[]).map((node) => {
     const { address, state, status } = node;
     const until = status?.access?.certificateUntil?.slice(0, "2027-01-31".length);
-    const tried = doors.get(address) ?? { reads: "not reached", writes: "not reached" };
+    const probe = access.get(address) ?? { reads: "not reached", writes: "not reached" };
     return {
       name: nameOf(node),
       address,
       state,
-      ...tried,
+      ...probe,
       certificateUntil: until,
       diskFreeBytes: status?.disk?.freeBytes,
       hash: status?.hash,
@@ -185,8 +186,8 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   ]);
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
-  lines.push("", ...wrap("Reading and writing were tried without a token, from this machine.", width), "");
-  if (findings.length === 0) lines.push(paint("green", "Nothing needs a look."));
+  lines.push("", ...wrap("Reading and writing were tested without a token, from this machine.", width), "");
+  if (findings.length === 0) lines.push(paint("green", "No problems found."));
   for (const { what, text, isBad } of findings) {
     const mark = isBad ? "! " : "- ";
     const [head = "", ...rest] = wrap(`${mark}${printable(what)}`, width);

@@ -1,4 +1,4 @@
-/** `concord increment`: adds to a number, whichever nodes others add to it at. Prints what it is now, for scripts that count or limit. */
+/** `concord increment`: adds to a replicated counter and prints the new value. */
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, usageFailure } from "../cli/exit.ts";
@@ -8,31 +8,32 @@ export const increment = createCommand({
   name: "increment",
   summary: "adds to a number",
   details: [
-    "Prints the number as the node shows it then. The key is empty, or holds a whole number; what is added at all nodes adds up.",
-    "When it fails for want of an answer, it may have been added all the same.",
+    "Prints the new value as this node sees it. The key must be missing or hold a whole number. Increments made on different nodes " +
+      "add up.",
+    "If the command fails without a response, the increment may still have been applied.",
   ],
   args: {
     key: { type: "positional", required: true, description: "The key." },
-    by: { type: "positional", required: false, description: "A whole number, 1 without it; may be negative." },
+    by: { type: "positional", required: false, description: "The whole number to add, which may be negative. Default: 1." },
     ttl: {
       type: "string",
       valueHint: "60",
-      description: "Seconds until the number is gone. Without, it stays as long as it would have.",
+      description: "Seconds until the counter expires. Default: the expiry is unchanged.",
     },
     "if-match": IF_MATCH,
-    json: { type: "boolean", description: "Prints the node's answer as JSON, with its ETag." },
+    json: { type: "boolean", description: "Prints the node's response as JSON, including the ETag." },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord increment visits", "counts one more"],
-    ["concord increment stock -5", "takes five away"],
-    ["concord increment tries/ada --ttl=60", "counts, and forgets a minute after this"],
+    ["concord increment visits", "add 1"],
+    ["concord increment stock -5", "subtract 5"],
+    ["concord increment tries/ada --ttl=60", "add 1, and expire the counter in a minute"],
   ],
-  async run({ key, by = "1", ttl, "if-match": ifMatch, json, ...asking }, { stdout }) {
-    if (!/^[+-]?\d{1,16}$/.test(by)) throw usageFailure(`what is added is a whole number, not ${JSON.stringify(by)}`);
+  async run({ key, by = "1", ttl, "if-match": ifMatch, json, ...connection }, { stdout }) {
+    if (!/^[+-]?\d{1,16}$/.test(by)) throw usageFailure(`the amount must be a whole number, not ${JSON.stringify(by)}`);
     const options = { ...readTtl(ttl), ...readIfMatch(ifMatch) };
-    const answer = await withClient(asking, ({ store }) => store.increment(key, Number(by), options));
-    stdout.write(`${json ? JSON.stringify(answer) : String(answer.value ?? "gone")}\n`);
+    const response = await withClient(connection, ({ store }) => store.increment(key, Number(by), options));
+    stdout.write(`${json ? JSON.stringify(response) : String(response.value ?? "gone")}\n`);
     return EXIT.done;
   },
 });

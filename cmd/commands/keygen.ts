@@ -1,6 +1,4 @@
-/**
- * `concord keygen`: a new cluster key, or tokens for clients, into a file that only its owner can read.
- */
+/** `concord keygen`: writes a new cluster key, or client tokens, to a file that only its owner can read. */
 import { writeFileSync } from "node:fs";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { createToken } from "../../lib/net/auth/tokens.ts";
@@ -9,31 +7,32 @@ import { EXIT, Failure } from "../cli/exit.ts";
 
 export const keygen = createCommand({
   name: "keygen",
-  summary: "makes a cluster key, or tokens for clients",
+  summary: "generates a cluster key, or tokens for clients",
   details: [
-    "Writes a new FILE that only you can read; one that is there is never overwritten. All nodes of a cluster get the same key, each as --cluster-key-file. " +
-      "With --tokens it makes three for --token-file: one that may read, one that may write as well, and one for whoever watches over the nodes.",
-    "A key is changed without a stop, in three steps, each on all nodes before the next: the new key as second line of the file; the new one first; the old one gone. Nodes read " +
-      "the file again by themselves.",
+    "Creates FILE, readable only by you. An existing file is never overwritten. Give the same key to every node with " +
+      "--cluster-key-file.",
+    "With --tokens it writes three tokens for --token-file: rw (read and write), ro (read only) and metrics (monitoring only).",
+    "To rotate a key without downtime, finish each step on all nodes before the next: (1) add the new key as the second line of the " +
+      "file, (2) move it to the first line, (3) remove the old key. Nodes reload the file automatically.",
   ],
   args: {
-    file: { type: "positional", required: true, description: "Where to write." },
-    tokens: { type: "boolean", description: "Tokens instead of a cluster key." },
+    file: { type: "positional", required: true, description: "The file to create." },
+    tokens: { type: "boolean", description: "Generates client tokens instead of a cluster key." },
   },
   examples: [
-    ["concord keygen cluster.key", "for --cluster-key-file of all nodes"],
-    ["concord keygen --tokens tokens", "for --token-file of nodes and clients"],
+    ["concord keygen cluster.key", "create a key for --cluster-key-file"],
+    ["concord keygen --tokens tokens", "create tokens for --token-file"],
   ],
   async run({ file, tokens }, { stdout }) {
     const text = tokens
-      ? `# what clients show; ro reads, rw writes as well, metrics is for whoever watches over the node and reads no data\nrw ${createToken()}\nro ${createToken()}\nmetrics ${createToken()}\n`
+      ? `# Client tokens. rw: read and write. ro: read only. metrics: monitoring, no access to data.\nrw ${createToken()}\nro ${createToken()}\nmetrics ${createToken()}\n`
       : `${createClusterKey()}\n`;
     try {
       writeFileSync(file, text, { mode: 0o600, flag: "wx" });
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      const why = code === "EEXIST" ? "is there already, and is not overwritten" : `cannot be written: ${String(code)}`;
-      throw new Failure(EXIT.usage, `${file} ${why}`, { cause: error });
+      const reason = code === "EEXIST" ? "already exists and was not overwritten" : `cannot be written: ${String(code)}`;
+      throw new Failure(EXIT.usage, `${file} ${reason}`, { cause: error });
     }
     stdout.write(`${file}\n`);
     return EXIT.done;

@@ -1,6 +1,6 @@
 /**
- * `concord members`, `concord leave` and `concord forget`: who belongs to the cluster, and how that changes. A node joins by being started with
- * `--join`, or with the address of any member in `--peers`.
+ * `concord members`, `leave` and `forget`: list and remove cluster members. There is no command to join: a node joins when it is started
+ * with `--join`, or with any member's address in `--peers`.
  */
 import type { Client } from "../../lib/client/sdk/client.ts";
 import type { MemberRow } from "../../lib/server/members.ts";
@@ -10,86 +10,90 @@ import { EXIT } from "../cli/exit.ts";
 import { durationText } from "./status.ts";
 import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
 
-interface Told {
+interface MembersResponse {
   readonly cluster: { readonly name?: string; readonly id?: string };
   readonly members: readonly MemberRow[];
 }
 
-const ASK_EVERY_MS = 300;
+const POLL_MS = 300;
 
 export const members = createCommand({
   name: "members",
   summary: "lists the members of the cluster",
-  details: ["As the node that is asked sees them. Data is in sync when both held the same at the last ping."],
-  args: { json: { type: "boolean", description: "Prints all that the node answers, as JSON." }, ...CLIENT_FLAGS },
+  details: ['Shows this node\'s view of the cluster. A member is "in sync" if it had the same data at the last ping.'],
+  args: { json: { type: "boolean", description: "Prints the node's response as JSON." }, ...CLIENT_FLAGS },
   examples: [
-    ["concord members", "as the node on 8001 sees them"],
-    ["concord members --node=http://localhost:8002 --json", "another one, for a program"],
+    ["concord members", "list the members known to the node on port 8001"],
+    ["concord members --node=http://localhost:8002 --json", "query another node and print JSON"],
   ],
-  async run({ json, ...asking }, { stdout }) {
-    const told = await withClient(asking, async (client) => JSON.parse((await client.request("GET", "/v1/members")).text) as Told);
-    stdout.write(json ? `${JSON.stringify(told, undefined, 2)}\n` : renderMembers(told, Date.now(), stdout));
+  async run({ json, ...connection }, { stdout }) {
+    const response = await withClient(
+      connection,
+      async (client) => JSON.parse((await client.request("GET", "/v1/members")).text) as MembersResponse,
+    );
+    stdout.write(json ? `${JSON.stringify(response, undefined, 2)}\n` : renderMembers(response, Date.now(), stdout));
     return EXIT.done;
   },
 });
 
 export const leave = createCommand({
   name: "leave",
-  summary: "a member leaves the cluster in order",
+  summary: "removes a running member safely",
   details: [
-    "It refuses writes, waits until a member that stays confirms that it has stored all the data, says goodbye and stops. That member must be up " +
-      "and run version 0.3.0 or later. Without a confirmation within two minutes the node stays and accepts writes again. " +
-      "Its data folder stays; started again, it is a member again.",
+    "The member stops accepting writes and waits until a remaining member confirms that it has stored all the data. It then " +
+      "announces that it is leaving, and stops. The confirming member must be up and run version 0.3.0 or later.",
+    "If there is no confirmation within two minutes, the node stays in the cluster and accepts writes again.",
+    "The data folder is not deleted. If you start the node again, it rejoins the cluster.",
   ],
   args: {
     name: {
       type: "positional",
       required: false,
-      description: "The member that leaves: its name, its URL or its id. Default: the node that is asked.",
+      description: "The member's name, URL or id. Default: the node given by --node.",
     },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord leave --node=http://localhost:8003", "the node on 8003"],
-    ["concord leave node3", "the same, asked of the node on 8001"],
+    ["concord leave --node=http://localhost:8003", "remove the node on port 8003"],
+    ["concord leave node3", "remove node3, through the node on port 8001"],
   ],
-  async run({ name, ...asking }, { stdout, stderr }) {
-    await withClient(asking, (client) => leaveToEnd(client, name, (line) => void stderr.write(`${line}\n`)));
-    stdout.write(`${name === undefined ? asking.node : printable(name)} has left the cluster\n`);
+  async run({ name, ...connection }, { stdout, stderr }) {
+    await withClient(connection, (client) => leaveToEnd(client, name, (line) => void stderr.write(`${line}\n`)));
+    stdout.write(`${name === undefined ? connection.node : printable(name)} has left the cluster\n`);
     return EXIT.done;
   },
 });
 
 export const forget = createCommand({
   name: "forget",
-  summary: "forgets a member that will not come back",
+  summary: "removes a member that will not come back",
   details: [
-    "No node pings it, counts it (also for ?w=) or waits for it any more. One that is up is not forgotten: let it leave. One that comes back all the same is " +
-      "a member again.",
+    "The other nodes stop pinging the member, waiting for it, and counting it (also for ?w=). A member that is up cannot be " +
+      "forgotten: use concord leave. If a forgotten member does come back, it rejoins the cluster.",
   ],
   args: {
-    name: { type: "positional", required: true, description: "The member: its name, its URL or its id (concord members lists them)." },
+    name: { type: "positional", required: true, description: "The member's name, URL or id, as listed by concord members." },
     ...CLIENT_FLAGS,
   },
-  examples: [["concord forget node3", "asked of the node on 8001; the others hear of it with its next pings"]],
-  async run({ name, ...asking }, { stdout }) {
-    await withClient(asking, (client) => client.request("POST", `/v1/members/forget?name=${encodeURIComponent(name)}`));
+  examples: [["concord forget node3", "forget node3; the node on port 8001 informs the others with its next pings"]],
+  async run({ name, ...connection }, { stdout }) {
+    await withClient(connection, (client) => client.request("POST", `/v1/members/forget?name=${encodeURIComponent(name)}`));
     stdout.write(`${printable(name)} is forgotten\n`);
     return EXIT.done;
   },
 });
 
-async function leaveToEnd(client: Client, name: string | undefined, tell: (line: string) => void): Promise<void> {
+async function leaveToEnd(client: Client, name: string | undefined, onProgress: (line: string) => void): Promise<void> {
   const path = `/v1/members/leave${name === undefined ? "" : `?name=${encodeURIComponent(name)}`}`;
-  for (let asked = 0; ; asked++) {
+  for (let attempt = 0; ; attempt++) {
     const { status } = await client.request("POST", path);
     if (status === 200) return;
-    if (asked === 0) tell("others take over what it holds …");
-    await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS));
+    if (attempt === 0) onProgress("handing off its data to the other members …");
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 
-export function renderMembers({ cluster, members: rows }: Told, nowMs: number, output: Output): string {
+export function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: number, output: Output): string {
   const paint = createPaint(output);
   const called = cluster.name === undefined ? "" : ` ${printable(cluster.name)}`;
   const heading = ["MEMBER", "ADDRESS", "STATE", "FOR", "DATA", "ID"];
@@ -100,7 +104,7 @@ export function renderMembers({ cluster, members: rows }: Told, nowMs: number, o
 }
 
 function cellsOf({ id, name, addresses, state, asked, sinceMs, inSync, lagMs }: MemberRow, nowMs: number): string[] {
-  const data = asked === true ? "asked" : inSync === undefined ? "" : inSync ? "in sync" : `differs for ${durationText(lagMs ?? 0)}`;
+  const data = asked === true ? "this node" : inSync === undefined ? "" : inSync ? "in sync" : `differs for ${durationText(lagMs ?? 0)}`;
   return [
     name === "" ? "?" : printable(name),
     addresses[0] ?? "",

@@ -1,6 +1,4 @@
-/**
- * `concord repair`: makes a node repair from one of its peers now, or tells what that would do on both sides.
- */
+/** `concord repair`: starts a repair from one peer, or previews its effect on both sides. */
 import type { Client, Comparison, RepairReceipt } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
@@ -9,49 +7,48 @@ import { readNodeUrl } from "../cli/settings.ts";
 import { printable } from "../cli/terminal.ts";
 import { bytesText, counted, RESULTS } from "./status.ts";
 
-/** How often a long repair is asked about. */
-const LOOK_EVERY_MS = 500;
+const POLL_MS = 500;
 
-/** The node itself goes on for as long as answers come; a script that asked for it wants an end: this is a store of many gigabytes. */
+/** Bounds the wait for scripts, and is enough for many gigabytes. The node continues the repair afterwards. */
 const WAIT_MINUTES_MAX = 30;
 
 export const repair = createCommand({
   name: "repair",
-  summary: "repairs a node from one of its peers now, or tells what that would do",
+  summary: "repairs a node from a peer now, or previews the repair",
   details: [
-    "Nodes repair each other by themselves, within a few pings of any difference. This is for whoever does not want to wait, or wants to know " +
-      "before. The node asks the peer for what it lacks, and removes what the peer knows to be replaced or deleted; what the peer lacks it asks " +
-      "for itself. Only a peer that the node knows is talked to (concord status lists them).",
-    "A long repair is waited for, and standard error tells how it goes, for 30 minutes at most; the node goes on with it after that. While the " +
-      "node repairs from another peer, or that peer from the node, the repair waits for its turn.",
-    "What the peer has seen and does not hold goes here too when the peer can show that it was deleted. When it cannot, it may have lost it: then " +
-      "nothing is removed, the repair says so, and --accept-removals is for whoever knows better.",
-    "With --dry-run nothing is changed: both are compared, and what each side would receive and remove is counted.",
+    "Nodes repair each other automatically, within a few pings of any difference. Use this command to repair immediately. The node " +
+      "fetches what it lacks from the peer, and removes values that the peer knows were replaced or deleted. The peer fetches its own " +
+      "missing values separately. The peer must be known to the node (see concord status).",
+    "The command waits up to 30 minutes and reports progress on standard error. After that, the node continues in the background. " +
+      "The repair is queued while the node is repairing from another peer, or the peer is repairing from this node.",
+    "If the peer has seen a value but no longer has it, the value is removed here only if the peer can prove that it was deleted. " +
+      "Otherwise the peer may have lost it, so the value is kept and reported. Use --accept-removals to remove it anyway.",
+    "With --dry-run, the command only compares the two nodes and counts what each would receive and remove.",
   ],
   args: {
-    peer: { type: "string", required: true, valueHint: "http://localhost:8002", description: "The peer: its URL, or its name." },
-    "dry-run": { type: "boolean", description: "Only tells what each side would receive and remove." },
+    peer: { type: "string", required: true, valueHint: "http://localhost:8002", description: "The URL or name of the peer." },
+    "dry-run": { type: "boolean", description: "Shows what each side would receive and remove, without changing anything." },
     "accept-removals": {
       type: "boolean",
-      description: "Also removes what the peer has seen and does not hold when it cannot show that this was deleted.",
+      description: "Also removes values that the peer no longer has, without proof that they were deleted.",
     },
-    json: { type: "boolean", description: "Prints the receipt, or the comparison, as JSON." },
+    json: { type: "boolean", description: "Prints the receipt or the comparison as JSON." },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord repair --peer=http://localhost:8002 --dry-run", "what would the node on 8001 and its peer give each other?"],
-    ["concord repair --peer=http://localhost:8002", "do it"],
-    ["concord repair --peer=http://localhost:8002 --accept-removals", "what that peer does not hold any more is to go here as well"],
-    ["concord repair --peer=node3 --node=http://localhost:8002 --json", "another node, a peer by its name, for a program"],
+    ["concord repair --peer=http://localhost:8002 --dry-run", "compare the node on port 8001 with a peer"],
+    ["concord repair --peer=http://localhost:8002", "repair it from that peer"],
+    ["concord repair --peer=http://localhost:8002 --accept-removals", "also remove the values that the peer no longer has"],
+    ["concord repair --peer=node3 --node=http://localhost:8002 --json", "repair another node from a peer given by name, and print JSON"],
   ],
-  async run({ peer, "dry-run": dryRun, "accept-removals": acceptRemovals, json, ...asking }, { stdout, stderr }) {
+  async run({ peer, "dry-run": dryRun, "accept-removals": acceptRemovals, json, ...connection }, { stdout, stderr }) {
     const name = readPeer(peer);
     if (dryRun) {
-      const comparison = await withClient(asking, (client) => client.compare(name));
-      stdout.write(json ? `${JSON.stringify(comparison)}\n` : renderComparison(comparison, asking.node));
+      const comparison = await withClient(connection, (client) => client.compare(name));
+      stdout.write(json ? `${JSON.stringify(comparison)}\n` : renderComparison(comparison, connection.node));
       return EXIT.done;
     }
-    const receipt = await withClient(asking, (client) =>
+    const receipt = await withClient(connection, (client) =>
       repairToEnd(client, name, (line) => void stderr.write(`${line}\n`), { acceptRemovals }),
     );
     stdout.write(json ? `${JSON.stringify(receipt)}\n` : renderReceipt(receipt));
@@ -61,47 +58,47 @@ export const repair = createCommand({
   },
 });
 
-/** What looks like a URL is one. */
+/** Text with a colon or slash is parsed as a URL. Anything else is a peer name. */
 function readPeer(text: string): string {
-  if (text === "") throw usageFailure("--peer is the URL or the name of a peer, such as http://localhost:8002");
+  if (text === "") throw usageFailure("--peer must be the URL or the name of a peer, such as http://localhost:8002");
   return /[:/]/.test(text) ? readNodeUrl("peer", text) : text;
 }
 
 /**
- * A repair of a large store takes longer than a request may. Which receipt is that of this repair its number tells: neither one of another
- * peer nor one that ended before counts. `tell` hears what is waited for whenever that changes.
+ * Starts a repair and polls until it ends, because a large repair outlasts a single request. The receipt is identified by peer and number,
+ * so earlier repairs are ignored. `onProgress` is called whenever the state changes.
  */
 export async function repairToEnd(
   client: Pick<Client, "repair" | "status">,
   peer: string,
-  tell: (line: string) => void,
-  { lookEveryMs = LOOK_EVERY_MS, waitMinutesMax = WAIT_MINUTES_MAX, acceptRemovals = false } = {},
+  onProgress: (line: string) => void,
+  { pollMs = POLL_MS, waitMinutesMax = WAIT_MINUTES_MAX, acceptRemovals = false } = {},
 ): Promise<RepairReceipt> {
-  const answer = await client.repair(peer, { acceptRemovals });
-  if (!("underWay" in answer)) return answer;
-  const begunMs = performance.now();
-  let [told, upMs] = ["", 0];
+  const response = await client.repair(peer, { acceptRemovals });
+  if (!("underWay" in response)) return response;
+  const startedMs = performance.now();
+  let [lastState, upMs] = ["", 0];
   for (;;) {
     const { repairs, repairingWith, stopped, uptimeMs } = await client.status();
-    if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node was started again before the repair ended: ask for it once more");
+    if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node restarted before the repair finished; run the command again");
     upMs = uptimeMs;
-    const receipt = repairs.find((one) => one.peer === answer.peer && one.number > answer.after);
+    const receipt = repairs.find((one) => one.peer === response.peer && one.number > response.after);
     if (receipt !== undefined) return receipt;
     if (stopped !== undefined) throw new Failure(EXIT.storage, `the node has stopped: ${stopped}`);
-    const state = stateOf(answer.peer, repairingWith);
-    if (performance.now() - begunMs >= waitMinutesMax * 60_000)
+    const state = stateOf(response.peer, repairingWith);
+    if (performance.now() - startedMs >= waitMinutesMax * 60_000)
       throw new Failure(
         EXIT.refused,
-        `after ${waitMinutesMax} minutes ${state}; the node goes on: concord status --json tells how it ends`,
+        `after ${waitMinutesMax} minutes ${state}; the node continues in the background: see concord status --json for the result`,
       );
-    if (state !== told) tell((told = state));
-    await new Promise((resolve) => setTimeout(resolve, lookEveryMs));
+    if (state !== lastState) onProgress((lastState = state));
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
 }
 
 function stateOf(peer: string, repairingWith: string | undefined): string {
-  if (repairingWith === peer) return `the repair from ${peer} is under way`;
-  return `the repair from ${peer} waits for its turn${repairingWith === undefined ? "" : `: one from ${repairingWith} is under way`}`;
+  if (repairingWith === peer) return `the repair from ${peer} is in progress`;
+  return `the repair from ${peer} is queued${repairingWith === undefined ? "" : `: one from ${repairingWith} is in progress`}`;
 }
 
 export function renderComparison({ peer, sides, keys, atLeast, atMost, requests, bytesIn, bytesOut }: Comparison, node: string): string {
@@ -110,7 +107,7 @@ export function renderComparison({ peer, sides, keys, atLeast, atMost, requests,
     const bound = atMost === undefined ? "" : ` and at most ${atMost}`;
     return `at least ${counted(atLeast, "value differs", "values differ")}${bound}: too many to compare without a repair ${cost}\n`;
   }
-  if (atLeast === 0) return `both hold the same ${cost}\n`;
+  if (atLeast === 0) return `both nodes have the same data ${cost}\n`;
   const side = (
     name: string,
     { receives, removes }: typeof sides.here,
@@ -120,22 +117,22 @@ export function renderComparison({ peer, sides, keys, atLeast, atMost, requests,
   return `${side(node, sides.here, keys?.here)}${side(peer, sides.peer, keys?.peer)}${cost}\n`;
 }
 
-/** So many keys fit on a line or two; the JSON has more. */
+/** Enough keys for one or two lines. The JSON output lists more. */
 const NAMES_SHOWN = 10;
 
-function namesText(what: string, names: readonly string[] = []): string {
+function namesText(label: string, names: readonly string[] = []): string {
   if (names.length === 0) return "";
   const more = names.length > NAMES_SHOWN ? ", …" : "";
-  return `  ${what}: ${names
+  return `  ${label}: ${names
     .slice(0, NAMES_SHOWN)
     .map((name) => JSON.stringify(printable(name)))
     .join(", ")}${more}\n`;
 }
 
-/** An older node does not count them. */
+/** Older nodes do not report `kept`. */
 function keptText({ peer, kept }: RepairReceipt): string {
   const values = counted(kept, "value");
-  return `${peer} has seen ${values} that it does not hold, and cannot show that they were deleted, so they stay; --accept-removals removes them`;
+  return `${peer} has seen ${values} that it no longer has, and cannot prove that they were deleted, so they were kept; --accept-removals removes them`;
 }
 
 export function renderReceipt(receipt: RepairReceipt): string {
@@ -144,7 +141,7 @@ export function renderReceipt(receipt: RepairReceipt): string {
     `from ${peer} by ${kind}: ${RESULTS[result] ?? result}`,
     `${kind}, because ${why}`,
     `${counted(differences, "value")} differed: ${counted(entriesIn, "entry", "entries")} received, ${counted(dropped, "value")} removed`,
-    ...(peerLacks === 0 ? [] : [`the peer lacks ${counted(peerLacks, "value")} of this node, and asks for them itself`]),
+    ...(peerLacks === 0 ? [] : [`the peer lacks ${counted(peerLacks, "value")} from this node and will fetch them itself`]),
     `${counted(requests, "request")}, ${bytesText(bytesIn)} received, ${bytesText(bytesOut)} sent, ${Math.round(tookMs)} ms`,
   ];
   return `${lines.join("\n")}\n`;

@@ -1,8 +1,8 @@
 /**
- * Writes keys of a backup anew into a cluster that runs: what was deleted by mistake is back on all nodes, and nothing has to be stopped.
+ * Restores keys from a backup into a running cluster, for example after an accidental deletion.
  *
- * The backup becomes a node for a moment, in this process and without a port, which shows each key as it was shown then; what it exports is imported. New writes
- * they are because of the deletions: a node that came back with the old ones would be told that they are deleted.
+ * The backup is opened as a temporary in-process node without a port, and its export is imported into the cluster. The keys must be written
+ * as new writes: the cluster has already seen the original dots and would treat them as deleted.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -21,14 +21,14 @@ import { createLoader, type Tally } from "./files/load.ts";
 export interface RestoreInto {
   readonly file: string;
   readonly prefix: string;
-  /** Keys that hold something else now get the value of the backup, too. */
+  /** Also restore keys that have a different value now. */
   readonly overwrites: boolean;
   readonly stopping: AbortSignal;
-  /** Why it waits for the node. */
+  /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
 
-/** A key without a value. */
+/** An exported key whose value was lost. */
 const WAITING = /^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/;
 
 export async function restoreInto(client: Client, { file, prefix, overwrites, stopping, onWait }: RestoreInto): Promise<Tally> {
@@ -44,15 +44,15 @@ export async function restoreInto(client: Client, { file, prefix, overwrites, st
     const node = await createNode({ folder, merge: rules, log: { silent: true } });
     try {
       await node.ready;
-      const answer = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(prefix)}`));
-      if (answer.status !== 200) throw new Error(`the restored node does not export: ${await answer.text()}`);
+      const response = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(prefix)}`));
+      if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
       const loader = createLoader({ client, hasFailover: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
       let number = 0;
-      for await (const { lines } of linesOf(decode(answer.body!, "utf-8"))) {
+      for await (const { lines } of linesOf(decode(response.body!, "utf-8"))) {
         stopping.throwIfAborted();
-        // What the disk of that node had lost when the backup was made.
-        const whole = lines.filter((line) => !WAITING.test(line));
-        await loader.add(whole.map((line) => parseLine(line, ++number)));
+        // Skip values that were already lost to disk damage when the backup was made.
+        const intact = lines.filter((line) => !WAITING.test(line));
+        await loader.add(intact.map((line) => parseLine(line, ++number)));
       }
       return await loader.end();
     } finally {

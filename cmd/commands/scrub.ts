@@ -1,6 +1,6 @@
 /**
- * `concord scrub`: has a running node look over all that it has stored, waits for the end, and prints what was found. Made for cron jobs
- * as much as for people: the exit code tells whether anything is lost.
+ * `concord scrub`: makes a running node verify its stored data, waits, and prints the findings. The exit code reports lost values, for use
+ * in cron jobs.
  */
 import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
@@ -9,29 +9,30 @@ import { EXIT, Failure } from "../cli/exit.ts";
 import { scrubOf, waitingOf } from "./status.ts";
 import { createPaint } from "../cli/terminal.ts";
 
-const LOOK_EVERY_MS = 100;
-/** What peers have comes within a repair or two. */
+const POLL_MS = 100;
+/** Long enough for one or two repairs to restore the values that peers still have. */
 const REFILL_WITHIN_MS = 15_000;
 
 type Scrub = NodeReport["scrub"];
 
 export const scrub = createCommand({
   name: "scrub",
-  summary: "has a node read all that it has stored, and put right what its disk has damaged",
+  summary: "verifies a node's stored data and repairs damage",
   details: [
-    "Every record is read and its checksum compared, while the node goes on serving; digests, indexes and sketch tables are computed anew and " +
-      "compared. What can be computed is made anew. A value that cannot be read is set apart: it is never shown, and peers send it again.",
-    "Exit code 1: values are lost here and no peer has sent them within 15 seconds; they are refused until a peer that has them comes back, or " +
-      "until they are written anew or deleted.",
+    "The node reads every record and verifies its checksum while it keeps serving requests. It also verifies its digests, indexes " +
+      "and sketch tables, and rebuilds them if needed. An unreadable value is quarantined: it is never returned, and the node fetches " +
+      "it again from a peer.",
+    "Exit code 1: some values are lost and no peer restored them within 15 seconds. Reads of those keys fail until a peer that has " +
+      "them comes back, or until they are overwritten or deleted.",
   ],
   args: { json: { type: "boolean", description: "Prints the report as JSON." }, ...CLIENT_FLAGS },
   examples: [
-    ["concord scrub", "the node on 8001"],
-    ["concord scrub --node=http://localhost:8002 --json", "another one, for a program"],
-    ['concord serve --port=8001 --peers= --scrub="0 3 * * *"', "the same by itself, every night at three (UTC)"],
+    ["concord scrub", "scrub the node on port 8001"],
+    ["concord scrub --node=http://localhost:8002 --json", "scrub another node and print JSON"],
+    ['concord serve --port=8001 --peers= --scrub="0 3 * * *"', "schedule a scrub for 03:00 UTC every night"],
   ],
-  async run({ json, ...asking }, { stdout }) {
-    const report = await withClient(asking, scrubNode);
+  async run({ json, ...connection }, { stdout }) {
+    const report = await withClient(connection, scrubNode);
     stdout.write(json ? `${JSON.stringify(report, undefined, 2)}\n` : renderScrub(report, createPaint(stdout)));
     return report.waiting > 0 ? EXIT.keyMissing : EXIT.done;
   },
@@ -39,7 +40,7 @@ export const scrub = createCommand({
 
 async function scrubNode(client: Client): Promise<Scrub> {
   const number = await client.scrub();
-  const begunMs = performance.now();
+  const startedMs = performance.now();
   let endedMs: number | undefined;
   for (;;) {
     const { scrub: view, stopped } = await client.status();
@@ -47,10 +48,10 @@ async function scrubNode(client: Client): Promise<Scrub> {
     if (view.running !== number && (view.last?.number ?? 0) >= number) {
       endedMs ??= performance.now();
       if (view.waiting === 0 || performance.now() - endedMs > REFILL_WITHIN_MS) return view;
-    } else if (view.running === undefined && performance.now() - begunMs > REFILL_WITHIN_MS) {
-      throw new Failure(EXIT.refused, "the node does not look over its data, although it was asked to: has it been started again?");
+    } else if (view.running === undefined && performance.now() - startedMs > REFILL_WITHIN_MS) {
+      throw new Failure(EXIT.refused, "the node is not running the requested scrub; it may have restarted");
     }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 
@@ -58,7 +59,7 @@ function renderScrub(view: Scrub, paint: ReturnType<typeof createPaint>): string
   const { waiting } = view;
   const refilled = view.last?.refilled ?? 0;
   const lines = [scrubOf(view)];
-  if (refilled > 0) lines.push(paint("green", `${refilled} ${refilled === 1 ? "key is" : "keys are"} here again`));
+  if (refilled > 0) lines.push(paint("green", `${refilled} ${refilled === 1 ? "key was" : "keys were"} restored`));
   if (waiting > 0) lines.push(paint("red", waitingOf(view)));
   return `${lines.join("\n")}\n`;
 }

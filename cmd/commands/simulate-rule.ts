@@ -1,4 +1,4 @@
-/** `concord simulate --rule`: has the simulator judge a merge rule that somebody has written to learn, and tells what breaks it as a story. */
+/** `concord simulate --rule`: tests a student's merge rule in the simulator and explains a failure step by step. */
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { judge, type Verdict } from "../../lib/sim/rule/judge.ts";
@@ -7,14 +7,14 @@ import { tellStory } from "../../lib/sim/rule/story.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { printable, type Output } from "../cli/terminal.ts";
 
-/** Those who have made a mistake meet it within a few; a second for those who have made none. */
+/** A faulty rule usually fails within a few schedules. A correct rule passes all of them in about a second. */
 export const SCHEDULES = 500;
 
-/** Rejects with Failure: it is not there, is no program, or exports something else. */
+/** Rejects with a Failure if the file is missing, cannot be loaded, or does not export a merge rule. */
 export async function loadRule(file: string): Promise<MergeRule> {
   const rule = await importFile(file).then(ruleIn);
   if (typeof rule !== "string") return rule;
-  throw usageFailure(`--rule=${file} is no merge rule: ${rule}; examples/11-your-own-merge-rule/rule.ts is one to begin with`);
+  throw usageFailure(`--rule=${file} is not a merge rule: ${rule}; start from examples/11-your-own-merge-rule/rule.ts`);
 }
 
 async function importFile(file: string): Promise<Readonly<Record<string, unknown>>> {
@@ -24,7 +24,9 @@ async function importFile(file: string): Promise<Readonly<Record<string, unknown
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === "ERR_MODULE_NOT_FOUND" && message.includes(resolve(file))) throw usageFailure(`--rule=${file}: there is no such file`);
     if (code === "ERR_UNKNOWN_FILE_EXTENSION")
-      throw usageFailure(`--rule=${file}: this Node.js reads no TypeScript by itself; write it as JavaScript, or call this in a clone`);
+      throw usageFailure(
+        `--rule=${file}: this version of Node.js cannot load TypeScript; use JavaScript, or run the command in a clone of the repository`,
+      );
     throw new Failure(
       EXIT.usage,
       `--rule=${file} cannot be loaded: ${error instanceof Error ? `${error.name}: ${message}` : String(error)}`,
@@ -40,15 +42,15 @@ export async function judgeRule(file: string, from: number, count: number, stdou
       .map((line) => printable(line))
       .join("\n")}\n`,
   );
-  return verdict.failed === undefined ? EXIT.done : EXIT.notYet;
+  return verdict.failed === undefined ? EXIT.done : EXIT.checkFailed;
 }
 
 function linesOf({ seeds, failed }: Verdict): string[] {
-  if (failed === undefined) return [`${seeds} schedules with cuts, crashes and late messages: the rule holds`];
+  if (failed === undefined) return [`${seeds} schedules with partitions, crashes and late messages: the rule holds`];
   const { seed, steps, stepsBefore, flaw } = failed;
   const { lines, end } = tellStory(steps, flaw);
   return [
-    `schedule ${seed} breaks the rule; of its ${stepsBefore} steps these are enough:`,
+    `schedule ${seed} breaks the rule; shrunk from ${stepsBefore} steps to these:`,
     "",
     ...lines.map((line, i) => `${String(i + 1).padStart(3)}. ${line}`),
     "",

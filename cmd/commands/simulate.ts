@@ -1,8 +1,8 @@
 /**
- * `concord simulate`: whole clusters in this process, under virtual time, one for each seed, until one breaks a promise.
+ * `concord simulate`: runs one simulated cluster per seed, in virtual time, until a guarantee is violated.
  *
- * A seed that fails is made small and shown with all that happened in it. Many seeds that succeed must also have seen every fault and
- * every path at least once: a simulation that no longer breaks anything would look just as green.
+ * A failing seed is shrunk and printed with its transcript. A large passing run must also cover every fault and code path. Otherwise a
+ * simulator that had stopped injecting faults would still pass.
  */
 import { FAULT_NAMES, formatFault, formatOperation, type FaultName, type Plan } from "../../lib/sim/plan.ts";
 import { runSeeds, shrinkFailure, type Campaign } from "../../lib/sim/campaign.ts";
@@ -13,35 +13,36 @@ import { EXIT, usageFailure } from "../cli/exit.ts";
 import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
 import type { Output } from "../cli/terminal.ts";
 
-/** From this many seeds on everything must have been covered. */
+/** Runs with at least this many seeds must reach full coverage. */
 const COVERAGE_FROM_SEEDS = 400;
 
-/** When nobody says how many. */
+/** Default for --seeds. */
 const SEEDS = 200;
 
-/** Runs for making a failure small: a few seconds. */
+/** Limits shrinking to a few seconds. */
 const SHRINK_RUNS_MAX = 800;
 
 export const simulateCommand = createCommand({
   name: "simulate",
-  summary: "looks for broken promises in simulated clusters",
+  summary: "tests the guarantees in simulated clusters",
   details: [
-    "Each seed makes a plan of nodes, clients and faults, and plays it in virtual time. The same seed gives the same run, to the last byte.",
+    "Each seed generates a plan of nodes, clients and faults, which runs in virtual time. The same seed always produces exactly the " +
+      "same run.",
     `Faults: ${FAULT_NAMES.join(", ")}.`,
   ],
   args: {
-    seeds: { type: "string", description: `How many seeds to play. Default: ${SEEDS}.`, valueHint: String(SEEDS) },
-    from: { type: "string", description: "The first of them.", valueHint: "1", default: "1" },
-    seed: { type: "string", description: "Plays this one seed twice, and shows all that happened.", valueHint: "42" },
-    nodes: { type: "string", description: "Nodes of each cluster, 1 to 9; else the seed says.", valueHint: "3" },
-    ops: { type: "string", description: "Client operations of each run; else the seed says.", valueHint: "100" },
-    faults: { type: "string", description: "Only these faults, with commas in between; none for no fault.", valueHint: "loss,crash" },
-    shrink: { type: "boolean", description: "Makes a failure small before it is shown (the default; --no-shrink).", default: true },
-    quiet: { type: "boolean", description: "Shows one line when all is well." },
+    seeds: { type: "string", description: `The number of seeds to run. Default: ${SEEDS}.`, valueHint: String(SEEDS) },
+    from: { type: "string", description: "The first seed.", valueHint: "1", default: "1" },
+    seed: { type: "string", description: "Runs this seed twice and prints the transcript.", valueHint: "42" },
+    nodes: { type: "string", description: "Nodes per cluster, 1 to 9. Default: chosen by the seed.", valueHint: "3" },
+    ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
+    faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
+    shrink: { type: "boolean", description: "Shrinks a failing run before printing it. Disable with --no-shrink.", default: true },
+    quiet: { type: "boolean", description: "Prints only one line on success." },
     rule: {
       type: "string",
       valueHint: "FILE",
-      description: `Judges a merge rule of your own instead of the store, by ${SCHEDULES} schedules (lesson 11).`,
+      description: `Tests your own merge rule against ${SCHEDULES} schedules, instead of the store (lesson 11).`,
     },
   },
   conflicts: [
@@ -51,11 +52,11 @@ export const simulateCommand = createCommand({
     ["rule", "faults"],
   ],
   examples: [
-    ["concord simulate --seeds=2000", "two thousand clusters"],
-    ["concord simulate --seed=42", "what happens in one of them"],
-    ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "some faults only"],
-    ["concord simulate --rule=data/rule.ts", "what breaks a merge rule of your own, as a story"],
-    ["npm run sim -- --seeds 2000", "two thousand clusters, in a clone of the repository"],
+    ["concord simulate --seeds=2000", "simulate 2,000 clusters"],
+    ["concord simulate --seed=42", "print the transcript of one run"],
+    ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
+    ["concord simulate --rule=data/rule.ts", "test your own merge rule and explain any failure step by step"],
+    ["npm run sim -- --seeds 2000", "simulate 2,000 clusters in a clone of the repository"],
   ],
   async run(values, { stdout }) {
     if (values.rule !== undefined) {
@@ -86,23 +87,23 @@ async function replay(plan: Plan, stdout: Output): Promise<number> {
   stdout.write(`${[...linesOf(plan), "", ...outcome.transcript, ""].join("\n")}\n`);
   const same = outcome.transcript.join("\n") === again.transcript.join("\n");
   stdout.write(`${outcome.transcript.length} lines, ${same ? "the same" : "NOT the same"} in two runs\n`);
-  const verdict = outcome.failure === undefined ? "all promises kept" : `broken: ${outcome.failure.check}: ${outcome.failure.detail}`;
+  const verdict = outcome.failure === undefined ? "all guarantees held" : `violated: ${outcome.failure.check}: ${outcome.failure.detail}`;
   stdout.write(`seed ${plan.seed}: ${verdict}\n`);
-  return same && outcome.failure === undefined ? EXIT.done : EXIT.notYet;
+  return same && outcome.failure === undefined ? EXIT.done : EXIT.checkFailed;
 }
 
 async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdout: Output): Promise<number> {
   const { check, detail } = outcome.failure!;
-  stdout.write(`seed ${plan.seed} breaks a promise\n  ${check}: ${detail}\n`);
+  stdout.write(`seed ${plan.seed} violates a guarantee\n  ${check}: ${detail}\n`);
   const smallest = shrinks ? await shrinkFailure(plan, check, SHRINK_RUNS_MAX) : plan;
   const { failure, transcript } = await simulate(smallest, { transcript: true });
   const from = `${plan.faults.length} faults and ${plan.operations.length} operations`;
   const to = `${smallest.faults.length} and ${smallest.operations.length}`;
-  if (shrinks) stdout.write(`made smaller, from ${from} to ${to}\n`);
+  if (shrinks) stdout.write(`shrunk from ${from} to ${to}\n`);
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
-  stdout.write(`seed ${plan.seed} breaks a promise: ${failure?.check}: ${failure?.detail}\n`);
-  stdout.write(`all of it: --seed ${plan.seed}\n`);
-  return EXIT.notYet;
+  stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
+  stdout.write(`full transcript: --seed ${plan.seed}\n`);
+  return EXIT.checkFailed;
 }
 
 function showSuccess({ seeds, coverage, rounds }: Campaign, perSecond: number, mustCover: boolean, quiet: boolean, stdout: Output): number {
@@ -112,16 +113,16 @@ function showSuccess({ seeds, coverage, rounds }: Campaign, perSecond: number, m
   if (missing.length > 0) stdout.write(`never happened in ${seeds} seeds: ${missing.join(", ")}\n`);
   const speed = `${perSecond.toFixed(0)} seeds/s`;
   const equal = `all nodes equal within ${slowest} rounds of pings (${ROUNDS_MAX} are allowed)`;
-  const verdict = missing.length === 0 ? "no promise broken" : `${missing.length} things that must happen did not`;
+  const verdict = missing.length === 0 ? "no guarantee violated" : `${missing.length} required cases were not covered`;
   stdout.write(`${seeds} seeds, ${speed}, ${equal}: ${verdict}\n`);
-  return missing.length === 0 ? EXIT.done : EXIT.notYet;
+  return missing.length === 0 ? EXIT.done : EXIT.checkFailed;
 }
 
 function linesOf({ seed, nodes, settings, operations, faults, endMs }: Plan): string[] {
   const limits = Object.entries(settings).map(([name, value]) => `${name} ${value}`);
   return [
     `seed ${seed}: ${endMs / 1000} s of virtual time; ${limits.join(", ")}`,
-    ...nodes.map(({ name, peers }) => `node ${name}, told of ${peers.filter((peer) => peer !== name).join(" ") || "nobody"}`),
+    ...nodes.map(({ name, peers }) => `node ${name}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`),
     ...faults.map((fault) => `fault ${formatFault(fault)}`),
     ...operations.map((operation) => `client ${formatOperation(operation)}`),
   ];
@@ -130,14 +131,14 @@ function linesOf({ seed, nodes, settings, operations, faults, endMs }: Plan): st
 function integer(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (/^\d+$/.test(text) && value >= min && value <= max) return value;
-  throw usageFailure(`--${name} is a whole number from ${min} to ${max}, not ${JSON.stringify(text)}`);
+  throw usageFailure(`--${name} must be a whole number from ${min} to ${max}, not ${JSON.stringify(text)}`);
 }
 
 function faultsOf(text: string): FaultName[] {
   if (text === "none") return [];
   return text.split(",").map((name) => {
     const known = FAULT_NAMES.find((fault) => fault === name);
-    if (known === undefined) throw usageFailure(`there is no fault ${JSON.stringify(name)}; there are ${FAULT_NAMES.join(", ")}`);
+    if (known === undefined) throw usageFailure(`unknown fault ${JSON.stringify(name)}; the faults are ${FAULT_NAMES.join(", ")}`);
     return known;
   });
 }

@@ -1,6 +1,4 @@
-/**
- * `concord status`: what a node knows of itself and of its peers, in one screen.
- */
+/** `concord status`: a one-screen summary of a node and its peers. */
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
@@ -11,19 +9,19 @@ type Peer = NodeReport["peers"][number];
 
 export const status = createCommand({
   name: "status",
-  summary: "what a node knows of itself and of its peers",
+  summary: "shows a node, its peers, and whether they agree",
   details: [
-    "Nodes that hold the same data show the same hash. A peer is in sync when its hash was the same at the last ping; lag " +
-      "means that it was not, and that repair follows.",
+    'Nodes with the same data have the same hash. A peer is "in sync" if its hash matched at the last ping. "lag" means that it did ' +
+      "not match; the nodes then repair the difference.",
   ],
-  args: { json: { type: "boolean", description: "Prints all that the node answers, as JSON." }, ...CLIENT_FLAGS },
+  args: { json: { type: "boolean", description: "Prints the node's full status as JSON." }, ...CLIENT_FLAGS },
   examples: [
-    ["concord status", "the node on 8001"],
-    ["concord status --node=http://localhost:8002 --json", "another one, for a program"],
+    ["concord status", "show the node on port 8001"],
+    ["concord status --node=http://localhost:8002 --json", "show another node as JSON"],
   ],
-  async run({ json, ...asking }, { stdout }) {
-    const answer = await withClient(asking, (client) => client.status());
-    stdout.write(json ? `${JSON.stringify(answer, undefined, 2)}\n` : renderStatus(answer, answer.clock?.nowMs ?? Date.now(), stdout));
+  async run({ json, ...connection }, { stdout }) {
+    const report = await withClient(connection, (client) => client.status());
+    stdout.write(json ? `${JSON.stringify(report, undefined, 2)}\n` : renderStatus(report, report.clock?.nowMs ?? Date.now(), stdout));
     return EXIT.done;
   },
 });
@@ -34,7 +32,7 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
     ...table([
       [
         "node",
-        `${paint("bold", shown(node.name))}  ${node.address}, version ${shown(node.version)}, up for ${durationText(node.uptimeMs)}`,
+        `${paint("bold", escaped(node.name))}  ${node.address}, version ${escaped(node.version)}, up for ${durationText(node.uptimeMs)}`,
       ],
       ["keys", keysOf(node)],
       ["hash", node.hash],
@@ -49,15 +47,15 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
     ]),
   ];
   if (node.scrub.waiting > 0) lines.push(paint("red", waitingOf(node.scrub)));
-  for (const sentence of node.attention ?? []) lines.push(paint("red", shown(sentence)));
-  for (const line of clockLines(node)) lines.push(paint("yellow", shown(line)));
-  if (node.stopped !== undefined) lines.push(paint("red", `takes no writes: ${shown(node.stopped)}`));
+  for (const sentence of node.attention ?? []) lines.push(paint("red", escaped(sentence)));
+  for (const line of clockLines(node)) lines.push(paint("yellow", escaped(line)));
+  if (node.stopped !== undefined) lines.push(paint("red", `not accepting writes: ${escaped(node.stopped)}`));
   if (node.peers.length === 0) return `${[...lines, "", "no peers"].join("\n")}\n`;
   const heading = ["PEER", "ADDRESS", "STATE", "FOR", "ROUND TRIP", "DATA"];
   const [first = "", ...rows] = table([heading, ...node.peers.map((peer) => rowOf(peer, nowMs))]);
   lines.push("", paint("bold", first), ...rows.map((row, i) => paintRow(row, node.peers[i], paint)));
   const reasons = node.peers.flatMap(({ address, status: state, why }) =>
-    state === "dead" && why !== undefined ? [`${address} is down: ${shown(why)}`] : [],
+    state === "dead" && why !== undefined ? [`${address} is down: ${escaped(why)}`] : [],
   );
   if (reasons.length > 0) lines.push("", ...reasons.map((reason) => paint("red", reason)));
   return `${lines.join("\n")}\n`;
@@ -66,41 +64,41 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
 function keysOf({ keys, count }: NodeReport): string {
   const siblings = count - keys;
   if (siblings <= 0) return String(keys);
-  return `${keys} (${siblings} more ${siblings === 1 ? "value" : "values"} from writes that did not know of each other)`;
+  return `${keys} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
 }
 
 function repairOf({ lastRepair, repairingWith, repairing }: NodeReport): string {
-  const come = repairing === undefined ? "" : `, ${comeText(repairing)}`;
-  const running = repairingWith === undefined ? "" : `under way with ${repairingWith}${come}`;
+  const progress = repairing === undefined ? "" : `, ${progressText(repairing)}`;
+  const running = repairingWith === undefined ? "" : `in progress with ${repairingWith}${progress}`;
   if (lastRepair === undefined) return running === "" ? "none yet" : running;
   const { kind, why, peer, result, differences, entriesIn, dropped, bytesIn, bytesOut, requests, tookMs } = lastRepair;
   const gone = dropped === 0 ? "" : `, ${counted(dropped, "value")} removed`;
   const rounds = `${counted(requests, "request")}, ${bytesText(bytesIn)} received, ${bytesText(bytesOut)} sent, ${Math.round(tookMs)} ms`;
   const found = `${counted(differences, "value")} differed, ${counted(entriesIn, "entry", "entries")} received${gone}`;
   const last = `${kind} from ${peer}: ${found} (${rounds}; ${RESULTS[result] ?? result}); ${kind}, because ${why}`;
-  return running === "" ? last : `${running}; before: ${last}`;
+  return running === "" ? last : `${running}; previous: ${last}`;
 }
 
-function comeText({ entriesIn, entriesExpected }: NonNullable<NodeReport["repairing"]>): string {
-  if (entriesExpected === undefined) return `${counted(entriesIn, "entry has", "entries have")} come`;
-  return `${entriesIn} of about ${counted(entriesExpected, "entry has", "entries have")} come`;
+function progressText({ entriesIn, entriesExpected }: NonNullable<NodeReport["repairing"]>): string {
+  if (entriesExpected === undefined) return `${counted(entriesIn, "entry", "entries")} received`;
+  return `${entriesIn} of about ${counted(entriesExpected, "entry", "entries")} received`;
 }
 
 function stalledOf({ peer, sinceMs, why }: NonNullable<NodeReport["stalledRepairs"]>[number], nowMs: number): string {
-  return `${peer}, which has held something else for ${durationText(nowMs - sinceMs)}: ${shown(why)}`;
+  return `${peer}, whose data has differed for ${durationText(nowMs - sinceMs)}: ${escaped(why)}`;
 }
 
 function sentOf({ lastSent }: NodeReport, nowMs: number): string {
   if (lastSent === undefined) return "nothing yet";
   const { peer, entries, bytes, atMs } = lastSent;
-  return `${counted(entries, "entry", "entries")} (${bytesText(bytes)}) to ${peer}, which repaired from here ${durationText(nowMs - atMs)} ago`;
+  return `${counted(entries, "entry", "entries")} (${bytesText(bytes)}) to ${peer}, which repaired from this node ${durationText(nowMs - atMs)} ago`;
 }
 
 function brokerRow({ mqtt }: NodeReport, nowMs: number): string[][] {
   if (mqtt === undefined) return [];
   const { broker, state, sinceMs, why, waiting } = mqtt;
-  const unheard = waiting === 0 ? "" : `; ${counted(waiting, "key")} still to be published`;
-  return [["broker", `${broker}, ${state} for ${durationText(nowMs - sinceMs)}${why === undefined ? "" : `: ${shown(why)}`}${unheard}`]];
+  const backlog = waiting === 0 ? "" : `; ${counted(waiting, "key")} still to be published`;
+  return [["broker", `${broker}, ${state} for ${durationText(nowMs - sinceMs)}${why === undefined ? "" : `: ${escaped(why)}`}${backlog}`]];
 }
 
 function diskRow({ disk }: NodeReport): string[][] {
@@ -108,20 +106,20 @@ function diskRow({ disk }: NodeReport): string[][] {
   return [["disk", `${bytesText(disk.usedBytes)} of data, ${bytesText(disk.freeBytes)} free`]];
 }
 
-/** Of a node that makes them by itself. */
+/** Shown only for a node with scheduled backups. */
 function backupRow({ backups }: NodeReport, nowMs: number): string[][] {
   if (backups === undefined) return [];
   const { last, everyMs, folder } = backups;
   const made = last === undefined ? "none since the node was started" : `${bytesText(last.bytes)}, ${durationText(nowMs - last.atMs)} ago`;
-  return [["backup", `${made}; one every ${durationText(everyMs)} into ${shown(folder)}`]];
+  return [["backup", `${made}; one every ${durationText(everyMs)} into ${escaped(folder)}`]];
 }
 
-/** Nothing, as long as nothing was refused. */
+/** Shown only if the node has rejected something. */
 function refusedRows({ refused: { requests, peers, valuesKept } }: NodeReport): string[][] {
-  const parts = [countsOf("requests", requests), countsOf("of peers", peers)];
-  if (valuesKept > 0) parts.push(`${counted(valuesKept, "removal")} that nothing explained`);
-  const said = parts.filter((part) => part !== "").join("; ");
-  return said === "" ? [] : [["refused", said]];
+  const parts = [countsOf("requests", requests), countsOf("from peers", peers)];
+  if (valuesKept > 0) parts.push(`${counted(valuesKept, "unexplained removal")}`);
+  const text = parts.filter((part) => part !== "").join("; ");
+  return text === "" ? [] : [["refused", text]];
 }
 
 function countsOf(what: string, counts: Readonly<Record<string, number>>): string {
@@ -129,45 +127,45 @@ function countsOf(what: string, counts: Readonly<Record<string, number>>): strin
   return parts.length === 0 ? "" : `${what}: ${parts.join(", ")}`;
 }
 
-/** What the last look over the stored data found. */
+/** Summarises the last scrub. */
 export function scrubOf({ running, last }: NodeReport["scrub"]): string {
-  const under = running === undefined ? "" : "under way";
-  if (last === undefined) return under;
+  const progress = running === undefined ? "" : "in progress";
+  if (last === undefined) return progress;
   const { records, bytes, damaged, remade, lost, tablesWrong, refilled, tookMs } = last;
   const found = [`${damaged} damaged`];
-  if (remade > 0) found.push(`${remade} made anew`);
-  if (lost > 0) found.push(`${counted(lost, "key")} lost, of which ${Math.min(refilled, lost)} are here again`);
-  if (tablesWrong) found.push("the sketch tables made anew");
-  const isSound = damaged + remade + lost === 0 && !tablesWrong;
-  const text = `${counted(records, "record")}, ${bytesText(bytes)} in ${(tookMs / 1_000).toFixed(1)} s: ${isSound ? "all sound" : found.join(", ")}`;
-  return under === "" ? text : `${under}; before: ${text}`;
+  if (remade > 0) found.push(`${remade} rebuilt`);
+  if (lost > 0) found.push(`${counted(lost, "key")} lost, ${Math.min(refilled, lost)} restored`);
+  if (tablesWrong) found.push("sketch tables rebuilt");
+  const isIntact = damaged + remade + lost === 0 && !tablesWrong;
+  const text = `${counted(records, "record")}, ${bytesText(bytes)} in ${(tookMs / 1_000).toFixed(1)} s: ${isIntact ? "no damage" : found.join(", ")}`;
+  return progress === "" ? text : `${progress}; previous: ${text}`;
 }
 
-/** Most nodes have never looked: then there is no row. */
+/** Shown only if the node has run a scrub. */
 function scrubRow({ scrub }: NodeReport, nowMs: number): [string, string][] {
   if (scrub.last === undefined && scrub.running === undefined) return [];
   const agoMs = scrub.last === undefined ? undefined : nowMs - scrub.last.startedMs - scrub.last.tookMs;
   return [["last scrub", `${scrubOf(scrub)}${agoMs === undefined ? "" : `, ${durationText(agoMs)} ago`}`]];
 }
 
-/** Which keys are refused because the disk has lost what they held. */
+/** Lists the keys that are unavailable because their values were lost to disk damage. */
 export function waitingOf({ waiting, waitingKeys }: NodeReport["scrub"]): string {
   const named = waitingKeys.map((key) => JSON.stringify(printable(key))).join(", ");
   const more = waiting > waitingKeys.length ? ` and ${waiting - waitingKeys.length} more` : "";
-  return `lost by this node's disk, waiting for a peer or a new write: ${counted(waiting, "key")} (${named}${more})`;
+  return `lost to disk damage, waiting for a peer or a new write: ${counted(waiting, "key")} (${named}${more})`;
 }
 
 export const RESULTS: Readonly<Record<string, string>> = {
   joined: "complete",
-  behind: "merged; whether all is there shows when the peer has repaired from here",
+  behind: "merged; it can be verified once the peer has repaired from this node",
   differs: "did not verify, will be repeated",
-  "too-many-drops": "refused, it would have removed what the peer cannot show to be deleted",
+  "too-many-drops": "rejected: the peer cannot prove that the values to remove were deleted",
   interrupted: "interrupted, will be repeated",
 };
 
 function rowOf({ name, address, status: state, sinceMs, roundTripMs, inSync, connects }: Peer, nowMs: number): string[] {
   return [
-    name === "" ? "-" : shown(name),
+    name === "" ? "-" : escaped(name),
     address,
     connects === undefined || (state === "dead" && connects === "this-node") ? STATES[state] : `${STATES[state]}: ${CONNECTS[connects]}`,
     durationText(nowMs - sinceMs),
@@ -198,19 +196,19 @@ export function counted(number: number, one: string, many = `${one}s`): string {
   return `${number} ${number === 1 ? one : many}`;
 }
 
-/** A peer chooses its own name. */
-function shown(text: string): string {
+/** Escapes untrusted text, such as the name that a peer chose. */
+function escaped(text: string): string {
   return printable(text);
 }
 
-/** What a clock that is set by the network is never off by. */
-const OFF_MS = 2_000;
+/** A clock synchronised over the network is never off by this much. */
+const SKEW_WARNING_MS = 2_000;
 
-/** Clocks that are off. Values live by a time that all nodes share, so it harms nobody; and yet logs and people go by clocks. */
+/** Warns about clock skew. Expiry uses the shared cluster time and is not affected, but log timestamps are. */
 function clockLines({ clock }: Pick<NodeReport, "clock">): string[] {
   if (clock === undefined) return [];
   const clocks = [["this machine's clock", clock.aheadMs] as const, ...Object.entries(clock.peersAheadMs).map(clockNamed)];
-  return clocks.filter(([, aheadMs]) => Math.abs(aheadMs) >= OFF_MS).map(clockLine);
+  return clocks.filter(([, aheadMs]) => Math.abs(aheadMs) >= SKEW_WARNING_MS).map(clockLine);
 }
 
 function clockNamed([address, aheadMs]: [string, number]): readonly [string, number] {
@@ -219,10 +217,10 @@ function clockNamed([address, aheadMs]: [string, number]): readonly [string, num
 
 function clockLine([whose, aheadMs]: readonly [string, number]): string {
   const off = `${durationText(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
-  return `${whose} is ${off} the time that the nodes share: set it, for instance with chrony`;
+  return `${whose} is ${off} the cluster time: synchronise it, for example with chrony`;
 }
 
-/** Two digits or so: who wants to know it to the second reads --json. */
+/** Rounds to about two significant digits. --json has the exact value. */
 export function durationText(ms: number): string {
   const seconds = Math.max(0, Math.round(ms / 1_000));
   if (seconds < 120) return `${seconds} s`;

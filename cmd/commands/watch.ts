@@ -1,6 +1,6 @@
 /**
- * `concord watch`: what changes at a node, as it happens, a line an event, until it is told to stop. A connection that breaks is
- * opened again and goes on where it was; where that cannot be, the line `reset` says so.
+ * `concord watch`: prints a node's changes, one line per event, until it is stopped. It reconnects and resumes after a lost connection, and
+ * prints `reset` if it cannot resume.
  */
 import type { WatchEvent } from "../../lib/client/sdk/client.ts";
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
@@ -11,30 +11,34 @@ import { createPaint, printable, writeAll, type Colour, type Paint } from "../cl
 
 const COLOURS: Readonly<Record<WatchEvent["kind"], Colour>> = { put: "green", delete: "red", expire: "yellow", reset: "magenta" };
 
-/** More of a value does not fit a line; --json prints all of it. */
+/** Longer values are truncated to fit on a line. --json prints them in full. */
 const SHOWN_CHARS_MAX = 200;
 
 export const watch = createCommand({
   name: "watch",
-  summary: "prints what changes, as it happens",
+  summary: "prints changes as they happen",
   details: [
-    "One line an event: put, delete or expire, the key, and for a put its value. It begins with what changes from now on; ls lists what is there.",
-    "When the connection breaks it is opened again, and what came in between is printed then. When the node no longer knows what that was " +
-      "(it was started again, or too much has happened), the line says reset.",
+    "Prints one line per event: put, delete or expire, the key, and the value of a put. Only new changes are shown. Use concord ls " +
+      "for the existing keys.",
+    "If the connection is lost, the command reconnects and prints the events that it missed. If the node no longer has those " +
+      "events, because it restarted or there were too many, the command prints reset.",
   ],
   args: {
-    prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys that begin with it." },
-    json: { type: "boolean", description: "Each line is JSON: kind, id, key, token, and for a put value, etag and more." },
+    prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys with this prefix." },
+    json: {
+      type: "boolean",
+      description: "Prints one JSON object per line: kind, id, key, token, and for a put also value, etag and more.",
+    },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord watch", "everything"],
-    ["concord watch --prefix=user/ --json", "the keys of users, for a program"],
+    ["concord watch", "watch all keys"],
+    ["concord watch --prefix=user/ --json", "watch the keys under user/ and print JSON"],
   ],
-  async run({ prefix, json, ...asking }, { stdout, stderr }) {
+  async run({ prefix, json, ...connection }, { stdout, stderr }) {
     const paint = createPaint(stdout);
-    await withClient(asking, async (client) => {
-      const onBreak = (): void => void stderr.write("concord watch: the connection broke; trying again\n");
+    await withClient(connection, async (client) => {
+      const onBreak = (): void => void stderr.write("concord watch: connection lost; reconnecting\n");
       for await (const event of client.watch({ prefix, onBreak })) {
         await writeAll(stdout, `${json ? jsonLine(event) : textLine(event, paint)}\n`);
       }
@@ -44,27 +48,27 @@ export const watch = createCommand({
 });
 
 function jsonLine({ kind, id, text }: WatchEvent): string {
-  // Values keep their text, but a line is a line: JSON may be broken only where spaces are.
+  // Keep the original JSON text, but on one line. This is safe because JSON allows raw line breaks only as white space.
   return `{"kind":"${kind}","id":${JSON.stringify(id)},${text.slice(1).replace(/[\r\n]+/g, " ")}`;
 }
 
 export function textLine({ kind, text }: WatchEvent, paint: Paint): string {
   const { key = "", value, contentType, encoding, bytes } = JSON.parse(valuesAsTexts(text)) as EventData;
   const name = paint(COLOURS[kind], kind.padEnd("expire".length));
-  if (kind === "reset") return `${name}  what came in between is not known`;
+  if (kind === "reset") return `${name}  some events may have been missed`;
   if (kind !== "put") return `${name}  ${printable(key)}`;
   const shown = encoding === undefined && value !== undefined ? shownValue(value) : `${bytes} bytes of ${contentType ?? "JSON"}`;
   return `${name}  ${printable(key)}\t${printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown)}`;
 }
 
-/** On one line. Long numbers keep their digits, which JavaScript would round. */
+/** Formats JSON on one line. Text with long numbers is not parsed, because JavaScript would round them. */
 function shownValue(json: string): string {
   return /\d{16}/.test(json) ? json.trim().replace(/[\r\n]+/g, " ") : JSON.stringify(JSON.parse(json));
 }
 
 interface EventData {
   readonly key?: string;
-  /** The text of JSON. */
+  /** JSON text. */
   readonly value?: string;
   readonly contentType?: string;
   readonly encoding?: string;

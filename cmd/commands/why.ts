@@ -1,20 +1,20 @@
-/** `concord why`: which writes a key holds, what they replaced, and which rule made of them what is shown, as a small graph. */
+/** `concord why`: draws a small graph of a key's writes, the values that they replaced, and the rule that chose the result. */
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createPaint, printable, table, writeAll, type Paint } from "../cli/terminal.ts";
 
-/** More of a value does not fit a line. */
+/** Longer values are truncated to fit on a line. */
 const SHOWN_CHARS_MAX = 100;
-/** Replaced values are shown so many deep; --json has all that the node knows. */
+/** Maximum depth of the chain of replaced values. --json prints the whole chain. */
 const DEPTH_MAX = 8;
 
 export interface Why {
   readonly key: string;
   readonly rule?: string;
   readonly because: string;
-  /** A string is the text of JSON, as it was written. */
+  /** A string contains the original JSON text. */
   readonly value?: unknown;
   readonly contentType?: string;
   readonly bytes?: number;
@@ -40,34 +40,35 @@ export interface Why {
 
 export const why = createCommand({
   name: "why",
-  summary: "why a key shows what it shows",
+  summary: "explains which value a key shows",
   details: [
-    "Each write that the key holds, with the node that took it and its time by that node's clock; below it, what it is known to have replaced. Then the rule " +
-      "that made the answer of them, and what each node holds now: the peers are asked. A node remembers what was replaced for a while, and not over a restart.",
-    "A dot names a write: the incarnation of the node that took it, and its number there.",
+    "Lists each write that the key holds, with the node that accepted it and the time on that node's clock. Below each write are " +
+      "the values that it replaced. The output also names the merge rule that chose the result, and what each peer holds now.",
+    "A node remembers replaced values only for a while, and forgets them when it restarts.",
+    "A dot identifies a write. It consists of the incarnation of the node that accepted the write, and a counter.",
   ],
   args: {
     key: { type: "positional", required: true, description: "The key." },
-    json: { type: "boolean", description: "Prints what the node answers, as JSON." },
+    json: { type: "boolean", description: "Prints the node's response as JSON." },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord why hello", "where the value comes from"],
-    ["concord why hello --json", "for a program"],
+    ["concord why hello", "show where the value comes from"],
+    ["concord why hello --json", "print the explanation as JSON"],
   ],
-  async run({ key, json, ...asking }, { stdout }) {
-    const { text } = await withClient(asking, (client) => client.request("GET", `/v1/why/${encodeURIComponent(key)}`));
+  async run({ key, json, ...connection }, { stdout }) {
+    const { text } = await withClient(connection, (client) => client.request("GET", `/v1/why/${encodeURIComponent(key)}`));
     await writeAll(stdout, json ? `${text}\n` : renderWhy(JSON.parse(valuesAsTexts(text)) as Why, createPaint(stdout)));
     return EXIT.done;
   },
 });
 
 const HOLDS: Readonly<Record<string, string>> = {
-  here: "the node that was asked",
+  here: "this node",
   same: "holds the same",
-  nothing: "holds nothing of it",
+  nothing: "does not have the key",
   unknown: "did not answer in time",
-  away: "is away",
+  away: "is unreachable",
 };
 
 export function renderWhy(about: Why, paint: Paint): string {
@@ -78,17 +79,17 @@ export function renderWhy(about: Why, paint: Paint): string {
   for (const { dot, node, time, expired, replaced, seen, ...value } of writes) {
     const ended = expired === true ? paint("yellow", "  expired") : "";
     lines.push(`  * ${paint("cyan", dot)}  ${printable(node)}  ${time}  ${valueOf(value)}${ended}`);
-    if (seen !== undefined && seen.length > 0) lines.push(`  |   holds what was written up to ${seen.join(", ")}`);
+    if (seen !== undefined && seen.length > 0) lines.push(`  |   includes the writes up to ${seen.join(", ")}`);
     lines.push(...replacedLines(replaced, gone, shown, "  |", 1));
-    if (replaced.length === 0) lines.push("  |   what it replaced, if anything, is not known any more");
+    if (replaced.length === 0) lines.push("  |   no record of what it replaced");
   }
   const rest = gone.filter(({ dot }) => !shown.has(dot));
-  if (rest.length > 0) lines.push("  gone, by a deletion or by a write that is gone as well");
+  if (rest.length > 0) lines.push("  removed by a deletion, or by a write that was later removed");
   for (const entry of rest) lines.push(`    x ${goneText(entry)}, by ${entry.by.join(", ")}`);
   const rows = holders.map(({ name, address, holds, writes: theirs = [] }) => {
     return [`  ${printable(name)}`, printable(address), holds === "other" ? `holds ${theirs.join(", ")}` : (HOLDS[holds] ?? holds)];
   });
-  return `${[...lines, "", "who holds it", ...table(rows)].join("\n")}\n`;
+  return `${[...lines, "", "replicas", ...table(rows)].join("\n")}\n`;
 }
 
 function replacedLines(dots: readonly string[], gone: Why["gone"], shown: Set<string>, indent: string, depth: number): string[] {

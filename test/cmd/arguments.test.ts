@@ -1,4 +1,4 @@
-/** From a command line and the environment to the values that a command receives. */
+/** Parsing of the command line and the environment into a command's values. */
 import { homedir } from "node:os";
 import test from "ava";
 import type { ArgsDef } from "citty";
@@ -28,7 +28,7 @@ const put: Rules = {
   args: { key: { type: "positional", required: true }, value: { type: "positional", required: false }, json: { type: "boolean" } },
 };
 
-/** Runs a command that prints the values it receives, without those that are unset or false. Returns that, or the failure. */
+/** Runs a command that prints its values, omitting unset and false ones. Returns the output, or the exit code and error. */
 async function run(line: string, env: Env = {}, rules = serve): Promise<string> {
   const command = createCommand({
     name: "demo",
@@ -63,7 +63,7 @@ const accepted: readonly (readonly [line: string, values: string])[] = [
 
 for (const [line, values] of accepted) test(`accepted: ${line}`, async (t) => t.is(await run(line), values));
 
-const refused: readonly (readonly [line: string, message: RegExp])[] = [
+const rejected: readonly (readonly [line: string, message: RegExp])[] = [
   ["", /^--port is missing: add --port=8001$/],
   ["--port", /^--port needs a value, such as --port=8001$/],
   ["--port --memory", /^--port needs a value/],
@@ -72,18 +72,18 @@ const refused: readonly (readonly [line: string, message: RegExp])[] = [
   ["--ping-freq=1", /did you mean --pingfreq\?$/],
   ["--pingFreq=1", /did you mean --pingfreq\?$/],
   ["--ping=1", /did you mean --pingfreq\?$/],
-  ["--colour", /^unknown flag --colour; there are --port, --peers, --pingfreq, --data, --memory$/],
+  ["--colour", /^unknown flag --colour; the flags are --port, --peers, --pingfreq, --data, --memory$/],
   ["--toString", /^unknown flag --toString/],
   ["--file=x --port=1", /^unknown flag --file/],
   ["--no-port", /^unknown flag --no-port/],
   ["--port=1 --port=2", /^--port is given twice$/],
-  ["--port=1 --memory --data=d", /^--data and --memory exclude each other/],
-  ["--port=1 --memory=perhaps", /^--memory is either true or false, not "perhaps"$/],
+  ["--port=1 --memory --data=d", /^--data and --memory cannot be used together/],
+  ["--port=1 --memory=perhaps", /^--memory must be true or false, not "perhaps"$/],
   ["--port=1 a b", /^unexpected argument "b"/],
 ];
 
-for (const [line, message] of refused) {
-  test(`refused: ${line}`, async (t) => {
+for (const [line, message] of rejected) {
+  test(`rejected: ${line}`, async (t) => {
     const result = await run(line);
     t.is(result.slice(0, 3), "2: ");
     t.regex(result.slice(3), message);
@@ -95,10 +95,10 @@ test("positionals: a negative number is a value, a dash is standard input, a mis
   t.is(await run("k -", {}, put), "key=k value=-");
   t.is(await run("--json -- -k --v", {}, put), "key=-k value=--v json=true");
   t.is(await run("", {}, put), "2: the KEY is missing");
-  t.is(await run("k big world", {}, put), '2: unexpected argument "world": put quotes around what holds spaces');
+  t.is(await run("k big world", {}, put), '2: unexpected argument "world": put quotes around values that contain spaces');
 });
 
-test("a default gives way to a variable, and a variable to a typed flag", async (t) => {
+test("a variable overrides a default, and a flag overrides a variable", async (t) => {
   const rules: Rules = { args: { "max-size": { type: "string", default: "1" }, "dry-run": { type: "boolean", default: true } } };
   const env = { CONCORD_MAX_SIZE: "2", CONCORD_DRY_RUN: "no" };
   t.is(await run("", {}, rules), "max-size=1 dry-run=true");
@@ -117,10 +117,10 @@ test("quotes and a Windows line end are removed from a variable; ~ is expanded i
   t.is(await run("--port=1 --data=~/x"), `port=1 data=${homedir()}/x`);
   t.is(await run("--port=1", { CONCORD_DATA: "~" }), `port=1 data=${homedir()}`);
   t.is(await run("--port=1 --peers=~/x --data=a~"), "port=1 peers=~/x data=a~");
-  t.is(await run("--port=1 --data=x\r"), '2: --data="x\\r" holds a control character, which no path needs');
+  t.is(await run("--port=1 --data=x\r"), '2: --data="x\\r" is not a valid path: it contains a control character');
 });
 
-test("variables that belong to no flag are found, and those of Kubernetes are ignored", async (t) => {
+test("unknown variables are found, and Kubernetes service variables are ignored", async (t) => {
   const kubernetes = {
     CONCORD_SERVICE_HOST: "10.0.0.1",
     CONCORD_PORT_8001_TCP: "tcp://10.0.0.1:8001",
@@ -131,23 +131,23 @@ test("variables that belong to no flag are found, and those of Kubernetes are ig
   t.regex(await run("", kubernetes), /--port is missing/);
 });
 
-test("variables fill in what was not typed, and are checked like flags", async (t) => {
+test("variables supply missing flags and are validated like flags", async (t) => {
   t.is(await run("", { CONCORD_PORT: "1", CONCORD_PEERS: "" }), "port=1 peers=");
   t.is(await run("--port=2", { CONCORD_PORT: "1", CONCORD_MEMORY: "1" }), "port=2 memory=true");
-  t.is(await run("--port=2 --memory", { CONCORD_DATA: "d" }), "port=2 memory=true", "a typed flag overrules the one that it excludes");
+  t.is(await run("--port=2 --memory", { CONCORD_DATA: "d" }), "port=2 memory=true", "a flag overrides a conflicting variable");
   t.is(await run("--port=2 --data=d", { CONCORD_MEMORY: "yes" }), "port=2 data=d");
   t.is(await run("--port=2", { CONCORD_DATA: "d" }, { ...serve, typed: ["data"] }), "port=2");
-  t.regex(await run("--port=2", { CONCORD_MEMORY: "perhaps" }), /^2: CONCORD_MEMORY is either true or false/);
-  t.regex(await run("--port=2", { CONCORD_MEMORY: "1", CONCORD_DATA: "d" }), /exclude each other/);
+  t.regex(await run("--port=2", { CONCORD_MEMORY: "perhaps" }), /^2: CONCORD_MEMORY must be true or false/);
+  t.regex(await run("--port=2", { CONCORD_MEMORY: "1", CONCORD_DATA: "d" }), /cannot be used together/);
 });
 
-test("a command's complaint about a flag names the variable that set it", async (t) => {
+test("an error about a flag names the variable that set it", async (t) => {
   const rules: Rules = { ...serve, run: () => Promise.reject(usageFailure("--port is not a number")) };
   t.is(await run("", { CONCORD_PORT: "x" }, rules), "2: CONCORD_PORT is not a number");
   t.is(await run("--port=x", { CONCORD_PORT: "1" }, rules), "2: --port is not a number");
 });
 
-test("suggestions: near names, none for far ones", (t) => {
+test("only similar names are suggested", (t) => {
   const known = ["serve", "up", "put", "get", "del", "ls", "status", "simulate"];
   t.is(suggest("sreve", known), "serve");
   t.is(suggest("stat", known), "status");
@@ -166,7 +166,7 @@ test("edit distance: one for each insertion, deletion, replacement and swap", (t
   t.is(editDistance("kitten", "sitting"), 3);
 });
 
-test("all missing flags are named, except one that another flag or variable stands in for", async (t) => {
+test("all missing flags are named, unless another flag or variable makes them optional", async (t) => {
   const rules: Rules = {
     args: { port: serve.args["port"]!, peers: { type: "string", valueHint: "URL", required: true }, mqtt: { type: "string" } },
     unless: { peers: ["mqtt"] },

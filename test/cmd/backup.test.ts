@@ -1,4 +1,4 @@
-/** `concord backup`, `restore` and `compact` against nodes of this process, and against what only passes for one. */
+/** `concord backup`, `restore` and `compact` against in-process nodes and against a fake server. */
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -18,20 +18,24 @@ async function makeFolder(t: ExecutionContext): Promise<string> {
   return folder;
 }
 
-/** Answers each request in its own way. */
-async function startOther(t: ExecutionContext, answer: (outgoing: ServerResponse) => void): Promise<string> {
-  const server = createServer((_, outgoing) => answer(outgoing));
+/** Starts a server that responds with `respond`. Returns its --node flag. */
+async function startFakeNode(t: ExecutionContext, respond: (outgoing: ServerResponse) => void): Promise<string> {
+  const server = createServer((_, outgoing) => respond(outgoing));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   t.teardown(() => server.close());
   return `--node=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test("a backup is restored into a folder whose node has another identity, and into a running node", async (t) => {
+test("a backup can be restored into a new folder with a new identity, and into a running node", async (t) => {
   const home = await makeFolder(t);
   const [file, data] = [join(home, "file"), join(home, "restored")];
   const node = await startTestNode(t, { name: "n1", folder: join(home, "n1"), merge: [{ prefix: "n/", policy: "counter" }] });
   const value = (text: string) => Buffer.from(text);
-  await node.kv.write([{ key: "a", value: value("1") }, { key: "b", value: value("2") }, { key: "n/c", value: undefined, increment: 3 }]); // prettier-ignore
+  await node.kv.write([
+    { key: "a", value: value("1") },
+    { key: "b", value: value("2") },
+    { key: "n/c", value: undefined, increment: 3 },
+  ]);
   const at = `--node=${node.url}`;
   const taken = await runCommand(backup, [file, at, "--json"]);
   t.like(JSON.parse(taken.stdout), { file, node: "n1" });
@@ -41,12 +45,16 @@ test("a backup is restored into a folder whose node has another identity, and in
   t.deepEqual([other.kv.hash(), other.kv.status().keys], [node.kv.hash(), 3]);
   const idOf = (folder: string) => readFile(join(folder, "concord-node-id"), "utf8");
   t.not(await idOf(data), await idOf(join(home, "n1")));
-  await node.kv.write([{ key: "a", value: undefined }, { key: "b", value: value("3") }, { key: "n/c", value: undefined }]); // prettier-ignore
+  await node.kv.write([
+    { key: "a", value: undefined },
+    { key: "b", value: value("3") },
+    { key: "n/c", value: undefined },
+  ]);
   const again = await runCommand(restore, [file, at]);
-  t.like(again, { exitCode: 0, failure: "", stdout: "2 keys restored, 0 as they were, 1 left alone that have changed since\n" });
+  t.like(again, { exitCode: 0, failure: "", stdout: "2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n" });
   const shown = (key: string) => Buffer.from(node.kv.get(key)?.value ?? "none").toString();
   t.deepEqual(["a", "b", "n/c"].map(shown), ["1", "3", "3"]);
-  t.is((await runCommand(restore, [file, at, "--overwrite", "--prefix=b"])).stdout, "1 key restored, 0 as they were\n");
+  t.is((await runCommand(restore, [file, at, "--overwrite", "--prefix=b"])).stdout, "1 key restored, 0 unchanged\n");
   t.is(shown("b"), "2");
   t.regex((await runCommand(compact, [at])).stdout, /^[\d.]+ kB before, [\d.]+ kB now\n$/);
   const lines = join(home, "all.jsonl");
@@ -56,25 +64,25 @@ test("a backup is restored into a folder whose node has another identity, and in
   t.regex((await runCommand(compact, [`--node=${memory.url}`])).failure, /keeps its data in memory: there is no file to compact$/);
 });
 
-test("a backup that does not come whole leaves no file, and says why", async (t) => {
+test("an incomplete backup leaves no file and reports the reason", async (t) => {
   const home = await makeFolder(t);
   const file = join(home, "file");
   const begin = new PieceWriter().about({ node: "n1", begun: "2026-01-02T00:00:00.000Z", format: 2 });
-  const cases: [answer: (outgoing: ServerResponse) => void, failure: RegExp][] = [
-    [(outgoing) => outgoing.end(begin), /no whole backup: it ends too soon; \S+file was not written$/],
+  const cases: [respond: (outgoing: ServerResponse) => void, failure: RegExp][] = [
+    [(outgoing) => outgoing.end(begin), /incomplete or invalid backup: it ends too soon; \S+file was not written$/],
     [
       (outgoing) => outgoing.write(begin, () => setTimeout(() => outgoing.destroy(), 50)),
       /was lost before the backup was complete; \S+file was not written$/,
     ],
-    [(outgoing) => outgoing.end("<html>a page of a proxy</html>"), /no whole backup: it is no backup of Concord; /],
+    [(outgoing) => outgoing.end("<html>a page of a proxy</html>"), /incomplete or invalid backup: it is no backup of Concord; /],
     [
       (outgoing) => outgoing.end(Buffer.concat([begin, new PieceWriter().failed("the node is stopping")])),
       /^the node is stopping; \S+file was not written$/,
     ],
     [(outgoing) => outgoing.writeHead(404).end('{"error":"there is nothing at \\"/backup\\""}'), /there is nothing at "\/backup"/],
   ];
-  for (const [answer, failure] of cases) {
-    const run = await runCommand(backup, [file, await startOther(t, answer)]);
+  for (const [respond, failure] of cases) {
+    const run = await runCommand(backup, [file, await startFakeNode(t, respond)]);
     t.is(run.exitCode, 3, run.failure);
     t.regex(run.failure, failure);
     t.deepEqual(await readdir(home), []);

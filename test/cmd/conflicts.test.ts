@@ -5,7 +5,7 @@ import { renderWhy, why, type Why } from "../../cmd/commands/why.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 
-test("conflicts are listed, and resolve writes one value in place of those that it has seen", async (t) => {
+test("conflicts lists keys with siblings, and resolve replaces the siblings with one value", async (t) => {
   const { url, kv } = await startTestNode(t);
   const node = `--node=${url}`;
   const split = async (key: string): Promise<void> => {
@@ -22,7 +22,7 @@ test("conflicts are listed, and resolve writes one value in place of those that 
   const json = kv.siblings("b").find(({ contentType }) => contentType === "")!;
   t.is((await runCommand(resolve, ["b", node, "--take=nothing"])).exitCode, 2);
   t.like(await runCommand(resolve, ["b", node, `--take=${json.dot}`]), { stdout: "OK\n", failure: "" });
-  t.is(Buffer.from(kv.get("b")!.value).toString(), "1.0", "as it was written");
+  t.is(Buffer.from(kv.get("b")!.value).toString(), "1.0", "the exact text is kept");
   t.is((await runCommand(resolve, ["c/d", node, "--value=two words"])).stdout, "OK\n");
   t.is(Buffer.from(kv.get("c/d")!.value).toString(), '"two words"');
   t.is((await runCommand(conflicts, [node])).stdout, "");
@@ -30,21 +30,21 @@ test("conflicts are listed, and resolve writes one value in place of those that 
   t.is((await runCommand(resolve, ["a", node, "--latest", "--value=1"])).exitCode, 2);
 });
 
-test("why draws what is known, in a pipe as plain text", async (t) => {
+test("why draws the history of a key, as plain text in a pipe", async (t) => {
   const { url, kv } = await startTestNode(t);
   for (const text of ["1", "2", '"\\u001b[31m"']) await kv.write([{ key: "k", value: Buffer.from(text) }]);
   const { stdout } = await runCommand(why, ["k", `--node=${url}`]);
   t.regex(stdout, /^k {2}"\\u001b\[31m"\n {2}it is the only value/);
   t.is(stdout.match(/replaced/g)!.length, 2);
   t.regex(stdout, /\n {2}\* [0-9a-f]{16}:3 .*\n {2}\|-- replaced [0-9a-f]{16}:2 .*\n {2}\| {2}-- replaced [0-9a-f]{16}:1 /);
-  t.regex(stdout, /who holds it\n.*the node that was asked\n$/);
+  t.regex(stdout, /replicas\n.*this node\n$/);
   t.like(JSON.parse((await runCommand(why, ["k", `--node=${url}`, "--json"])).stdout), { key: "k", rule: "latest" });
   await kv.write([{ key: "n", value: Buffer.from("[9007199254740993, 1.0]") }]);
   t.regex((await runCommand(why, ["n", `--node=${url}`])).stdout, /^n {2}\[9007199254740993, ?1\.0\]\n/);
   t.regex((await runCommand(why, ["none", `--node=${url}`])).stdout, /\(nothing\)\n {2}the key holds nothing/);
 });
 
-test("what replaced each other in a ring, as a broken node may say, ends", (t) => {
+test("why terminates when a faulty node reports a cycle of replaced values", (t) => {
   const gone = [
     { dot: "a:1", by: ["b:1"] },
     { dot: "b:1", by: ["a:1"] },

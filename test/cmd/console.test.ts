@@ -1,11 +1,11 @@
-/** `concord console`: its commands as functions of a line, and the whole of it as a process with a pipe. */
+/** `concord console`: individual commands, and the whole process with piped input. */
 import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { withClient } from "../../cmd/cli/client.ts";
-import { backendOfClient, backendOfNode } from "../../cmd/commands/console/backends.ts";
+import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
 import { clockOf, complete, execute } from "../../cmd/commands/console/commands.ts";
 import { consoleCommand } from "../../cmd/commands/console/console.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
@@ -29,7 +29,7 @@ function run(t: ExecutionContext, argv: readonly string[], input: string): Promi
   return new Promise((resolve) => child.on("close", (code) => resolve({ code, stdout, stderr })));
 }
 
-test("from a pipe each command has its answer, the end of the input ends it, and the value is there again after a restart", async (t) => {
+test("piped commands get one reply each, the console exits at the end of input, and values survive a restart", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), "concord-console-"));
   t.teardown(() => rm(folder, { recursive: true }));
   const argv = ["--port=0", "--id=node1", `--data=${folder}`, "--cli-only"];
@@ -53,11 +53,11 @@ test("from a pipe each command has its answer, the end of the input ends it, and
   t.is(second.stdout, "Value: valor, VectorClock: map[node1:1]\nOK\nKey not found.\nKey not found.\n");
 });
 
-test("onto a node that runs; without --cli-only a node of its own says what it sees", async (t) => {
+test("the console connects to a running node with --node", async (t) => {
   const node = await startTestNode(t, { name: "remote" });
-  const onto = await run(t, [`--node=${node.url}`], "put k [1, 2]\nget k\nput\nfoo\nnodes\nquit\n");
-  t.deepEqual([onto.code, onto.stderr], [0, ""]);
-  const lines = onto.stdout.split("\n");
+  const remote = await run(t, [`--node=${node.url}`], "put k [1, 2]\nget k\nput\nfoo\nnodes\nquit\n");
+  t.deepEqual([remote.code, remote.stderr], [0, ""]);
+  const lines = remote.stdout.split("\n");
   t.deepEqual(lines.slice(0, 3), ["OK", "Value: [1,2], VectorClock: map[remote:1]", "Usage: put KEY VALUE"]);
   t.deepEqual(lines.slice(4), ["Node: remote, Status: alive", "Exiting...", ""]);
   t.regex(lines[3]!, /^Unknown command: foo/);
@@ -65,64 +65,64 @@ test("onto a node that runs; without --cli-only a node of its own says what it s
   t.is(node.lines.length, 0);
 });
 
-test("what cannot be is refused with the exit code that says so", async (t) => {
+test("usage errors exit with 2, and an unreachable node with 3", async (t) => {
   t.is((await runCommand(consoleCommand, [], { stdin: "" })).exitCode, 2);
   t.is((await runCommand(consoleCommand, ["--node=http://127.0.0.1:1"], { stdin: "" })).exitCode, 3);
   t.is((await runCommand(consoleCommand, ["--node=http://127.0.0.1:1", "--port=0"], { stdin: "" })).exitCode, 2);
 });
 
-test("commands: help, spaces, refusals, values of every kind", async (t) => {
+test("commands: help, spaces, errors and all value types", async (t) => {
   const node = await startTestNode(t, { name: "n" });
-  const backend = backendOfNode(node);
-  const say = async (line: string): Promise<string> => (await execute(backend, line)).text;
-  t.is(await say("   "), "");
-  for (const name of ["put", "get", "delete", "nodes", "help", "exit"]) t.true((await say("help")).includes(name), name);
-  t.is(await say("  PUT   k   two  words  "), "OK");
-  t.is(await say("get k"), "Value: two  words, VectorClock: map[n:1]");
-  t.is(await say("put n 2.50"), "OK");
-  t.is(await say("get n"), "Value: 2.50, VectorClock: map[n:2]");
-  t.is(await say('put e "\\u001b[2J"'), "OK");
-  t.is(await say("get e"), "Value: \\u001b[2J, VectorClock: map[n:3]");
-  t.regex(await say(`get ${"k".repeat(2000)}`), /^Error: the key has 2000 bytes/);
-  t.is(await say("get a b"), "Usage: get KEY");
-  t.is(await say("constructor"), "Unknown command: constructor (help lists the commands)");
+  const backend = localBackend(node);
+  const reply = async (line: string): Promise<string> => (await execute(backend, line)).text;
+  t.is(await reply("   "), "");
+  for (const name of ["put", "get", "delete", "nodes", "help", "exit"]) t.true((await reply("help")).includes(name), name);
+  t.is(await reply("  PUT   k   two  words  "), "OK");
+  t.is(await reply("get k"), "Value: two  words, VectorClock: map[n:1]");
+  t.is(await reply("put n 2.50"), "OK");
+  t.is(await reply("get n"), "Value: 2.50, VectorClock: map[n:2]");
+  t.is(await reply('put e "\\u001b[2J"'), "OK");
+  t.is(await reply("get e"), "Value: \\u001b[2J, VectorClock: map[n:3]");
+  t.regex(await reply(`get ${"k".repeat(2000)}`), /^Error: the key has 2000 bytes/);
+  t.is(await reply("get a b"), "Usage: get KEY");
+  t.is(await reply("constructor"), "Unknown command: constructor (help lists the commands)");
   t.true((await execute(backend, "exit")).ends);
   await node.kv.write([{ key: "bin", value: Buffer.from([1]), contentType: "image/png" }]);
-  t.is(await say("get bin"), "Value: 1 bytes of image/png, VectorClock: map[n:4]");
+  t.is(await reply("get bin"), "Value: 1 bytes of image/png, VectorClock: map[n:4]");
 });
 
-test("other words are commands of Redis, whether the node is in this process or elsewhere", async (t) => {
+test("Redis commands work with both a local and a remote node", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
-  await withClient({ node: node.url, "token-file": await secretFile(t, WRITE_TOKEN), "tls-ca": undefined }, async (client, shown) => {
-    for (const backend of [backendOfNode(node), backendOfClient(client, "n", shown)]) {
-      const say = async (line: string): Promise<string> => (await execute(backend, line)).text;
-      t.is(await say("put h plain"), "OK");
-      t.is(await say('hset h name "Ann Lee"'), "Error: WRONGTYPE Operation against a key holding the wrong kind of value");
-      t.is(await say("delete h"), "OK");
-      t.is(await say("HSET h name 'Ann Lee' age 7"), "(integer) 2");
-      t.is(await say("hgetall h"), '1) "name"\n2) "Ann Lee"\n3) "age"\n4) "7"');
-      t.is(await say("scan 0"), '1) "0"\n2) 1) "h"');
-      t.is(await say("hget h none"), "(nil)");
-      t.is(await say("smembers none"), "(empty array)");
-      t.is(await say('getrange h "'), "Error: a quote stays open");
-      t.is(await say("hget h"), "Error: wrong number of arguments for 'hget' command: HGET key field");
-      t.is(await say('append bytes "\\xff\\x1b"'), "(integer) 2");
-      t.is(await say("getrange bytes 0 -1"), '"\\xff\\x1b"');
-      t.is(await say("nonsense 1"), "Unknown command: nonsense (help lists the commands)");
-      for (const key of ["h", "bytes"]) t.is(await say(`delete ${key}`), "OK");
+  await withClient({ node: node.url, "token-file": await secretFile(t, WRITE_TOKEN), "tls-ca": undefined }, async (client, connection) => {
+    for (const backend of [localBackend(node), remoteBackend(client, "n", connection)]) {
+      const reply = async (line: string): Promise<string> => (await execute(backend, line)).text;
+      t.is(await reply("put h plain"), "OK");
+      t.is(await reply('hset h name "Ann Lee"'), "Error: WRONGTYPE Operation against a key holding the wrong kind of value");
+      t.is(await reply("delete h"), "OK");
+      t.is(await reply("HSET h name 'Ann Lee' age 7"), "(integer) 2");
+      t.is(await reply("hgetall h"), '1) "name"\n2) "Ann Lee"\n3) "age"\n4) "7"');
+      t.is(await reply("scan 0"), '1) "0"\n2) 1) "h"');
+      t.is(await reply("hget h none"), "(nil)");
+      t.is(await reply("smembers none"), "(empty array)");
+      t.is(await reply('getrange h "'), "Error: a quote stays open");
+      t.is(await reply("hget h"), "Error: wrong number of arguments for 'hget' command: HGET key field");
+      t.is(await reply('append bytes "\\xff\\x1b"'), "(integer) 2");
+      t.is(await reply("getrange bytes 0 -1"), '"\\xff\\x1b"');
+      t.is(await reply("nonsense 1"), "Unknown command: nonsense (help lists the commands)");
+      for (const key of ["h", "bytes"]) t.is(await reply(`delete ${key}`), "OK");
     }
   });
-  await withClient({ node: node.url, "token-file": undefined, "tls-ca": undefined }, async (client, shown) => {
-    const { text } = await execute(backendOfClient(client, "n", shown), "hget h a");
+  await withClient({ node: node.url, "token-file": undefined, "tls-ca": undefined }, async (client, connection) => {
+    const { text } = await execute(remoteBackend(client, "n", connection), "hget h a");
     t.regex(text, /^Error: NOAUTH /);
   });
-  t.deepEqual(await complete(backendOfNode(node), "hgeta"), [["hgetall "], "hgeta"]);
+  t.deepEqual(await complete(localBackend(node), "hgeta"), [["hgetall "], "hgeta"]);
 });
 
-test("the tab key completes commands, and keys where a key belongs", async (t) => {
+test("Tab completes command names and keys", async (t) => {
   const node = await startTestNode(t);
   for (const key of ["user/1", "user/2", "with space", "other"]) await node.kv.write([{ key, value: Buffer.from("1") }]);
-  const backend = backendOfNode(node);
+  const backend = localBackend(node);
   t.deepEqual(await complete(backend, "ge"), [["get "], "ge"]);
   t.deepEqual((await complete(backend, ""))[0].length, 10);
   t.deepEqual(await complete(backend, "get us"), [["user/1", "user/2"], "us"]);
@@ -131,7 +131,7 @@ test("the tab key completes commands, and keys where a key belongs", async (t) =
   t.deepEqual((await complete(backend, "nodes u"))[0], []);
 });
 
-test("the vector clock names each writer once, by name, with its last write", (t) => {
+test("the vector clock lists each writer once, sorted by name, with its highest counter", (t) => {
   t.is(clockOf([]), "map[]");
   t.is(
     clockOf([

@@ -15,7 +15,7 @@ import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
-import { runApart, type RunOptions, type Written } from "./terminal.ts";
+import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
 
 type Run = (argv: readonly string[], options?: RunOptions) => Promise<Written>;
 
@@ -30,7 +30,8 @@ interface Fixture {
 const commands = { export: exportCommand, import: importCommand, ls };
 
 function runAt(urls: string): Run {
-  return ([name = "", ...argv], options = {}) => runApart(commands[name as keyof typeof commands], [...argv, `--node=${urls}`], options);
+  return ([name = "", ...argv], options = {}) =>
+    runWithStreams(commands[name as keyof typeof commands], [...argv, `--node=${urls}`], options);
 }
 
 async function start(t: ExecutionContext, merge: readonly PolicyRule[] = []): Promise<Fixture> {
@@ -56,7 +57,10 @@ test("an export is imported into another node from a gzip file or a pipe, and a 
   t.like(await other.run(["import", packed, "--dry-run", "--json"]), { exitCode: 0 });
   t.deepEqual(other.held(), {});
   const first = await other.run(["import", packed]);
-  t.deepEqual([first.exitCode, first.bytes.toString(), first.stderr], [0, "5 new, 0 changed, 0 equal\n", "concord import: recognised: a Concord export\n"]); // prettier-ignore
+  t.deepEqual(
+    [first.exitCode, first.bytes.toString(), first.stderr],
+    [0, "5 new, 0 changed, 0 equal\n", "concord import: recognised: a Concord export\n"],
+  );
   t.deepEqual(other.held(), one.held());
   t.is(other.node.kv.get("n")!.rule, "counter");
   const { bytes } = await one.run(["export"]);
@@ -139,8 +143,19 @@ test("--only-new, --under, --prefix and --replace", async (t) => {
   t.deepEqual(Object.keys(held()), ["app", "app/A", "app/B", "other"], "an export of a prefix says nothing of other keys");
   t.is((await run(["import", "-", "--prefix=app/B", "--replace"], { stdin: '{"app/A":9,"app/B":9}' })).exitCode, 0);
   t.like(held(), { "app/A": '"1"', "app/B": "9" });
-  for (const argv of [["--only-new", "--replace"], ["--prefix=a", "--under=b"], ["--from=redis://x", "f"], ["--from=http://x"], ["--format=klingon"]]) // prettier-ignore
-    t.is((await run(["import", ...(argv.includes("f") ? [] : ["-"]).slice(argv[0]!.startsWith("--from") ? 1 : 0), ...argv], { stdin })).exitCode, 2, argv.join(" ")); // prettier-ignore
+  for (const argv of [
+    ["--only-new", "--replace"],
+    ["--prefix=a", "--under=b"],
+    ["--from=redis://x", "f"],
+    ["--from=http://x"],
+    ["--format=klingon"],
+  ])
+    t.is(
+      (await run(["import", ...(argv.includes("f") ? [] : ["-"]).slice(argv[0]!.startsWith("--from") ? 1 : 0), ...argv], { stdin }))
+        .exitCode,
+      2,
+      argv.join(" "),
+    );
   t.regex((await run(["import", "-", "--replace"], { stdin: "{}" })).failure, /--replace would delete all/);
   t.is(
     (
@@ -152,7 +167,8 @@ test("--only-new, --under, --prefix and --replace", async (t) => {
 
 test("--from copies strings, hashes, sets and expiry times over the Redis protocol", async (t) => {
   const [one, other] = await Promise.all([start(t), start(t)]);
-  for (const line of ["SET s text", "SET n 42", "SET gone x EX 500", 'HSET h name "Ann Lee" age 30', "SADD tags a b"]) await one.node.command(line); // prettier-ignore
+  for (const line of ["SET s text", "SET n 42", "SET gone x EX 500", 'HSET h name "Ann Lee" age 30', "SADD tags a b"])
+    await one.node.command(line);
   const from = one.node.url.replace("http:", "redis:");
   const { exitCode, bytes, stderr } = await other.run(["import", `--from=${from}`]);
   t.deepEqual([exitCode, bytes.toString()], [0, "5 new, 0 changed, 0 equal\n"], stderr);
@@ -217,7 +233,11 @@ test("an export resumes after a broken connection, even after a key that a URL c
   t.is(exitCode, 0, failure);
   t.true(line.broken() >= 2, "it broke");
   t.is(stderr, "", "the retry is silent");
-  const got = bytes.toString().split("\n").slice(1, -2).map((one) => (JSON.parse(one) as { key: string }).key); // prettier-ignore
+  const got = bytes
+    .toString()
+    .split("\n")
+    .slice(1, -2)
+    .map((one) => (JSON.parse(one) as { key: string }).key);
   t.deepEqual(got, keys.toSorted());
 });
 
@@ -228,7 +248,14 @@ test("ls --values resumes after a broken connection", async (t) => {
   const line = await breakingProxy(t, node.port, 1_000_000, 1);
   const { exitCode, bytes, failure } = await runAt(line.url)(["ls", "--values", "--json"]);
   t.deepEqual([exitCode, line.broken()], [0, 1], failure);
-  t.deepEqual(bytes.toString().trimEnd().split("\n").map((one) => (JSON.parse(one) as { key: string }).key), keys); // prettier-ignore
+  t.deepEqual(
+    bytes
+      .toString()
+      .trimEnd()
+      .split("\n")
+      .map((one) => (JSON.parse(one) as { key: string }).key),
+    keys,
+  );
 });
 
 test("--replace deletes nothing when the input is incomplete or has refused records", async (t) => {

@@ -1,8 +1,8 @@
-/** The commands that make keys and certificates, and the client's commands against a node that is guarded with what they have made. */
+/** `keygen`, `certs` and `doctor`, and the client commands against a node that uses keys, tokens and TLS. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import test from "ava";
-import { linesOfAccess } from "../../cmd/cli/access-lines.ts";
+import { accessLines } from "../../cmd/cli/access-lines.ts";
 import { certs } from "../../cmd/commands/certs.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { keygen } from "../../cmd/commands/keygen.ts";
@@ -10,9 +10,9 @@ import { del, get, ls, put } from "../../cmd/commands/kv.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, secretFile, secretFolder, TOKEN_LINES } from "../support/secrets.ts";
-import { runApart, runCommand } from "./terminal.ts";
+import { runWithStreams, runCommand } from "./terminal.ts";
 
-test("keygen and certs make what a node and its clients need", async (t) => {
+test("keygen and certs create the files that a node and its clients need", async (t) => {
   const folder = await secretFolder(t);
   const [key, tokens, out] = [`${folder}/cluster.key`, `${folder}/tokens`, `${folder}/certs`];
   t.deepEqual(await runCommand(keygen, [key]), { exitCode: 0, stdout: `${key}\n`, failure: "" });
@@ -23,43 +23,43 @@ test("keygen and certs make what a node and its clients need", async (t) => {
 
   const tls = { cert: `${out}/localhost.crt`, key: `${out}/localhost.key`, ca: `${out}/ca.crt` };
   const node = await startTestNode(t, { clusterKeyFile: key, tokenFile: tokens, tls });
-  const asking = [`--node=${node.address}`, `--tls-ca=${tls.ca}`, `--token-file=${tokens}`];
-  t.is((await runCommand(put, ["hello", "world", ...asking])).stdout, "OK\n");
-  t.is((await runCommand(get, ["hello", ...asking])).stdout, "world\n");
-  t.is((await runCommand(ls, asking)).stdout, "hello\n");
-  t.regex((await runCommand(status, asking)).stdout, /^keys +1$/m);
+  const flags = [`--node=${node.address}`, `--tls-ca=${tls.ca}`, `--token-file=${tokens}`];
+  t.is((await runCommand(put, ["hello", "world", ...flags])).stdout, "OK\n");
+  t.is((await runCommand(get, ["hello", ...flags])).stdout, "world\n");
+  t.is((await runCommand(ls, flags)).stdout, "hello\n");
+  t.regex((await runCommand(status, flags)).stdout, /^keys +1$/m);
   const env = { CONCORD_NODE: node.address, CONCORD_TLS_CA: tls.ca, CONCORD_TOKEN_FILE: tokens };
   t.is((await runCommand(get, ["hello"], { env })).stdout, "world\n");
 
-  t.deepEqual(await runCommand(get, ["hello", ...asking.slice(0, 2)]), {
+  t.deepEqual(await runCommand(get, ["hello", ...flags.slice(0, 2)]), {
     exitCode: 3,
     stdout: "",
-    failure: `${node.address} refused: a token is needed here: Authorization: Bearer TOKEN; name the file that holds one with --token-file`,
+    failure: `${node.address} refused: a token is needed here: Authorization: Bearer TOKEN; pass a token file with --token-file`,
   });
-  t.deepEqual(await runCommand(get, ["hello", asking[0]!, asking[2]!]), {
+  t.deepEqual(await runCommand(get, ["hello", flags[0]!, flags[2]!]), {
     exitCode: 3,
     stdout: "",
-    failure: `no node answers at ${node.address} (its certificate is not signed by the CA that is trusted here); name the CA's file with --tls-ca`,
+    failure: `no node answers at ${node.address} (its certificate is not signed by the CA that is trusted here); pass the CA certificate with --tls-ca`,
   });
-  const reading = [...asking.slice(0, 2), `--token-file=${await secretFile(t, readFileSync(tokens, "utf8").replace(/^rw.*$/m, ""))}`];
+  const reading = [...flags.slice(0, 2), `--token-file=${await secretFile(t, readFileSync(tokens, "utf8").replace(/^rw.*$/m, ""))}`];
   t.is((await runCommand(get, ["hello", ...reading])).stdout, "world\n");
   t.regex((await runCommand(del, ["hello", ...reading])).failure, /refused: this token is read-only: /);
 });
 
-test("a token that goes over a network unencrypted is worth a word", async (t) => {
-  const asked = async (node: string) => (await runApart(get, ["k", `--node=${node}`, "--token-file=/none"])).stderr;
-  t.regex(await asked("http://10.0.0.1:8001"), /^concord get: the token goes to 10\.0\.0\.1 unencrypted/);
-  for (const node of ["https://10.0.0.1:8001", "http://localhost:8001", "http://[::1]:8001"]) t.is(await asked(node), "");
+test("sending a token over unencrypted HTTP prints a warning", async (t) => {
+  const warningFor = async (node: string) => (await runWithStreams(get, ["k", `--node=${node}`, "--token-file=/none"])).stderr;
+  t.regex(await warningFor("http://10.0.0.1:8001"), /^concord get: the token is sent to 10\.0\.0\.1 unencrypted/);
+  for (const node of ["https://10.0.0.1:8001", "http://localhost:8001", "http://[::1]:8001"]) t.is(await warningFor(node), "");
 });
 
-test("doctor: tries the doors, and says what to mend", async (t) => {
+test("doctor probes access and reports what to fix", async (t) => {
   const tokens = await secretFile(t, TOKEN_LINES);
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: tokens, name: "guarded" });
   const found = await runCommand(doctor, [`--node=${guarded.url}`, `--token-file=${tokens}`]);
   t.is(found.exitCode, 0, found.failure);
   t.regex(found.stdout, /^guarded is up, and knows no other node\.\n/);
   t.regex(found.stdout, /^guarded .* up +closed +closed /m);
-  t.regex(found.stdout, /Nothing needs a look\./);
+  t.regex(found.stdout, /No problems found\./);
 
   const [one] = await startCluster(t, 2, { merge: [{ prefix: "a:", policy: "union" }] });
   const lonely = await startTestNode(t, { peers: [one!.address, "http://localhost:1"], name: "lonely" });
@@ -74,18 +74,18 @@ test("doctor: tries the doors, and says what to mend", async (t) => {
     looks.some((what) => /^http:\/\/localhost:1 has been down since/.test(what)),
     looks.join(),
   );
-  t.true(looks.includes("The nodes were told different merge policies"), looks.join());
+  t.true(looks.includes("The nodes have different merge policies"), looks.join());
   t.is((await runCommand(doctor, [`--node=${lonely.url}`])).exitCode, 1);
 });
 
 test("keygen overwrites nothing", async (t) => {
   const path = await secretFile(t, "precious");
-  t.deepEqual(await runCommand(keygen, [path]), { exitCode: 2, stdout: "", failure: `${path} is there already, and is not overwritten` });
+  t.deepEqual(await runCommand(keygen, [path]), { exitCode: 2, stdout: "", failure: `${path} already exists and was not overwritten` });
   t.is(readFileSync(path, "utf8"), "precious");
   t.regex((await runCommand(keygen, ["/no/such/folder/key"])).failure, /cannot be written: ENOENT$/);
 });
 
-test("certs: names and addresses, the same CA again, and nothing that others can read", async (t) => {
+test("certs: supports names and addresses, reuses the CA, and rejects invalid hosts", async (t) => {
   const out = `${await secretFolder(t)}/certs`;
   const first = await runCommand(certs, [`--out=${out}`, "--hosts=n1.example.org+10.0.0.1,10.0.0.3", "--hosts=[fe80::1]", "--days=30"]);
   t.is(first.exitCode, 0);
@@ -113,11 +113,11 @@ test("certs: names and addresses, the same CA again, and nothing that others can
     t.is(cert.subjectAltName, `${alternatives}, DNS:localhost, IP Address:127.0.0.1, IP Address:0:0:0:0:0:0:0:1`);
     t.true(cert.checkIssued(ca) && cert.verify(ca.publicKey) && !cert.ca);
     t.true(cert.checkPrivateKey(createPrivateKey(readFileSync(`${out}/${name}.key`))));
-    t.true(Date.parse(cert.validFrom) < Date.now() - 3_600_000, "also for a node whose clock is an hour behind");
+    t.true(Date.parse(cert.validFrom) < Date.now() - 3_600_000, "valid even on a node whose clock is an hour behind");
     t.true(Math.abs(Date.parse(cert.validTo) - Date.now() - 30 * 86_400_000) < 600_000);
   }
   const again = await runCommand(certs, [`--out=${out}`, "--hosts=n1.example.org"]);
-  t.regex(again.stdout, /ca\.crt .*\(as it was\)$/m);
+  t.regex(again.stdout, /ca\.crt .*\(unchanged\)$/m);
   t.is(read("ca").fingerprint256, ca.fingerprint256);
   t.true(read("n1.example.org").verify(ca.publicKey));
 
@@ -129,19 +129,19 @@ test("certs: names and addresses, the same CA again, and nothing that others can
   }
 });
 
-test("serve says who may talk to it, and what can be read on the way", (t) => {
+test("serve logs who can access it and warns about unencrypted traffic", (t) => {
   const tls = { cert: "", key: "", ca: "" };
-  const open = "what goes over the network can be read there, tokens and values alike: concord certs, and --tls-cert, encrypt it";
-  const ownMachine = "only this machine reaches it, and anybody here may read and write";
-  t.deepEqual(linesOfAccess({}), [ownMachine]);
-  t.deepEqual(linesOfAccess({ hostname: "::1", insecure: true }), [ownMachine]);
-  t.deepEqual(linesOfAccess({ clusterKeyFile: "k" }), ["peers sign with the cluster key, clients are on this machine only"]);
-  t.deepEqual(linesOfAccess({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t" }), [
-    "peers sign with the cluster key, clients show a token",
+  const open = "network traffic is not encrypted, including tokens and values; to encrypt it, run concord certs and use --tls-cert";
+  const ownMachine = "reachable from this machine only; any local program can read and write";
+  t.deepEqual(accessLines({}), [ownMachine]);
+  t.deepEqual(accessLines({ hostname: "::1", insecure: true }), [ownMachine]);
+  t.deepEqual(accessLines({ clusterKeyFile: "k" }), ["peers sign with the cluster key, only local clients are accepted"]);
+  t.deepEqual(accessLines({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t" }), [
+    "peers sign with the cluster key, clients need a token",
     open,
   ]);
-  t.deepEqual(linesOfAccess({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t", tls }), [
-    "peers sign with the cluster key and show a certificate, clients show a token",
+  t.deepEqual(accessLines({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t", tls }), [
+    "peers sign with the cluster key and present a certificate, clients need a token",
   ]);
-  t.deepEqual(linesOfAccess({ hostname: "0.0.0.0", insecure: true }), ["anybody can be a peer, anybody can be a client", open]);
+  t.deepEqual(accessLines({ hostname: "0.0.0.0", insecure: true }), ["peers are not authenticated, clients are not authenticated", open]);
 });

@@ -11,7 +11,7 @@ import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { holdsAsync } from "../support/property.ts";
-import { runApart } from "./terminal.ts";
+import { runWithStreams } from "./terminal.ts";
 
 type Entries = readonly (readonly [key: string, value: string])[];
 
@@ -87,7 +87,7 @@ for (const [name, { flags = [], stored = json, write }] of Object.entries(WRITER
       writeFileSync(file, bytes);
       const stdin = pipeChunks && inChunks(bytes, [...pipeChunks, 4_099]);
       const argv = [stdin === undefined ? file : "-", ...flags, "--replace", `--node=${node.url}`];
-      const { exitCode, failure, stderr } = await runApart(importCommand, argv, { stdin });
+      const { exitCode, failure, stderr } = await runWithStreams(importCommand, argv, { stdin });
       assert.equal(exitCode, 0, failure + stderr);
       const held = node.kv.list({ limit: 1_000 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()] as const);
       assert.deepEqual(new Map(held), new Map(entries.map(([key, value]) => [key, stored(value)])));

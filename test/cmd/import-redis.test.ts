@@ -7,7 +7,7 @@ import { importCommand } from "../../cmd/commands/files/import.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { needTool } from "../torture/tools.ts";
-import { runApart } from "./terminal.ts";
+import { runWithStreams } from "./terminal.ts";
 
 test("one database is copied; other databases, converted types and unsupported types are reported", async (t) => {
   needTool("redis-server");
@@ -25,7 +25,7 @@ test("one database is copied; other databases, converted types and unsupported t
   for (const command of commands) await redis.sendCommand(command.split(" "));
   redis.destroy();
   const node = await startTestNode(t, {});
-  const { exitCode, stderr } = await runApart(importCommand, [`--from=${url}`, `--node=${node.url}`]);
+  const { exitCode, stderr } = await runWithStreams(importCommand, [`--from=${url}`, `--node=${node.url}`]);
   const held = node.kv.list({ limit: 10 }).entries.map(({ key, value }) => `${key} ${Buffer.from(value.value).toString()}`);
   t.deepEqual([exitCode, held], [1, ['queue ["a","007"]', 'ranks {"low":1.5,"top":"inf"}', "version 1.10"]]);
   t.regex(stderr, /warning: keys in database 2 were not imported; end the URL with \/2 for them \(2\)/);

@@ -4,7 +4,7 @@ import { increment } from "../../cmd/commands/increment.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 
-test("increment adds, keeps the time, and refuses what is no whole number", async (t) => {
+test("increment adds, keeps the expiry, and rejects amounts that are not whole numbers", async (t) => {
   const { url, kv } = await startTestNode(t);
   const run = (...argv: string[]) => runCommand(increment, [...argv, `--node=${url}`]);
   t.deepEqual(await run("a/b", "--ttl=60"), { exitCode: 0, stdout: "1\n", failure: "" });

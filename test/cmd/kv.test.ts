@@ -1,4 +1,4 @@
-/** The client's commands against a node in this process. */
+/** The client commands against an in-process node. */
 import test, { type ExecutionContext } from "ava";
 import { del, get, ls, put } from "../../cmd/commands/kv.ts";
 import { serve } from "../../cmd/commands/serve.ts";
@@ -25,7 +25,7 @@ test("put, get, del: results on standard output, a missing key is exit code 1", 
   t.deepEqual(await run(["get", "hello"]), { exitCode: 1, stdout: "", failure: "key not found: hello" });
 });
 
-test("del: all keys with a prefix, never by a variable; or only what the ETag names", async (t) => {
+test("del: --prefix deletes many keys and is never read from a variable; --if-match checks the ETag", async (t) => {
   const run = await start(t);
   for (const key of ["a", "b/1", "b/2", "b/\u0001"]) await run(["put", key, "1"]);
   t.is((await run(["del", "a", "--if-match=jF8d2LxXoqE"])).exitCode, 3);
@@ -39,7 +39,7 @@ test("del: all keys with a prefix, never by a variable; or only what the ETag na
   t.is((await run(["del", "--prefix=b/", "--json"])).stdout, '{"prefix":"b/","deleted":0}\n');
 });
 
-test("put: JSON stays JSON to the digit, anything else is a string, with --string all is", async (t) => {
+test("put: JSON is stored exactly, other text as a string, and --string forces a string", async (t) => {
   const run = await start(t);
   const kept = async (...argv: string[]): Promise<string> => {
     t.is((await run(["put", "k", ...argv])).exitCode, 0);
@@ -62,7 +62,7 @@ test("put: the value from standard input", async (t) => {
   t.is((await run(["put", "k"], { stdin: "from a pipe\n" })).exitCode, 0);
   t.is((await run(["get", "k", "--json"])).stdout, '"from a pipe"\n');
   t.is((await run(["put", "k", "-"], { stdin: "[1,\n2]\n" })).exitCode, 0);
-  t.is((await run(["get", "k"])).stdout, "[1,\n2]\n", "as it was written");
+  t.is((await run(["get", "k"])).stdout, "[1,\n2]\n", "the exact text is kept");
   t.is((await run(["get", "k", "--json"])).stdout, "[1,2]\n");
   t.is((await run(["put", "k", "-"], { stdin: "" })).exitCode, 0);
   t.is((await run(["get", "k", "--json"])).stdout, '""\n');
@@ -71,7 +71,7 @@ test("put: the value from standard input", async (t) => {
   t.regex((await run(["put", "k", "-", "--string"], { stdin: Buffer.from([0x61, 0xff]) })).failure, /not valid UTF-8/);
 });
 
-test("keys of any kind, also those that a URL would change", async (t) => {
+test("any key works, including keys that URL parsing would change", async (t) => {
   const run = await start(t);
   for (const key of ["..", "a/b?c=d&e#f", "%2e", "ключ", "a b", "--", "-k"]) {
     t.is((await run(["put", "--", key, `of ${key}`])).exitCode, 0, key);
@@ -80,7 +80,7 @@ test("keys of any kind, also those that a URL would change", async (t) => {
   t.deepEqual((await run(["ls"])).stdout.split("\n"), ["%2e", "--", "-k", "..", "a b", "a/b?c=d&e#f", "ключ", ""]);
 });
 
-test("ls: keys, values, JSON lines, and escapes for what would steer a terminal", async (t) => {
+test("ls: keys, values, JSON lines, and escaped control characters", async (t) => {
   const run = await start(t);
   t.is((await run(["ls"])).stdout, "");
   await run(["put", "b", "2"]);
@@ -94,7 +94,7 @@ test("ls: keys, values, JSON lines, and escapes for what would steer a terminal"
   t.is((await run(["get", "b"], { isTTY: true })).stdout, "\\u001b]0;title\\u0007\n", "a terminal does not");
 });
 
-test("what the node refuses is exit code 3, with its words", async (t) => {
+test("a rejected request exits with 3 and shows the node's error", async (t) => {
   const run = await start(t);
   const long = await run(["put", "k".repeat(2_000), "1"]);
   t.is(long.exitCode, 3);
@@ -103,7 +103,7 @@ test("what the node refuses is exit code 3, with its words", async (t) => {
   t.is((await run(["get", ""])).exitCode, 3);
 });
 
-test("no node: which address, and how to start one, exit code 3", async (t) => {
+test("an unreachable node exits with 3, and the error names the address and how to start a node", async (t) => {
   for (const argv of [["get", "k"], ["ls"], ["status"]]) {
     const { exitCode, failure } = await runCommand(commands[argv[0] as keyof typeof commands], [
       ...argv.slice(1),
@@ -112,19 +112,19 @@ test("no node: which address, and how to start one, exit code 3", async (t) => {
     t.is(exitCode, 3);
     t.is(
       failure,
-      "no node answers at http://127.0.0.1:1 (connection refused); start one with: concord serve --port=1 --peers=, or name another with --node",
+      "no node answers at http://127.0.0.1:1 (connection refused); start one with: concord serve --port=1 --peers=, or choose another with --node",
     );
   }
 });
 
-test("what is wrong in the environment is called by its name there", async (t) => {
+test("an invalid variable is reported by its own name", async (t) => {
   const { exitCode, failure } = await runCommand(serve, ["--port=1", "--peers="], { env: { CONCORD_PINGFREQ: "often" } });
   t.is(exitCode, 2);
-  t.regex(failure, /^CONCORD_PINGFREQ is a whole number of seconds/);
-  t.regex((await runCommand(serve, ["--port=1", "--peers=", "--pingfreq=often"])).failure, /^--pingfreq is/);
+  t.regex(failure, /^CONCORD_PINGFREQ must be a whole number of seconds/);
+  t.regex((await runCommand(serve, ["--port=1", "--peers=", "--pingfreq=often"])).failure, /^--pingfreq must be/);
 });
 
-test("status: the node, for people and for programs", async (t) => {
+test("status prints text or JSON", async (t) => {
   const run = await start(t);
   await run(["put", "k", "1"]);
   const { stdout } = await run(["status"]);
@@ -137,7 +137,7 @@ test("status: the node, for people and for programs", async (t) => {
   t.deepEqual(answer.peers, []);
 });
 
-test("help is printed, with examples, and names the environment", async (t) => {
+test("help includes examples and mentions environment variables", async (t) => {
   for (const [name, command] of Object.entries(commands)) {
     const { exitCode, stdout } = await runCommand(command, ["--help"]);
     t.is(exitCode, 0);
@@ -148,7 +148,7 @@ test("help is printed, with examples, and names the environment", async (t) => {
   }
 });
 
-test("ls: of a prefix, so many, from the end; put only over what the ETag names", async (t) => {
+test("ls supports --prefix, --limit and --reverse; put supports --if-match", async (t) => {
   const run = await start(t);
   for (const key of ["a", "b/1", "b/2", "b/3", "c"]) t.is((await run(["put", key, "9007199254740993"])).exitCode, 0);
   t.is((await run(["ls", "--prefix=b/", "--limit=2"])).stdout, "b/1\nb/2\n");

@@ -1,6 +1,6 @@
 /**
- * `concord lesson` without nodes: what it says is what the lessons say, and what is missing on the way to a goal is told. That the goals can be reached is tried by the
- * lessons' own commands (test/examples/).
+ * `concord lesson` without running nodes: its goals match the lessons, and its checks report what is missing. test/examples/ runs the
+ * lessons' commands to verify that the goals can be reached.
  */
 import test from "ava";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
@@ -21,7 +21,7 @@ import type { Why } from "../../cmd/commands/why.ts";
 import { readText } from "../tidy/tree.ts";
 import { runCommand } from "./terminal.ts";
 
-test("the lessons are those of the course, each begins with a guess, and has these exercises at its end", async (t) => {
+test("each listed lesson exists, starts with a guess, and ends with the same exercises", async (t) => {
   const contents = readText("examples/README.md");
   const listed = await runCommand(lesson, []);
   for (const [number, { title, folder, exercises }] of LESSONS.entries()) {
@@ -40,7 +40,7 @@ test("the lessons are those of the course, each begins with a guess, and has the
     t.regex(end, new RegExp(`lesson ${number} --check`));
   }
   t.like(await runCommand(lesson, ["1"]), { exitCode: 0, failure: "" });
-  t.is((await runCommand(lesson, ["12"])).failure, 'there is no lesson "12"; there are 0 to 11');
+  t.is((await runCommand(lesson, ["12"])).failure, 'there is no lesson "12"; the lessons are 0 to 11');
   t.regex((await runCommand(lesson, ["--check"])).failure, /^--check needs the number of a lesson/);
 });
 
@@ -49,8 +49,8 @@ const time = (secondsAgo: number): string => new Date(NOW_MS - 1_000 * secondsAg
 
 type Writes = Partial<Pick<Why, "value" | "writes" | "gone" | "holders">>;
 
-/** A write of that node, so many seconds ago. */
-const by = (node: string, secondsAgo = 5, value: unknown = 1): Why["writes"][number] => {
+/** A write made at `node`, `secondsAgo` seconds ago. */
+const writeAt = (node: string, secondsAgo = 5, value: unknown = 1): Why["writes"][number] => {
   return { dot: `${node}:${secondsAgo}`, node, time: time(secondsAgo), replaced: [], bytes: 1, value };
 };
 
@@ -75,37 +75,41 @@ const gone = [{ dot: "x", time: time(5), by: ["y"] }];
 const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
   [
     SEE_IT[0]!,
-    viewWith({ cherry: { writes: [by("node1"), by("node2")] } }),
-    "cherry holds what was written at node1 and node2: who writes last must not have seen the others",
+    viewWith({ cherry: { writes: [writeAt("node1"), writeAt("node2")] } }),
+    "cherry only has values from node1 and node2: each node must write before it sees the other writes",
   ],
-  [SEE_IT[1]!, viewWith({ pear: { writes: [by("node1")] } }), "pear is there: stop a node, and delete pear at another one"],
+  [SEE_IT[1]!, viewWith({ pear: { writes: [writeAt("node1")] } }), "pear still exists: stop a node, and delete pear at another one"],
   [SEE_IT[1]!, viewWith({ pear: { gone } }), "pear is gone, but no node was stopped since it was written"],
-  [THREE_NODES[0]!, viewWith({ me: { writes: [by("node1")] } }), "me was taken by node1"],
+  [THREE_NODES[0]!, viewWith({ me: { writes: [writeAt("node1")] } }), "me was written at node1"],
   [
     THREE_NODES[0]!,
-    viewWith({ me: { writes: [by("node2")], holders: away } }),
-    "node2 cannot be reached: start what is stopped, and join what is cut",
+    viewWith({ me: { writes: [writeAt("node2")], holders: away } }),
+    "node2 cannot be reached: start stopped nodes and reconnect cut links",
   ],
-  [THREE_NODES[1]!, viewWith({}), "there was no user: write one, and delete it"],
-  [A_NODE_DIES[0]!, viewWith({ alone: { writes: [by("node1")] } }), "since alone was written no node was started"],
-  [WRITTEN_APART[0]!, viewWith({}), "there is no size: the deletion had seen it"],
+  [THREE_NODES[1]!, viewWith({}), "user never existed: write it, then delete it"],
+  [A_NODE_DIES[0]!, viewWith({ alone: { writes: [writeAt("node1")] } }), "no node has started since alone was written"],
+  [WRITTEN_APART[0]!, viewWith({}), "size does not exist: the deletion had seen the change, so it removed it"],
   [
     WRITTEN_APART[1]!,
-    viewWith({ drink: { value: "tea", writes: [by("node1")] } }),
-    "drink was written once: the other side has to write it as well, before they meet",
+    viewWith({ drink: { value: "tea", writes: [writeAt("node1")] } }),
+    "drink was written only once: write it on the other side too, before you join the wire",
   ],
   [
     CONFLICTS[1]!,
-    viewWith({ "best:game": { value: 9, writes: [by("node1", 5, 7), by("node2", 4, 9)] } }),
+    viewWith({ "best:game": { value: 9, writes: [writeAt("node1", 5, 7), writeAt("node2", 4, 9)] } }),
     "the highest score was also the last one",
   ],
-  [EXPIRY[0]!, viewWith({}, { invitation: { value: "x", ttl: 30 } }), "invitation ends in 30 s"],
-  [EXPIRY[1]!, viewWith({}, { tries: { value: 3 } }), "tries is 3, and stays for good"],
-  [NOT_PROMISED[0]!, viewWith({ "seat/2": { writes: [by("node1"), by("node2")] } }), "seat/2 has several owners: two nodes were asked"],
+  [EXPIRY[0]!, viewWith({}, { invitation: { value: "x", ttl: 30 } }), "invitation expires in 30 s"],
+  [EXPIRY[1]!, viewWith({}, { tries: { value: 3 } }), "tries is 3, and never expires"],
+  [
+    NOT_PROMISED[0]!,
+    viewWith({ "seat/2": { writes: [writeAt("node1"), writeAt("node2")] } }),
+    "seat/2 has several owners: the requests went to different nodes",
+  ],
   [
     NOT_PROMISED[1]!,
-    viewWith({ "seat/1": { value: "ben", writes: [by("node1")] } }, { "refund/seat/1": { value: "ben" } }),
-    '"ben" has the seat, and the money',
+    viewWith({ "seat/1": { value: "ben", writes: [writeAt("node1")] } }, { "refund/seat/1": { value: "ben" } }),
+    '"ben" has both the seat and the refund',
   ],
 ];
 

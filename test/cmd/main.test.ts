@@ -1,4 +1,4 @@
-/** The executable itself, as a process: what is printed where, and with which exit code. */
+/** Runs the executable as a process and checks its output streams and exit codes. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,7 +35,7 @@ test("--version, --help: on standard output, plain, exit code 0", async (t) => {
   t.deepEqual(await shell(`${concord} help serve`), await shell(`${concord} serve --help`));
 });
 
-test("a misspelt variable is named at the start, one of another command is not", async (t) => {
+test("a misspelt variable prints a warning, but another command's variable does not", async (t) => {
   const { stderr } = await shell(`${concord} keygen /nowhere/key`, { CONCORD_TOKNS: "1", CONCORD_PINGFREQ: "3" });
   t.deepEqual(stderr.trimEnd().split("\n"), [
     "concord keygen: the variable CONCORD_TOKNS belongs to no flag and is ignored; did you mean CONCORD_TOKENS?",
@@ -55,20 +55,20 @@ test("a command loads no other command, and the list of commands loads none", as
   t.deepEqual(await Promise.all([loaded("keygen --help"), loaded("--help")]), [["keygen"], []]);
 });
 
-test("no command: the help, on standard error, exit code 2", async (t) => {
+test("without a command, help goes to standard error and the exit code is 2", async (t) => {
   const { code, stdout, stderr } = await shell(concord);
   t.is(code, 2);
   t.is(stdout, "");
   t.regex(stderr, /\nUSAGE concord <command>/);
 });
 
-const refused: readonly (readonly [argv: string, line: string])[] = [
+const rejected: readonly (readonly [argv: string, line: string])[] = [
   ["sreve", 'concord: unknown command "sreve"; did you mean serve? (concord --help)'],
   ["set k v", 'concord: unknown command "set"; did you mean put? (concord --help)'],
   ["rm k", 'concord: unknown command "rm"; did you mean del? (concord --help)'],
-  ["toString", /* no property of an object */ 'concord: unknown command "toString"; there are up, serve,'],
+  ["toString", /* not looked up on Object.prototype */ 'concord: unknown command "toString"; the commands are up, serve,'],
   ["get k -_", "concord get: unknown flag -_;"],
-  ["-prt=8001", "concord: unknown flag -prt=8001: a command comes first; there are up, serve,"],
+  ["-prt=8001", "concord: unknown flag -prt=8001: put the command first; the commands are up, serve,"],
   ["-port=8001 --peers= --pingfrq=3", "concord serve: unknown flag --pingfrq; did you mean --pingfreq? (concord serve --help)"],
   ["--port=8001 --cli-only --ide=n1", "concord console: unknown flag --ide; did you mean --id? (concord console --help)"],
   ["serve -port=8001 --peers= --pingfrq=3", "concord serve: unknown flag --pingfrq; did you mean --pingfreq? (concord serve --help)"],
@@ -76,40 +76,31 @@ const refused: readonly (readonly [argv: string, line: string])[] = [
     "serve --port=8001",
     "concord serve: --peers is missing: add --peers=http://localhost:8002,http://localhost:8003 (concord serve --help)",
   ],
-  [
-    "serve --port=8001 --peers= --host=0.0.0.0",
-    "concord serve: --host=0.0.0.0 would let anybody on that network read and change the data:",
-  ],
-  [
-    "serve --port=8001 --peers= --host=0.0.0.0 --insecure",
-    "concord serve: with --host=0.0.0.0 the peers must be told where to find this node:",
-  ],
+  ["serve --port=8001 --peers= --host=0.0.0.0", "concord serve: --host=0.0.0.0 would let anyone on that network read and change the data:"],
+  ["serve --port=8001 --peers= --host=0.0.0.0 --insecure", "concord serve: with --host=0.0.0.0 the peers need an address for this node:"],
   [
     "serve --port=8001 --peers= --tls-cert=a.crt",
-    "concord serve: --tls-cert, --tls-key and --tls-ca are given together; concord certs makes the three files (concord serve --help)",
+    "concord serve: --tls-cert, --tls-key and --tls-ca must be used together; concord certs creates the three files (concord serve --help)",
   ],
   ["serve --port=8001 --peers= --cluster-key-file=none", "concord serve: the cluster key file none cannot be read: there is no such file"],
   ["up --cluster-key-file=none", "concord up: the cluster key file none cannot be read: there is no such file"],
   [
     "get k --token=hunter2",
-    "concord get: --token is no flag: every program on this machine can see what is typed; write the secret into a file, and give --token-file=FILE",
+    "concord get: --token is not supported, because other programs can read the command line; put the secret in a file and use --token-file=FILE",
   ],
-  ["serve --port=1 --peers= --cluster-key hunter2", "concord serve: --cluster-key is no flag: every program on this machine can see"],
+  ["serve --port=1 --peers= --cluster-key hunter2", "concord serve: --cluster-key is not supported, because other programs can read"],
   ["get k --token-file=none", "concord get: the token file none cannot be read: there is no such file"],
-  [
-    "certs --hosts=http://a:1",
-    'concord certs: --hosts: "http://a:1" is not the name or the address of a host: leave out http:// and the port',
-  ],
-  ["serve --port=0 --peers=", "concord serve: with --port=0 say where the data goes: add --data=DIR, --id=NAME or --memory"],
+  ["certs --hosts=http://a:1", 'concord certs: --hosts: "http://a:1" is not a host name or IP address: leave out http:// and the port'],
+  ["serve --port=0 --peers=", "concord serve: with --port=0 there is no default data folder: add --data=DIR, --id=NAME or --memory"],
   [
     "serve --port=0 --peers= --memory --scrub=nightly",
     'concord serve: scrub is "nightly", which is not cron text: write "0 3 * * *" for three in the night (UTC), every day',
   ],
-  ["up --nodes=0", 'concord up: --nodes is a whole number from 1 to 16, not "0"'],
+  ["up --nodes=0", 'concord up: --nodes must be a whole number from 1 to 16, not "0"'],
 ];
 
-for (const [argv, line] of refused) {
-  test(`refused in one line: concord ${argv}`, async (t) => {
+for (const [argv, line] of rejected) {
+  test(`rejected in one line: concord ${argv}`, async (t) => {
     const { code, stdout, stderr } = await shell(`${concord} ${argv}`);
     t.is(code, 2);
     t.is(stdout, "");
@@ -118,7 +109,7 @@ for (const [argv, line] of refused) {
   });
 }
 
-test("a reader that has had enough is no failure: ls | head", async (t) => {
+test("a closed pipe is not an error: ls | head", async (t) => {
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
   const write = (from: number): Promise<unknown> =>
@@ -145,7 +136,7 @@ test("a missing key is exit code 1, a missing node 3, each in one line", async (
   t.regex(stderr, /^concord get: no node answers at http:\/\/127\.0\.0\.1:1 \(connection refused\); start one with: .*\n$/);
 });
 
-test("files by < and >: JSON without a line end, bytes, and nothing at all are the same files again", async (t) => {
+test("JSON without a newline, binary data and an empty file survive a round trip with < and >", async (t) => {
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
   const folder = mkdtempSync(join(tmpdir(), "concord-files-"));

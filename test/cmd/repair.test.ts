@@ -1,4 +1,4 @@
-/** `concord repair` against real nodes of this process: what it prints, what it refuses, and that a dry run changes nothing. */
+/** `concord repair` against in-process nodes: its output, its errors, and that a dry run changes nothing. */
 import test, { type ExecutionContext } from "ava";
 import { renderComparison, repair, repairToEnd } from "../../cmd/commands/repair.ts";
 import { createClient, type Comparison, type NodeReport, type RepairReceipt } from "../../lib/client/sdk/client.ts";
@@ -20,7 +20,7 @@ async function put(node: RunningNode, prefix: string, count: number): Promise<vo
   await node.kv.write(operations, { local: true });
 }
 
-/** Two nodes that have met, hold the same, and do nothing by themselves any more. */
+/** Starts two connected nodes with equal data and no background pings. */
 async function createPair(t: ExecutionContext): Promise<Pair> {
   const [portA, portB] = (await freePorts(2)) as [number, number];
   const start = async (name: string, port: number, peer: number): Promise<RunningNode> => {
@@ -39,7 +39,7 @@ async function createPair(t: ExecutionContext): Promise<Pair> {
   return { a, b, run: (...argv) => runCommand(repair, [`--node=${a.url}`, ...argv], { env: {} }) };
 }
 
-test("a dry run says what each side would gain and changes nothing; then it is done, with a receipt", async (t) => {
+test("a dry run previews both sides and changes nothing; a real run prints a receipt", async (t) => {
   const { a, b, run } = await createPair(t);
   await put(a, "new-at-a", 3);
   await put(b, "new-at-b", 5);
@@ -65,16 +65,16 @@ test("a dry run says what each side would gain and changes nothing; then it is d
   t.is(first, `from ${b.address} by delta: complete`);
   t.is(second, "delta, because the contexts tell what is missing");
   t.is(third, "13 values differed: 8 entries received, 0 values removed");
-  t.is(fourth, "the peer lacks 3 values of this node, and asks for them itself");
+  t.is(fourth, "the peer lacks 3 values from this node and will fetch them itself");
   const again = JSON.parse((await run("--peer=b", "--json")).stdout) as RepairReceipt;
   t.like(again, { result: "joined", entriesIn: 0, differences: 3, peer: b.address });
 
   t.like(await createClient({ node: b.url }).repair(a.address), { result: "joined", entriesIn: 3 });
   t.is(a.kv.hash(), b.kv.hash());
-  t.regex((await run("--peer=b", "--dry-run")).stdout, /^both hold the same \(1 request/);
+  t.regex((await run("--peer=b", "--dry-run")).stdout, /^both nodes have the same data \(1 request/);
 });
 
-test("only peers that the node knows are talked to, and one that is down is said to be", async (t) => {
+test("an unknown peer and a peer that is down are both reported as errors", async (t) => {
   const { a, b, run } = await createPair(t);
   const stranger = await run("--peer=http://localhost:1");
   t.is(stranger.exitCode, 3);
@@ -91,28 +91,28 @@ test("only peers that the node knows are talked to, and one that is down is said
   }
 });
 
-test("what was typed wrong is refused before anybody is asked", async (t) => {
+test("invalid flags are rejected before any request is sent", async (t) => {
   const run = (...argv: string[]): Promise<Run> => runCommand(repair, argv, { env: {} });
   t.deepEqual([(await run("--peer=")).exitCode, (await run("--peer=http://localhost:8002/store")).exitCode], [2, 2]);
   t.is((await run("--dry-run", "--peer=b", "--node=http://127.0.0.1:1")).exitCode, 3);
   t.regex((await run("--help")).stdout, /concord repair --peer=http:\/\/localhost:8002 --dry-run/);
 });
 
-test("the route: parameters that are missing, unknown or of another kind", async (t) => {
+test("POST /repair rejects missing, unknown and invalid parameters", async (t) => {
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
-  const ask = async (query: string): Promise<readonly [number, unknown]> => {
+  const post = async (query: string): Promise<readonly [number, unknown]> => {
     const { status, json } = await send(node.url, "POST", `/repair${query}`);
     return [status, json?.error];
   };
-  t.deepEqual(await ask(""), [400, '"peer" is missing: /repair?peer=http://localhost:8002']);
-  t.deepEqual(await ask("?peer=b&dryRun=1"), [400, '"dryRun" is true or false, not "1"']);
-  t.deepEqual(await ask("?peer=b&dry=true"), [400, '"dry" is not a parameter of /repair']);
-  t.deepEqual(await ask("?peer=b"), [400, "b is no peer of this node; it has none"]);
+  t.deepEqual(await post(""), [400, '"peer" is missing: /repair?peer=http://localhost:8002']);
+  t.deepEqual(await post("?peer=b&dryRun=1"), [400, '"dryRun" is true or false, not "1"']);
+  t.deepEqual(await post("?peer=b&dry=true"), [400, '"dry" is not a parameter of /repair']);
+  t.deepEqual(await post("?peer=b"), [400, "b is no peer of this node; it has none"]);
   t.is((await send(node.url, "GET", "/repair?peer=b")).status, 405);
 });
 
-test("too much to compare: what the counts and contexts tell", (t) => {
+test("a difference too large to compare is reported as bounds", (t) => {
   const found = { peer: "http://p", requests: 3, bytesIn: 200_000, bytesOut: 90, tookMs: 40, sides: undefined };
   const cost = "(3 requests, 200 kB; nothing was changed)\n";
   t.is(
@@ -125,38 +125,42 @@ test("too much to compare: what the counts and contexts tell", (t) => {
   );
 });
 
-type Look = Partial<Pick<NodeReport, "repairingWith" | "stopped" | "uptimeMs" | "repairs">>;
+type Status = Partial<Pick<NodeReport, "repairingWith" | "stopped" | "uptimeMs" | "repairs">>;
 
-/** A long repair from b, asked for after the fourth receipt; the last look stays. */
-async function waitFor(looks: readonly Look[], waitMinutesMax?: number): Promise<readonly [string | undefined, readonly string[]]> {
-  const told: string[] = [];
-  let looked = 0;
+/** Simulates a long repair from b, requested after receipt 4. Each poll returns the next status, and the last one repeats. */
+async function waitFor(statuses: readonly Status[], waitMinutesMax?: number): Promise<readonly [string | undefined, readonly string[]]> {
+  const progress: string[] = [];
+  let polls = 0;
   const client = {
     repair: () => Promise.resolve({ underWay: true, peer: "b", after: 4 } as const),
-    status: () => Promise.resolve({ uptimeMs: 10, repairs: [], ...looks[Math.min(looked++, looks.length - 1)] } as unknown as NodeReport),
+    status: () =>
+      Promise.resolve({ uptimeMs: 10, repairs: [], ...statuses[Math.min(polls++, statuses.length - 1)] } as unknown as NodeReport),
   };
-  const patience = { lookEveryMs: 0, ...(waitMinutesMax !== undefined && { waitMinutesMax }) };
-  const ended = repairToEnd(client, "node-b", (line) => told.push(line), patience);
-  return [await ended.then(({ number, peer, result }) => `${number} ${peer} ${result}`, String), told];
+  const options = { pollMs: 0, ...(waitMinutesMax !== undefined && { waitMinutesMax }) };
+  const ended = repairToEnd(client, "node-b", (line) => progress.push(line), options);
+  return [await ended.then(({ number, peer, result }) => `${number} ${peer} ${result}`, String), progress];
 }
 
 const receipt = (number: number, peer: string): RepairReceipt => ({ number, peer, result: "joined", entriesIn: 0 }) as RepairReceipt;
-const [WAITS, WAITS_FOR_C] = ["the repair from b waits for its turn", "the repair from b waits for its turn: one from c is under way"];
+const [WAITS, WAITS_FOR_C] = ["the repair from b is queued", "the repair from b is queued: one from c is in progress"];
 
-test("a long repair: its own receipt counts, not that of another peer or of before, and who waits hears what for", async (t) => {
+test("a long repair reports progress, and ignores earlier receipts and those of other peers", async (t) => {
   const earlier = [receipt(3, "b"), receipt(4, "c")];
-  const looks: Look[] = [
+  const statuses: Status[] = [
     { repairs: earlier, repairingWith: "c" },
     { repairs: [receipt(3, "b"), receipt(5, "c")] },
     { repairs: [receipt(3, "b"), receipt(5, "c")], repairingWith: "b" },
     { repairs: [receipt(5, "c"), receipt(6, "b")] },
   ];
-  t.deepEqual(await waitFor(looks), ["6 b joined", [WAITS_FOR_C, WAITS, "the repair from b is under way"]]);
+  t.deepEqual(await waitFor(statuses), ["6 b joined", [WAITS_FOR_C, WAITS, "the repair from b is in progress"]]);
 });
 
-test("a long repair of which no receipt comes: the time is over, the node was started again, or has stopped", async (t) => {
+test("a long repair fails on timeout, or when the node restarts or stops", async (t) => {
   const [late] = await waitFor([{ repairingWith: "b" }], 0);
-  t.regex(late ?? "", /after 0 minutes the repair from b is under way; the node goes on: concord status --json tells how it ends/);
-  t.regex((await waitFor([{}, { uptimeMs: 9 }]))[0] ?? "", /the node was started again before the repair ended/);
+  t.regex(
+    late ?? "",
+    /after 0 minutes the repair from b is in progress; the node continues in the background: see concord status --json for the result/,
+  );
+  t.regex((await waitFor([{}, { uptimeMs: 9 }]))[0] ?? "", /the node restarted before the repair finished/);
   t.regex((await waitFor([{ stopped: "the disk is full" }]))[0] ?? "", /the node has stopped: the disk is full/);
 });

@@ -67,13 +67,13 @@ const report: NodeReport = {
   stopped: undefined,
 };
 
-test("status: one screen, plain where nobody looks", (t) => {
+test("status: plain text when the output is not a terminal", (t) => {
   t.deepEqual(renderStatus(report, 100_000, plain).split("\n"), [
     "node         node1  http://localhost:8001, version 1.2.3, up for 61 s",
-    "keys         12 (1 more value from writes that did not know of each other)",
+    "keys         12 (1 more value from concurrent writes)",
     "hash         abc",
     "last repair  delta from http://localhost:8002: 4 values differed, 2 entries received, 1 value removed (1 request, 340 bytes received, 60 bytes sent, 5 ms; complete); delta, because the contexts tell what is missing",
-    "last sent    1 entry (52 bytes) to http://localhost:8003, which repaired from here 10 s ago",
+    "last sent    1 entry (52 bytes) to http://localhost:8003, which repaired from this node 10 s ago",
     "",
     "PEER           ADDRESS                STATE     FOR    ROUND TRIP  DATA",
     "node2          http://localhost:8002  up        100 s  1.3 ms      in sync",
@@ -85,18 +85,18 @@ test("status: one screen, plain where nobody looks", (t) => {
   ]);
 });
 
-test("status: colours on a terminal, and what is wrong is said", (t) => {
+test("status: colours on a terminal, with problems in red", (t) => {
   const text = renderStatus(
     { ...report, stopped: "the disk is full", lastRepair: undefined, repairingWith: "http://localhost:8002" },
     0,
     coloured,
   );
-  t.true(text.includes("\u001b[31mtakes no writes: the disk is full\u001b[39m"));
-  t.regex(text, /last repair {2}under way with http:\/\/localhost:8002\n/);
+  t.true(text.includes("\u001b[31mnot accepting writes: the disk is full\u001b[39m"));
+  t.regex(text, /last repair {2}in progress with http:\/\/localhost:8002\n/);
   t.regex(text, /\u001b\[31m- .*down.*\u001b\[39m/);
 });
 
-test("status: the disk, and how far a repair is", (t) => {
+test("status: disk usage and repair progress", (t) => {
   const repairing = {
     peer: "http://localhost:8002",
     kind: "full",
@@ -109,15 +109,15 @@ test("status: the disk, and how far a repair is", (t) => {
   const disk = { usedBytes: 283_095, grownBytes: 0, freeBytes: 83_981_369_344, sizeBytes: 1 };
   const text = renderStatus({ ...report, disk, repairing, repairingWith: repairing.peer, lastRepair: undefined }, 0, plain);
   t.regex(text, /^disk {9}283 kB of data, 84 GB free$/m);
-  t.regex(text, /^last repair {2}under way with http:\/\/localhost:8002, 41 of about 680 entries have come$/m);
+  t.regex(text, /^last repair {2}in progress with http:\/\/localhost:8002, 41 of about 680 entries received$/m);
 });
 
-test("durations and sizes: two digits or so", (t) => {
+test("durations and sizes are rounded", (t) => {
   t.deepEqual([-5, 0, 119_000, 120_000, 7_200_000, 172_800_000].map(durationText), ["0 s", "0 s", "119 s", "2 min", "2 h", "2 d"]);
   t.deepEqual([1, 9_999, 10_000, 12_345_678].map(bytesText), ["1 byte", "9999 bytes", "10 kB", "12 MB"]);
 });
 
-test("tables, wrapping, and text that would steer a terminal", (t) => {
+test("tables, wrapping, and escaping of control characters", (t) => {
   t.deepEqual(
     table([
       ["a", "b"],
@@ -131,23 +131,20 @@ test("tables, wrapping, and text that would steer a terminal", (t) => {
   t.is(printable("a\tb\nc\r", { keepLines: true }), "a\tb\nc\\u000d");
 });
 
-test("a repair that does not get on is shown, since when and why", (t) => {
+test("status: a stalled repair is shown with its duration and reason", (t) => {
   const stalledRepairs = [{ peer: "http://localhost:8003", sinceMs: 60_000, why: "it does not answer what it is asked for" }];
   const text = renderStatus({ ...report, stalledRepairs }, 360_000, plain);
-  t.regex(
-    text,
-    /no repair from +http:\/\/localhost:8003, which has held something else for 5 min: it does not answer what it is asked for\n/,
-  );
+  t.regex(text, /no repair from +http:\/\/localhost:8003, whose data has differed for 5 min: it does not answer what it is asked for\n/);
 });
 
-test("status: a clock that is off is named, and by how much", (t) => {
+test("status: clock skew is reported with its size", (t) => {
   const clock = { nowMs: 100_000, aheadMs: 3_600_000, peersAheadMs: { "http://localhost:8002": -30_000, "http://localhost:8003": 900 } };
   const lines = renderStatus({ ...report, clock }, 100_000, plain).split("\n");
   t.deepEqual(
     lines.filter((line) => line.includes("chrony")),
     [
-      "this machine's clock is 60 min ahead of the time that the nodes share: set it, for instance with chrony",
-      "the clock of http://localhost:8002 is 30 s behind the time that the nodes share: set it, for instance with chrony",
+      "this machine's clock is 60 min ahead of the cluster time: synchronise it, for example with chrony",
+      "the clock of http://localhost:8002 is 30 s behind the cluster time: synchronise it, for example with chrony",
     ],
   );
 });

@@ -1,4 +1,4 @@
-/** A terminal for tests: what a command reads is given, what it writes is kept. */
+/** A fake terminal that supplies a command's input and captures its output. */
 import { closeSync, openSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { Command, Terminal } from "../../cmd/cli/command.ts";
@@ -11,7 +11,7 @@ export interface Run {
   readonly failure: string;
 }
 
-/** What a command wrote to standard output, to the byte, and the words on standard error. */
+/** Also has the exact bytes of standard output, and standard error separately. */
 export interface Written extends Run {
   readonly bytes: Buffer;
   readonly stderr: string;
@@ -19,22 +19,22 @@ export interface Written extends Run {
 
 export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
-  /** Undefined is a terminal at which nobody types. */
+  /** Undefined simulates an interactive terminal with no input. */
   readonly stdin?: string | Uint8Array | AsyncIterable<Uint8Array> | undefined;
-  /** Waited for at each write to standard output. */
+  /** Awaited on each write to standard output. */
   readonly onOutput?: (bytes: Buffer) => Promise<void>;
   readonly isTTY?: boolean;
   /** Standard input and output are files, as after `<` and `>`. */
   readonly areFiles?: boolean;
 }
 
-/** Both outputs as one text. */
+/** The result's `stdout` combines standard output and standard error. */
 export async function runCommand(command: Command, argv: readonly string[], options: RunOptions = {}): Promise<Run> {
-  const { exitCode, stdout, failure } = await runApart(command, argv, options);
+  const { exitCode, stdout, failure } = await runWithStreams(command, argv, options);
   return { exitCode, stdout, failure };
 }
 
-export async function runApart(
+export async function runWithStreams(
   command: Command,
   argv: readonly string[],
   { env = {}, stdin, isTTY = false, areFiles = false, onOutput }: RunOptions = {},
@@ -59,7 +59,7 @@ export async function runApart(
     env,
     exit: () => undefined,
   };
-  const told = (exitCode: number, failure: string): Written => ({
+  const result = (exitCode: number, failure: string): Written => ({
     exitCode,
     failure,
     stdout: Buffer.concat(written.map(({ bytes }) => bytes)).toString(),
@@ -67,10 +67,10 @@ export async function runApart(
     stderr: Buffer.concat(written.filter(({ isError }) => isError).map(({ bytes }) => bytes)).toString(),
   });
   try {
-    return told(await command.run(argv, terminal), "");
+    return result(await command.run(argv, terminal), "");
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
-    return told(error.exitCode, error.message);
+    return result(error.exitCode, error.message);
   } finally {
     if (file !== undefined) closeSync(file);
   }
@@ -80,7 +80,7 @@ function inputOf(text: RunOptions["stdin"]): Terminal["stdin"] {
   if (typeof text === "object" && Symbol.asyncIterator in text)
     return { isTTY: false, [Symbol.asyncIterator]: () => text[Symbol.asyncIterator]() };
   const bytes = Buffer.from(text ?? "");
-  // In two pieces, as a pipe gives them.
+  // Split into two chunks, as a pipe may do.
   const pieces = [bytes.subarray(0, 1), bytes.subarray(1)].filter((piece) => piece.length > 0);
   return {
     isTTY: text === undefined,

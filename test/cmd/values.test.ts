@@ -1,7 +1,7 @@
-/** A file is stored in a form that makes the same file again, whatever is in it. */
+/** Any file can be stored and reproduced exactly. */
 import test from "ava";
 import fc from "fast-check";
-import { almostJson, valueOfFile, writtenOut } from "../../cmd/cli/values.ts";
+import { jsonSyntaxError, valueOfFile, toFileBytes } from "../../cmd/cli/values.ts";
 import { anyCharacter } from "../support/property.ts";
 
 const space = fc.constantFrom("", " ", "\n", "\r\n", "\n\n", "\t");
@@ -12,13 +12,13 @@ const bytes = fc.uint8Array().map((array) => Buffer.from(array));
 test("any file is written out as it was read", (t) => {
   fc.assert(
     fc.property(fc.oneof(json, text, bytes), (file) => {
-      t.deepEqual(Buffer.from(writtenOut(valueOfFile(file))), file);
+      t.deepEqual(Buffer.from(toFileBytes(valueOfFile(file))), file);
     }),
     { numRuns: 500 },
   );
 });
 
-test("JSON stays JSON and lines a string; only what is neither has a media type", (t) => {
+test("JSON is stored as JSON, lines as a string, and only other data gets a media type", (t) => {
   const cases: [file: string, contentType: string, stored: string][] = [
     ['{ "a": 1 }\n', "", '{ "a": 1 }\n'],
     ['{"a":1}', "", '{"a":1}'],
@@ -37,7 +37,7 @@ test("JSON stays JSON and lines a string; only what is neither has a media type"
   }
 });
 
-test("a text that was meant as JSON is told from any other", (t) => {
-  for (const said of ['{"a":1,}', "{a:1}", "[1,2", ' {"a":1}}']) t.truthy(almostJson(said), said);
-  for (const said of ["hello", "", "[1]", '{"a":1}\n{"a":2}\n', "a {"]) t.is(almostJson(said), undefined, said);
+test("malformed JSON is distinguished from ordinary text", (t) => {
+  for (const input of ['{"a":1,}', "{a:1}", "[1,2", ' {"a":1}}']) t.truthy(jsonSyntaxError(input), input);
+  for (const input of ["hello", "", "[1]", '{"a":1}\n{"a":2}\n', "a {"]) t.is(jsonSyntaxError(input), undefined, input);
 });

@@ -1,4 +1,4 @@
-/** `concord watch` as a process, against a node in this one that goes away and comes back. */
+/** `concord watch` as a child process, against an in-process node that restarts. */
 import { spawn } from "node:child_process";
 import test from "ava";
 import { textLine, watch } from "../../cmd/commands/watch.ts";
@@ -9,7 +9,7 @@ import { runCommand } from "./terminal.ts";
 
 const log = { silent: true };
 
-test("a line an event; a break is told and bridged, and what cannot be known is a reset", async (t) => {
+test("watch prints one line per event, reconnects, and prints reset after a restart", async (t) => {
   const first = await startNode({ port: 0, peers: [], log });
   const argv = [...MAIN, "watch", "--prefix=k", `--node=http://127.0.0.1:${first.port}`];
   const child = spawn(process.execPath, argv, { cwd: ROOT, stdio: ["ignore", "pipe", "pipe"] });
@@ -31,10 +31,13 @@ test("a line an event; a break is told and bridged, and what cannot be known is 
     { key: "k2", value: Buffer.from("hi"), contentType: "text/plain" },
   ]);
   await first.kv.write([{ key: "k2", value: undefined }]);
-  await until(t, "the deletion is told", () => text.includes("delete") && lines.includes("delete"));
-  const told = text.split("\n").filter((line) => !line.includes("k/try"));
-  t.deepEqual(told, ['put     k\\u001b\t{"a":1}', 'put     k2\t"hi"', "delete  k2", ""]);
-  const objects = lines.trimEnd().split("\n").map((line) => JSON.parse(line) as { kind: string; key: string; value?: unknown }); // prettier-ignore
+  await until(t, "the deletion is printed", () => text.includes("delete") && lines.includes("delete"));
+  const printed = text.split("\n").filter((line) => !line.includes("k/try"));
+  t.deepEqual(printed, ['put     k\\u001b\t{"a":1}', 'put     k2\t"hi"', "delete  k2", ""]);
+  const objects = lines
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line) as { kind: string; key: string; value?: unknown });
   t.like(
     objects.find(({ key }) => key === "k\u001b"),
     { kind: "put", value: { a: 1 } },
@@ -45,9 +48,9 @@ test("a line an event; a break is told and bridged, and what cannot be known is 
   const second = await startNode({ port: first.port, peers: [], log });
   t.teardown(() => second.stop());
   await until(t, "it is back", () => text.includes("reset"));
-  t.true(errors.includes("the connection broke"));
+  t.true(errors.includes("connection lost"));
   await second.kv.write([{ key: "k9", value: Buffer.from("9") }]);
-  await until(t, "it goes on", () => text.includes("k9\t9"));
+  await until(t, "the watch continues", () => text.includes("k9\t9"));
 });
 
 test("a node that cannot be reached is exit code 3", async (t) => {

@@ -142,7 +142,7 @@ test("with no peer that has them, lost keys are refused, through restarts, until
     (error: unknown) => error as { code: number; stdout: string },
   );
   t.like(scrub, { code: 1 });
-  t.regex(scrub.stdout, /lost by this node's disk, waiting for a peer or a new write: 3 keys \("key17", "key3", "key42"\)/);
+  t.regex(scrub.stdout, /lost to disk damage, waiting for a peer or a new write: 3 keys \("key17", "key3", "key42"\)/);
 
   await node.client.put(first, "new");
   t.is(await node.client.get(first), "new");

@@ -65,7 +65,7 @@ test.serial("a terminal that closes ends the node that was started in it, in ord
   terminal.kill("SIGKILL");
   await waitFor("its end", () => logged().includes("has stopped"), {});
   for (const text of logged().trimEnd().split("\n")) t.regex(text, /^\d{4}-\d\d-\d\dT[\d:.]+Z (info |warn ) \[typed\] /);
-  t.regex(logged(), /has stopped, since its terminal was closed\n$/);
+  t.regex(logged(), /has stopped because its terminal was closed\n$/);
 });
 
 test.serial("what is under way is finished before the node stops; what comes to its end later is refused with 503", async (t) => {
@@ -111,7 +111,7 @@ test.serial("whoever asks a second time, a while after the first, does not wait"
   process.kill(node.pid, "SIGINT");
   t.deepEqual(await ending, { code: 130, signal: null });
   t.true(performance.now() - startMs > 900, "two signals at once are one");
-  t.is(node.lines.at(-1), "concord serve: stopped at once; what was acknowledged is safe");
+  t.is(node.lines.at(-1), "concord serve: forced to stop; acknowledged writes are safe");
   await waiting;
 });
 

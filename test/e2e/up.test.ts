@@ -117,7 +117,7 @@ test.serial("up: a port in use is said in one line, before anything is started",
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--memory"]);
   t.deepEqual(await up.exited, { code: 2, signal: null });
   t.deepEqual(up.lines, [
-    `concord up: port ${port + 1} is in use: stop what listens there, or choose others, such as --port=${port + 1_000} (npm start -- --port=${port + 1_000})`,
+    `concord up: port ${port + 1} is in use: stop the program that is listening there, or choose other ports, such as --port=${port + 1_000} (npm start -- --port=${port + 1_000})`,
   ]);
 });
 
@@ -126,7 +126,7 @@ test.serial("up: all that it prints to try works when it is pasted as one block"
   const port = await freeRange(3);
   const up = run(t, ["up", `--port=${port}`, `--data=${await temporaryFolder(t)}`, "--pingfreq=60", "--timeout=90"]);
   await find(up, "its end", /^Ctrl-C stops all of them\.$/);
-  const from = up.lines.findIndex((line) => line.startsWith("To try in another terminal"));
+  const from = up.lines.findIndex((line) => line.startsWith("Try these commands in another terminal"));
   const commands = up.lines.slice(from).filter((line) => line.startsWith("  "));
   // The node that the block starts is ended with it.
   const shell = spawn("sh", ["-c", [...commands, "kill $!", "wait"].join("\n")], { cwd: ROOT, env: plainEnvironment() });
@@ -184,7 +184,7 @@ test.serial("up: its page stops, halts, empties and starts nodes and cuts wires,
   const port = await freeRange(3);
   const data = await temporaryFolder(t);
   const up = run(t, ["up", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
-  const [, url = ""] = await find(up, "the page", /^See them in a browser: (http:\/\/localhost:\d+)$/);
+  const [, url = ""] = await find(up, "the page", /^View them in a browser: (http:\/\/localhost:\d+)$/);
   const look = async (): Promise<View> => (await send(url, "GET", "/up")).json as View;
   const act = async (path: string): Promise<View> => {
     const { status, text } = await send(url, "POST", `/up/${path}`);

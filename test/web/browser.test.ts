@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import type { Page } from "playwright-core";
-import { createCrew } from "../../cmd/commands/up/supervisor.ts";
+import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
 import { startPageServer } from "../../cmd/commands/up/server.ts";
 import type { NodeStatus } from "../../lib/client/sdk/client.ts";
 import { createNode } from "../../lib/index.ts";
@@ -369,7 +369,7 @@ test("the See view shows a partition, concurrent writes and the repair", async (
   keepLines(up.stdout, lines);
   const url = await waitFor(
     "the page's address",
-    () => lines.map((line) => /See them in a browser: (\S+)/.exec(line)?.[1]).find(Boolean),
+    () => lines.map((line) => /View them in a browser: (\S+)/.exec(line)?.[1]).find(Boolean),
     {},
   );
   const { page, faults } = await openPage(t, url);
@@ -485,13 +485,13 @@ test("with too many nodes to draw the links, one node's links are shown as a lis
   const cuts = new Map<string, readonly number[]>();
   // The nodes run in this process and never exit.
   const stays = { pid: process.pid, listening: Promise.resolve(), ended: new Promise<never>(() => undefined), hasEnded: false };
-  const crew = createCrew({
+  const supervisor = createSupervisor({
     plans,
     start: (plan) => ({ ...stays, plan, kill: () => false, cut: (ports) => void cuts.set(plan.name, ports) }),
     stop: () => Promise.resolve(),
     onLost: () => undefined,
   });
-  const server = await startPageServer(crew, 0, t.log);
+  const server = await startPageServer(supervisor, 0, t.log);
   t.teardown(() => server.close());
   const { page, faults } = await openPage(t, server.url);
   await page.getByLabel("Links of").selectOption("node7");
@@ -504,7 +504,7 @@ test("with too many nodes to draw the links, one node's links are shown as a lis
 
   // Overflow the step history. The view jumps to the end and continues step by step from there.
   const toggleLink = (times: number): void => {
-    for (let i = 0; i < times; i++) crew.turnWire("node1-node2", i % 2 === 0 ? "cut" : "join");
+    for (let i = 0; i < times; i++) supervisor.setWire("node1-node2", i % 2 === 0 ? "cut" : "join");
   };
   toggleLink(600);
   await page.locator('input[max="499"]').waitFor();

@@ -1,11 +1,11 @@
-/** What a console talks to: the node of its own process, or one that runs elsewhere. */
+/** The console's two backends: a node in the same process, or a remote node. */
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import type { NodeStatus, RunningNode } from "../../../lib/server/serve.ts";
-import type { ShownToNode } from "../../cli/client.ts";
+import type { NodeConnection } from "../../cli/client.ts";
 import { isText, jsonOf, sizeOf, storedOf, type StoredValue } from "../../cli/values.ts";
 import type { Backend, Version } from "./commands.ts";
 
-/** A peer is there or it is not: what is neither yet counts as not. */
+/** The console shows only alive and dead. Every other status counts as dead. */
 function nodesOf(self: string, peers: NodeStatus["peers"]): { readonly name: string; readonly status: string }[] {
   const others = peers.map(({ name, address, status }) => {
     return { name: name === "" ? address.replace(/^https?:\/\//, "") : name, status: status === "alive" ? "alive" : "dead" };
@@ -17,12 +17,12 @@ function versionOf(dot: string, node: string): Version {
   return { node, counter: Number(dot.slice(dot.indexOf(":") + 1)) };
 }
 
-/** JSON on one line, a text as a string, and of other bytes how many. */
-function shownOf(value: StoredValue): string {
+/** Formats JSON on one line, text as a string, and binary data as its size. */
+function formatValue(value: StoredValue): string {
   return isText(value) ? jsonOf(value) : sizeOf(value);
 }
 
-export function backendOfNode({ kv, name, command }: Pick<RunningNode, "kv" | "name" | "command">): Backend {
+export function localBackend({ kv, name, command }: Pick<RunningNode, "kv" | "name" | "command">): Backend {
   return {
     get(key) {
       const value = kv.get(key);
@@ -31,7 +31,7 @@ export function backendOfNode({ kv, name, command }: Pick<RunningNode, "kv" | "n
         .why(key)
         .writes.filter(({ isExpired }) => !isExpired)
         .map(({ value: { dot, writer } }) => versionOf(dot, writer));
-      return Promise.resolve({ text: shownOf({ contentType: value.contentType, bytes: value.value }), versions });
+      return Promise.resolve({ text: formatValue({ contentType: value.contentType, bytes: value.value }), versions });
     },
     async put(key, text) {
       await kv.write([{ key, value: Buffer.from(text, "utf8") }]);
@@ -45,7 +45,7 @@ export function backendOfNode({ kv, name, command }: Pick<RunningNode, "kv" | "n
   };
 }
 
-export function backendOfClient(client: Client, name: string, shown: ShownToNode): Backend {
+export function remoteBackend(client: Client, name: string, connection: NodeConnection): Backend {
   return {
     async get(key) {
       const found = await client.read(key);
@@ -55,7 +55,7 @@ export function backendOfClient(client: Client, name: string, shown: ShownToNode
         readonly writes: readonly { readonly dot: string; readonly node: string; readonly expired?: boolean }[];
       };
       return {
-        text: shownOf(storedOf(found)),
+        text: formatValue(storedOf(found)),
         versions: writes.filter(({ expired }) => expired !== true).map(({ dot, node }) => versionOf(dot, node)),
       };
     },
@@ -66,7 +66,7 @@ export function backendOfClient(client: Client, name: string, shown: ShownToNode
     },
     async run(line) {
       const { runElsewhere } = await import("../../../lib/api/redis/remote-command.ts");
-      return runElsewhere(shown, line);
+      return runElsewhere(connection, line);
     },
     async keys(prefix, limit) {
       const keys: string[] = [];

@@ -1,9 +1,9 @@
-/** The commands of the console as functions of a line: what is typed, what is answered, how it is completed. */
+/** The console's commands: parsing a line, executing it, and tab completion. */
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { suggest } from "../../cli/suggest.ts";
 import { definitions } from "../../cli/help.ts";
 import { printable } from "../../cli/terminal.ts";
-import { almostJson } from "../../cli/values.ts";
+import { jsonSyntaxError } from "../../cli/values.ts";
 
 /** One write that a key holds. */
 export interface Version {
@@ -12,28 +12,28 @@ export interface Version {
 }
 
 export interface Backend {
-  /** Undefined when the key is not there. `text`: JSON, or what stands for it. */
+  /** Returns undefined if the key does not exist. `text` is JSON, or a description of binary data. */
   get(key: string): Promise<{ readonly text: string; readonly versions: readonly Version[] } | undefined>;
-  /** JSON text. */
+  /** `text` is JSON. */
   put(key: string, text: string): Promise<void>;
-  /** False when the key was not there. */
+  /** Returns false if the key did not exist. */
   delete(key: string): Promise<boolean>;
   nodes(): Promise<readonly { readonly name: string; readonly status: string }[]>;
-  /** Runs a line as a command of Redis, and gives what is to be shown. */
+  /** Runs the line as a Redis command and returns the formatted reply. */
   run(line: string): Promise<string>;
-  /** Some keys that begin with it. */
+  /** Returns up to `limit` keys with the prefix. */
   keys(prefix: string, limit: number): Promise<readonly string[]>;
 }
 
 export interface Answer {
-  /** Without the line break at its end; "" for nothing. */
+  /** Has no trailing newline. Empty if there is nothing to print. */
   readonly text: string;
   readonly ends?: boolean;
 }
 
 interface Command {
   readonly usage: string;
-  readonly what: string;
+  readonly description: string;
   readonly takesKey: boolean;
   run(backend: Backend, key: string, value: string): Promise<Answer>;
 }
@@ -43,19 +43,19 @@ const NOT_FOUND = "Key not found.";
 const COMMANDS: Readonly<Record<string, Command>> = {
   put: {
     usage: "put KEY VALUE",
-    what: "writes a value; it may hold spaces (also: set)",
+    description: "writes a value; it may contain spaces (also: set)",
     takesKey: true,
     async run(backend, key, value) {
       if (key === "" || value === "") return { text: "Usage: put KEY VALUE" };
       const isText = !isJson(value);
       await backend.put(key, isText ? JSON.stringify(value) : value);
-      const problem = isText ? almostJson(value) : undefined;
+      const problem = isText ? jsonSyntaxError(value) : undefined;
       return { text: problem === undefined ? "OK" : `OK, as text, since it is not JSON: ${printable(problem)}` };
     },
   },
   get: {
     usage: "get KEY",
-    what: "reads a value and its vector clock",
+    description: "reads a value and its vector clock",
     takesKey: true,
     async run(backend, key, more) {
       if (key === "" || more !== "") return { text: "Usage: get KEY" };
@@ -67,7 +67,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   delete: {
     usage: "delete KEY",
-    what: "deletes a key",
+    description: "deletes a key",
     takesKey: true,
     async run(backend, key, more) {
       if (key === "" || more !== "") return { text: "Usage: delete KEY" };
@@ -76,17 +76,17 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   nodes: {
     usage: "nodes",
-    what: "the nodes of the cluster, and whether they are there",
+    description: "lists the nodes of the cluster and their status",
     takesKey: false,
     async run(backend) {
       const lines = (await backend.nodes()).map(({ name, status }) => `Node: ${printable(name)}, Status: ${status}`);
       return { text: lines.join("\n") };
     },
   },
-  help: { usage: "help", what: "shows this", takesKey: false, run: () => Promise.resolve({ text: renderHelp() }) },
+  help: { usage: "help", description: "shows this help", takesKey: false, run: () => Promise.resolve({ text: renderHelp() }) },
   exit: {
     usage: "exit",
-    what: "stops the console, and its node (also: quit, sair)",
+    description: "stops the console and its node (also: quit, sair)",
     takesKey: false,
     run: () => Promise.resolve({ text: "Exiting...", ends: true }),
   },
@@ -94,15 +94,15 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 
 const ALIASES: Readonly<Record<string, string>> = { set: "put", del: "delete", quit: "exit", sair: "exit" };
 
-/** Keys that one press of the tab key offers. */
+/** Maximum number of keys offered by tab completion. */
 const COMPLETIONS_MAX = 50;
 
-/** A refusal is an answer like any other: the console goes on. */
+/** Errors from the node are returned as text, so the console keeps running. */
 export async function execute(backend: Backend, line: string): Promise<Answer> {
   const [, name = "", key = "", value = ""] = /^\s*(\S*)\s*(\S*)\s*([\s\S]*?)\s*$/.exec(line) ?? [];
   if (name === "") return { text: "" };
   const command = commandNamed(name);
-  if (command === undefined && (await namesOfRedis()).includes(name.toLowerCase())) return runOfRedis(backend, line);
+  if (command === undefined && (await redisCommandNames()).includes(name.toLowerCase())) return runRedisCommand(backend, line);
   if (command === undefined) {
     const near = suggest(name, [...Object.keys(COMMANDS), ...Object.keys(ALIASES)]);
     return { text: `Unknown command: ${printable(name)}${near === undefined ? "" : `; did you mean ${near}?`} (help lists the commands)` };
@@ -115,7 +115,7 @@ export async function execute(backend: Backend, line: string): Promise<Answer> {
   }
 }
 
-async function runOfRedis(backend: Backend, line: string): Promise<Answer> {
+async function runRedisCommand(backend: Backend, line: string): Promise<Answer> {
   try {
     return { text: printable(await backend.run(line), { keepLines: true }) };
   } catch (error) {
@@ -124,27 +124,27 @@ async function runOfRedis(backend: Backend, line: string): Promise<Answer> {
   }
 }
 
-/** Loaded when the console does not know a word itself. */
-async function namesOfRedis(): Promise<readonly string[]> {
+/** Imported lazily, only when a word is not a console command. */
+async function redisCommandNames(): Promise<readonly string[]> {
   return (await import("../../../lib/api/commands/cli-syntax.ts")).TYPED_NAMES;
 }
 
-/** What the word under the cursor, at the end of the line, may become, and that word. */
+/** Returns the completions for the last word of the line, and that word. */
 export async function complete(backend: Backend, line: string): Promise<[string[], string]> {
   const [, name = "", space = "", key = "", more = ""] = /^\s*(\S*)(\s*)(\S*)(\s*)/.exec(line) ?? [];
   if (space === "") {
     const names = [...Object.keys(COMMANDS), ...Object.keys(ALIASES)].sort();
     const own = names.filter((other) => other.startsWith(name));
-    const found = own.length > 0 ? own : (await namesOfRedis()).filter((other) => other.startsWith(name.toLowerCase()));
+    const found = own.length > 0 ? own : (await redisCommandNames()).filter((other) => other.startsWith(name.toLowerCase()));
     return [found.map((other) => `${other} `), name];
   }
   if (more !== "" || commandNamed(name)?.takesKey !== true) return [[], line];
   const keys = await backend.keys(key, COMPLETIONS_MAX).catch(() => []);
-  // What the console could not take back as one word it does not offer.
+  // Offer only keys that the console can parse as one word.
   return [keys.filter((other) => /^[^\s\p{Cc}]+$/u.test(other)), key];
 }
 
-/** `map[node1:1 node2:3]`: of each node the last of its writes that the key holds, sorted by name. */
+/** Formats a vector clock such as `map[node1:1 node2:3]`: each node's highest counter in the key, sorted by node name. */
 export function clockOf(versions: readonly Version[]): string {
   const counters = new Map<string, number>();
   for (const { node, counter } of versions) counters.set(node, Math.max(counter, counters.get(node) ?? 0));
@@ -159,11 +159,10 @@ function commandNamed(name: string): Command | undefined {
 }
 
 function renderHelp(): string {
-  const own = Object.values(COMMANDS).map(({ usage, what }) => [usage, what] as const);
-  return definitions(
-    [...own, ["hset KEY FIELD VALUE", "and other commands of Redis, such as hgetall, sadd, incr, expire, scan"]],
-    100,
-  ).join("\n");
+  const own = Object.values(COMMANDS).map(({ usage, description }) => [usage, description] as const);
+  return definitions([...own, ["hset KEY FIELD VALUE", "and other Redis commands, such as hgetall, sadd, incr, expire, scan"]], 100).join(
+    "\n",
+  );
 }
 
 function isJson(text: string): boolean {

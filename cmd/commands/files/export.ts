@@ -2,7 +2,7 @@
 import { NativeWriter } from "../../../lib/client/formats/native-format.ts";
 import { LOSSY_FORMATS, LossyWriter } from "../../../lib/client/formats/writers.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
-import { SEVERAL_NODES, withClientOfSeveral } from "../../cli/client.ts";
+import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
 import { exportedLines, type ExportedLines } from "./export-lines.ts";
@@ -44,7 +44,7 @@ export const exportCommand = createCommand({
     const target = out === undefined ? toOutput(stdout) : await toFile(out);
     let [keys, lost] = [0, 0];
     try {
-      await withClientOfSeveral(connection, async (client) => {
+      await withFailoverClient(connection, async (client) => {
         const total = stderr.isTTY === true ? await countKeys(client, prefix) : undefined;
         await target.write(writer.begin);
         for await (const received of exportedLines(client, prefix, progress.logWait)) {
@@ -67,7 +67,7 @@ export const exportCommand = createCommand({
     if (warnings.length > 0) progress.log("an export without --format keeps everything");
     if (lost === 0) return EXIT.done;
     progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return EXIT.needsPerson;
+    return EXIT.needsFix;
   },
 });
 

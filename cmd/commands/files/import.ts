@@ -4,7 +4,7 @@ import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { isRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { environmentName } from "../../cli/environment.ts";
-import { SEVERAL_NODES, withClientOfSeveral } from "../../cli/client.ts";
+import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
 import { openFileInput, type Input } from "./input.ts";
@@ -73,10 +73,10 @@ async function run(flags: Flags, terminal: Terminal): Promise<number> {
   try {
     const opened = (input = await openInput(flags, terminal, progress));
     progress.log(`recognised: ${opened.description}`);
-    const result = await withClientOfSeveral(flags, (client) => load(opened, client, flags, progress));
+    const result = await withFailoverClient(flags, (client) => load(opened, client, flags, progress));
     progress.clear();
     print(result, opened, flags, terminal, progress);
-    return result.refused > 0 || (flags.replace && result.incomplete !== undefined) ? EXIT.needsPerson : EXIT.done;
+    return result.refused > 0 || (flags.replace && result.incomplete !== undefined) ? EXIT.needsFix : EXIT.done;
   } finally {
     progress.clear();
     await input?.close();

@@ -1,4 +1,4 @@
-/** The lessons in their order, each with its folder below examples/ and its exercises. */
+/** The lessons in order, each with its folder under examples/ and its exercises. */
 import {
   A_NODE_DIES,
   CONFLICTS,
@@ -17,7 +17,7 @@ import {
 export interface Lesson {
   readonly title: string;
   readonly folder: string;
-  /** Undefined for the lesson without nodes: what is judged there is a file (own-rule.ts). */
+  /** Undefined for the lesson that checks a file instead of running nodes (own-rule.ts). */
   readonly exercises: readonly Exercise[] | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The goals of the exercises of the lessons that have nodes, each with what tells whether it is reached. The text of a goal stands in the lesson as well
- * (test/cmd/lesson.test.ts); how to get there stands only there.
+ * The exercises of the lessons that use running nodes: a goal and a check for each. Every goal also appears word for word in its lesson,
+ * which test/cmd/lesson.test.ts verifies.
  */
 import { nameOf } from "../../../lib/web/status.ts";
 import { listed } from "../../../lib/web/words.ts";
@@ -8,7 +8,7 @@ import type { Why } from "../why.ts";
 import { differing, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
 
 export interface Exercise {
-  /** A sentence that is true when it is reached. */
+  /** A statement that is true once the exercise is solved. */
   readonly goal: string;
   readonly check: (view: ClusterView) => Promise<Missing>;
 }
@@ -19,8 +19,8 @@ export const SEE_IT: readonly Exercise[] = [
     goal: "pear was deleted while a node was stopped, and is gone there too.",
     async check(view) {
       const pear = await view.why("pear");
-      if (pear.writes.length > 0) return "pear is there: stop a node, and delete pear at another one";
-      if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no pear: write one, and stop another node than this`;
+      if (pear.writes.length > 0) return "pear still exists: stop a node, and delete pear at another one";
+      if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of pear: write it, and stop a different node`;
       if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
       return differing(pear);
     },
@@ -34,7 +34,7 @@ export const THREE_NODES: readonly Exercise[] = [
       const me = await why("me");
       const [write] = me.writes;
       if (write === undefined) return "there is no key me yet";
-      return write.node === "node2" ? differing(me) : `me was taken by ${write.node}`;
+      return write.node === "node2" ? differing(me) : `me was written at ${write.node}`;
     },
   },
   {
@@ -42,7 +42,7 @@ export const THREE_NODES: readonly Exercise[] = [
     async check({ why }) {
       const user = await why("user");
       if (user.writes.length > 0) return `user is still ${JSON.stringify(user.value)}`;
-      return user.gone.length === 0 ? "there was no user: write one, and delete it" : differing(user);
+      return user.gone.length === 0 ? "user never existed: write it, then delete it" : differing(user);
     },
   },
 ];
@@ -54,7 +54,7 @@ export const A_NODE_DIES: readonly Exercise[] = [
       const alone = await view.why("alone");
       if (alone.writes.length === 0) return "there is no key alone yet";
       const since = startedSince(view, alone).length;
-      return since < 2 ? `since alone was written ${since === 0 ? "no node was" : "only one node was"} started` : differing(alone);
+      return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : differing(alone);
     },
   },
   { goal: "A fourth node holds what the others hold.", check: async (view) => together(view, 4) },
@@ -65,10 +65,10 @@ export const WRITTEN_APART: readonly Exercise[] = [
     goal: "size was deleted at node 1 and changed at node 2 while the wire was cut, and both show the same.",
     async check({ why }) {
       const size = await why("size");
-      if (size.writes.length === 0) return "there is no size: the deletion had seen it";
+      if (size.writes.length === 0) return "size does not exist: the deletion had seen the change, so it removed it";
       const living = size.writes.map(({ dot }) => dot);
       const deleted = size.gone.some(({ by }) => by.some((dot) => !living.includes(dot)));
-      return deleted ? differing(size) : `size is ${JSON.stringify(size.value)}, and nobody has deleted what was there before`;
+      return deleted ? differing(size) : `size is ${JSON.stringify(size.value)}, but its previous value was not deleted`;
     },
   },
   {
@@ -77,7 +77,7 @@ export const WRITTEN_APART: readonly Exercise[] = [
       const drink = await why("drink");
       if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
       return drink.writes.length < 2
-        ? "drink was written once: the other side has to write it as well, before they meet"
+        ? "drink was written only once: write it on the other side too, before you join the wire"
         : differing(drink);
     },
   },
@@ -91,7 +91,7 @@ export const CONFLICTS: readonly Exercise[] = [
       const best = await why("best:game");
       const scores = best.writes.map(({ time, value }) => ({ time, value: Number(value) }));
       if (scores.length === 0) return "there is no best:game yet";
-      if (scores.length === 1) return "best:game holds one score: whoever wrote the last one had seen the others";
+      if (scores.length === 1) return "best:game holds only one score: the last write had seen the others and replaced them";
       const latest = scores.reduce((a, b) => (a.time > b.time ? a : b));
       if (best.value !== Math.max(...scores.map(({ value }) => value))) return `best:game shows ${JSON.stringify(best.value)}`;
       return latest.value === best.value ? "the highest score was also the last one" : differing(best);
@@ -106,7 +106,7 @@ export const DELETES: readonly Exercise[] = [
       const [write] = (await why("last")).writes;
       if (write === undefined) return "there is no key last yet";
       const before = Number(write.dot.split(":")[1]) - 1;
-      if (before < 500) return `${write.node} had taken ${before} since it was started`;
+      if (before < 500) return `${write.node} had accepted only ${before} writes since it started`;
       const { keys } = nodes[0]!.status!;
       return keys > 10 ? `there are ${keys} keys` : undefined;
     },
@@ -115,8 +115,8 @@ export const DELETES: readonly Exercise[] = [
     goal: "memo was deleted, and did not come back with the backup of a node that still had it.",
     async check(view) {
       const memo = await view.why("memo");
-      if (memo.writes.length > 0) return "memo is there";
-      if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} remembers no memo: write it, and restore another node than this`;
+      if (memo.writes.length > 0) return "memo still exists";
+      if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of memo: write it, and restore a different node`;
       return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : differing(memo);
     },
   },
@@ -127,18 +127,18 @@ export const EXPIRY: readonly Exercise[] = [
     goal: "invitation was written for a minute, and has an hour now, without a second write.",
     async check({ read }) {
       const { ttl, value } = (await read("invitation")) ?? {};
-      if (value === undefined) return "there is no invitation, or no more";
-      if (ttl === undefined) return "invitation stays for good";
-      return ttl > 60 && ttl <= 3_600 ? undefined : `invitation ends in ${Math.round(ttl)} s`;
+      if (value === undefined) return "invitation does not exist, or has expired";
+      if (ttl === undefined) return "invitation never expires";
+      return ttl > 60 && ttl <= 3_600 ? undefined : `invitation expires in ${Math.round(ttl)} s`;
     },
   },
   {
     goal: "tries counts three logins that failed, and ends a minute after the first.",
     async check({ read }) {
       const { ttl, value } = (await read("tries")) ?? {};
-      if (value === undefined) return "there are no tries, or no more";
-      if (ttl === undefined) return `tries is ${JSON.stringify(value)}, and stays for good`;
-      if (ttl > 60) return `tries ends in ${Math.round(ttl)} s`;
+      if (value === undefined) return "tries does not exist, or has expired";
+      if (ttl === undefined) return `tries is ${JSON.stringify(value)}, and never expires`;
+      if (ttl > 60) return `tries expires in ${Math.round(ttl)} s`;
       return Number(value) >= 3 ? undefined : `tries is ${JSON.stringify(value)}`;
     },
   },
@@ -148,18 +148,18 @@ export const WATCH: readonly Exercise[] = [
   {
     goal: "orders says how many orders there are, by itself.",
     async check({ read, count }) {
-      const [orders, there] = [await read("orders"), await count("order/")];
+      const [orders, actual] = [await read("orders"), await count("order/")];
       if (orders === undefined) return "there is no key orders yet";
-      return Number(orders.value) === there ? undefined : `orders is ${JSON.stringify(orders.value)}, and there are ${there}`;
+      return Number(orders.value) === actual ? undefined : `orders is ${JSON.stringify(orders.value)}, but there are ${actual}`;
     },
   },
   {
     goal: "order/tea was there for a second, and is not counted any more.",
     async check({ read, count, why }) {
       const tea = await why("order/tea");
-      if (tea.writes.length > 0) return "order/tea is there";
-      if (tea.gone.length === 0) return "there was no order/tea";
-      return Number((await read("orders"))?.value) === (await count("order/")) ? undefined : "orders counts something else than there is";
+      if (tea.writes.length > 0) return "order/tea still exists";
+      if (tea.gone.length === 0) return "order/tea never existed";
+      return Number((await read("orders"))?.value) === (await count("order/")) ? undefined : "orders does not match the number of orders";
     },
   },
 ];
@@ -190,7 +190,7 @@ export const ONE_KEY: readonly Exercise[] = [
   {
     goal: "key55555 is deleted, and the other 99,999 are on both nodes.",
     async check(view) {
-      if ((await view.read("key55555")) !== undefined) return "key55555 is there";
+      if ((await view.read("key55555")) !== undefined) return "key55555 still exists";
       const keys = await view.count("key");
       return keys === 99_999 ? together(view, 2) : `there are ${keys} keys`;
     },
@@ -202,8 +202,8 @@ export const NOT_PROMISED: readonly Exercise[] = [
     goal: "seat/2 has one owner, though two wanted it at the same time.",
     async check({ why }) {
       const seat = await why("seat/2");
-      if (seat.writes.length === 0) return "nobody has seat/2 yet";
-      return seat.writes.length > 1 ? "seat/2 has several owners: two nodes were asked" : differing(seat);
+      if (seat.writes.length === 0) return "seat/2 has no owner yet";
+      return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : differing(seat);
     },
   },
   {
@@ -211,9 +211,9 @@ export const NOT_PROMISED: readonly Exercise[] = [
     async check({ why, read }) {
       const [seat, refund] = [await why("seat/1"), await read("refund/seat/1")];
       if (seat.writes.length !== 1) return `seat/1 has ${seat.writes.length} owners`;
-      if (refund === undefined) return "there is no refund/seat/1: somebody has paid for nothing";
+      if (refund === undefined) return "refund/seat/1 does not exist: one customer paid and got no seat";
       const isOwner = JSON.stringify(refund.value) === JSON.stringify(seat.value);
-      return isOwner ? `${JSON.stringify(refund.value)} has the seat, and the money` : differing(seat);
+      return isOwner ? `${JSON.stringify(refund.value)} has both the seat and the refund` : differing(seat);
     },
   },
 ];
@@ -221,6 +221,6 @@ export const NOT_PROMISED: readonly Exercise[] = [
 function oneFromEach(why: Why): Missing {
   const writers = [...new Set(why.writes.map(({ node }) => node))].sort();
   if (writers.length === 0) return `there is no ${why.key} yet`;
-  if (writers.length < 3) return `${why.key} holds what was written at ${listed(writers)}: who writes last must not have seen the others`;
+  if (writers.length < 3) return `${why.key} only has values from ${listed(writers)}: each node must write before it sees the other writes`;
   return differing(why);
 }

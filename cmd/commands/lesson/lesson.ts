@@ -1,8 +1,4 @@
-/**
- * `concord lesson`: the lessons of the course, and whether the goals of a lesson's exercises are reached.
- *
- * It looks at the nodes as they are and changes nothing, so that it can be asked as often as one likes, on the way there as well.
- */
+/** `concord lesson`: lists the lessons and checks their exercises. Checks are read-only, so they can be run at any time. */
 import { CLIENT_FLAGS, withClient } from "../../cli/client.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
@@ -13,24 +9,24 @@ import { createPaint, printable, table, type Paint } from "../../cli/terminal.ts
 
 export const lesson = createCommand({
   name: "lesson",
-  summary: "the lessons, and whether you have solved their exercises",
+  summary: "lists the lessons and checks their exercises",
   details: [
-    "Without a number it lists the lessons, and where to read them in a clone of the repository. With one it says what the exercises of that lesson are, and with --check " +
-      "whether their goals are reached at the nodes that run, and what is missing.",
-    "Exit code 1: something is missing.",
+    "Without a number, lists the lessons and their paths in the repository. With a number, shows that lesson's exercises. With " +
+      "--check, inspects the running nodes and reports what is still missing for each goal.",
+    "Exit code 1: a goal is not reached yet.",
   ],
   args: {
-    number: { type: "positional", required: false, description: "Of the lesson." },
-    check: { type: "boolean", description: "Looks at the nodes, and changes nothing." },
+    number: { type: "positional", required: false, description: "The number of the lesson." },
+    check: { type: "boolean", description: "Checks the exercises against the running nodes. Changes nothing." },
     rule: { type: "string", valueHint: "FILE", default: "data/rule.ts", description: "For lesson 11: your merge rule." },
     ...CLIENT_FLAGS,
   },
   examples: [
-    ["concord lesson", "all of them"],
-    ["concord lesson 1 --check", "at the node on 8001, and those that it knows"],
-    ["concord lesson 11 --check --rule=data/rule.ts", "has the simulator judge a merge rule"],
+    ["concord lesson", "list all lessons"],
+    ["concord lesson 1 --check", "check lesson 1 against the node on port 8001 and its peers"],
+    ["concord lesson 11 --check --rule=data/rule.ts", "test your merge rule in the simulator"],
   ],
-  async run({ number, check, rule, ...asking }, { stdout }) {
+  async run({ number, check, rule, ...connection }, { stdout }) {
     const paint = createPaint(stdout);
     if (number === undefined) {
       if (check) throw usageFailure("--check needs the number of a lesson, such as: concord lesson 1 --check");
@@ -38,16 +34,18 @@ export const lesson = createCommand({
       return EXIT.done;
     }
     const chosen = /^\d+$/.test(number) ? LESSONS[Number(number)] : undefined;
-    if (chosen === undefined) throw usageFailure(`there is no lesson ${JSON.stringify(number)}; there are 0 to ${LESSONS.length - 1}`);
+    if (chosen === undefined)
+      throw usageFailure(`there is no lesson ${JSON.stringify(number)}; the lessons are 0 to ${LESSONS.length - 1}`);
     const goals = chosen.exercises?.map(({ goal }) => goal) ?? OWN_RULE_GOALS;
     if (!check) {
       stdout.write(`${[...heading(number, chosen, paint), "", ...goals.map((goal, i) => `  ${i + 1}. ${goal}`)].join("\n")}\n`);
       return EXIT.done;
     }
     const { exercises } = chosen;
-    const missing = exercises === undefined ? await checkOwnRule(rule) : await withClient(asking, (client) => checkAll(exercises, client));
+    const missing =
+      exercises === undefined ? await checkOwnRule(rule) : await withClient(connection, (client) => checkAll(exercises, client));
     stdout.write(`${results(goals, missing, paint).join("\n")}\n`);
-    return missing.every((what) => what === undefined) ? EXIT.done : EXIT.notYet;
+    return missing.every((gap) => gap === undefined) ? EXIT.done : EXIT.checkFailed;
   },
 });
 
@@ -61,7 +59,7 @@ function list(paint: Paint): string[] {
   return [
     ...table(rows),
     "",
-    paint("gray", "They are in a clone of the repository. Each begins with a guess, and ends with two exercises."),
+    paint("gray", "The paths refer to a clone of the repository. Each lesson starts with a guess and ends with two exercises."),
   ];
 }
 
@@ -71,8 +69,8 @@ function heading(number: string, { title, folder }: Lesson, paint: Paint): strin
 
 function results(goals: readonly string[], missing: readonly Missing[], paint: Paint): string[] {
   return goals.flatMap((goal, i) => {
-    const what = missing[i];
-    if (what === undefined) return [`${paint("green", "✓")} ${goal}`];
-    return [`${paint("yellow", "✗")} ${goal}`, `  Missing: ${printable(what)}.`];
+    const gap = missing[i];
+    if (gap === undefined) return [`${paint("green", "✓")} ${goal}`];
+    return [`${paint("yellow", "✗")} ${goal}`, `  Missing: ${printable(gap)}.`];
   });
 }

@@ -1,9 +1,9 @@
 /**
- * One node of a local cluster, as a process of its own: started, its lines passed on under its name, its end told.
+ * Runs one node of a local cluster as a child process and forwards its output.
  *
- * It gets a process group of its own, so that Ctrl-C reaches only the one who then stops all of them in order; and a channel, by
- * which it says that it listens, and whose end tells it that we are gone, however we went. By the channel its wires are cut as well
- * (wire-cutter.ts).
+ * The child has its own process group, so Ctrl-C reaches only the parent, which then stops the nodes cleanly. Over the IPC channel, the
+ * child reports that it is listening and receives the ports to block (wire-cutter.ts). When the channel closes, the child knows that the
+ * parent is gone.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import type { Readable } from "node:stream";
@@ -20,22 +20,22 @@ export interface ChildNode {
   readonly plan: NodePlan;
   /** Undefined when the process could not be started. */
   readonly pid: number | undefined;
-  /** Resolves when it answers requests. */
+  /** Resolves when the node accepts requests. */
   readonly listening: Promise<void>;
   readonly ended: Promise<Ended>;
   readonly hasEnded: boolean;
-  /** Returns false where there is no such signal. */
+  /** Returns false if the platform does not support the signal. */
   kill(signal: NodeJS.Signals): boolean;
-  /** It cannot reach these ports, until it is told otherwise. */
+  /** Blocks the node's connections to these ports. Replaces the previous list. */
   cut(ports: readonly number[]): void;
 }
 
 export type LineWriter = (line: string) => void;
 
-/** Beside this file, as a source or compiled. */
+/** Has the same extension as this file: .ts in the sources, .js in dist. */
 const WIRE_CUTTER = new URL(`./wire-cutter${import.meta.url.slice(-3)}`, import.meta.url).href;
 
-/** Longer lines are cut into pieces of this length. */
+/** Longer lines are split at this length. */
 const LINE_CHARS_MAX = 16 * 1024;
 
 export function startChild(plan: NodePlan, program: Program, env: Environment, writeLine: LineWriter): ChildNode {
@@ -44,25 +44,25 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
     env: Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith("CONCORD_"))),
     stdio: ["ignore", "pipe", "pipe", "ipc"],
   });
-  const passedOn = [child.stdout, child.stderr].map((stream) => (stream === null ? Promise.resolve() : passOn(stream, writeLine)));
+  const forwarded = [child.stdout, child.stderr].map((stream) => (stream === null ? Promise.resolve() : forwardLines(stream, writeLine)));
   let hasEnded = false;
-  let takesCuts = false;
+  let acceptsCuts = false;
   let cutPorts: readonly number[] = [];
-  const tellCuts = (): void => {
+  const sendCuts = (): void => {
     const message: CutPorts = { cutPorts };
-    if (takesCuts && child.connected) child.send(message, () => undefined);
+    if (acceptsCuts && child.connected) child.send(message, () => undefined);
   };
-  const ended = endOf(child).then(async (end) => {
-    await Promise.all(passedOn);
+  const ended = waitForExit(child).then(async (end) => {
+    await Promise.all(forwarded);
     hasEnded = true;
     return end;
   });
   const listening = new Promise<void>((resolve) => {
-    child.on("message", (message: { readonly listening?: number; readonly takesCuts?: true }) => {
+    child.on("message", (message: { readonly listening?: number; readonly acceptsCuts?: true }) => {
       if (message.listening !== undefined) resolve();
-      if (message.takesCuts !== true) return;
-      takesCuts = true;
-      tellCuts();
+      if (message.acceptsCuts !== true) return;
+      acceptsCuts = true;
+      sendCuts();
     });
   });
   return {
@@ -82,12 +82,12 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
     },
     cut(ports) {
       cutPorts = ports;
-      tellCuts();
+      sendCuts();
     },
   };
 }
 
-function endOf(child: ChildProcess): Promise<Ended> {
+function waitForExit(child: ChildProcess): Promise<Ended> {
   return new Promise((resolve) => {
     child.once("exit", (exitCode, signal) => resolve({ exitCode, signal }));
     child.once("error", () => resolve({ exitCode: null, signal: null }));
@@ -95,7 +95,7 @@ function endOf(child: ChildProcess): Promise<Ended> {
 }
 
 /** Resolves when the stream has ended. */
-function passOn(stream: Readable, writeLine: LineWriter): Promise<void> {
+function forwardLines(stream: Readable, writeLine: LineWriter): Promise<void> {
   let rest = "";
   stream.setEncoding("utf8");
   stream.on("data", (chunk: string) => {

@@ -1,6 +1,4 @@
-/**
- * What `concord up` says: where the nodes are, and what to try, each line ready to be pasted into another terminal.
- */
+/** The guide that `concord up` prints: the nodes' addresses, and commands to paste into another terminal. */
 import { table, type Paint } from "../../cli/terminal.ts";
 import type { ChildNode, Ended } from "./child.ts";
 import type { Program } from "./plan.ts";
@@ -13,13 +11,16 @@ export function renderGuide(children: readonly ChildNode[], program: Program, pa
   const steps = alone ? stepsAlone(children, program) : stepsTogether(children, program);
   return [
     "",
-    alone ? "One node is up:" : `${capital(WORDS[children.length] ?? String(children.length))} nodes are up and see each other:`,
+    alone ? "One node is up:" : `${capitalise(WORDS[children.length] ?? String(children.length))} nodes are up and see each other:`,
     ...table(nodes),
     "",
-    `See ${alone ? "it" : "them"} in a browser: ${paint("bold", page)}`,
+    `View ${alone ? "it" : "them"} in a browser: ${paint("bold", page)}`,
     "",
-    "To try in another terminal, in this folder:",
-    ...steps.flatMap(({ what, commands }) => [`  ${paint("gray", `# ${what}`)}`, ...commands.map((command) => `  ${command}`)]),
+    "Try these commands in another terminal, in this folder:",
+    ...steps.flatMap(({ description, commands }) => [
+      `  ${paint("gray", `# ${description}`)}`,
+      ...commands.map((command) => `  ${command}`),
+    ]),
     "",
     `Ctrl-C stops ${alone ? "it" : "all of them"}.`,
     "",
@@ -27,15 +28,15 @@ export function renderGuide(children: readonly ChildNode[], program: Program, pa
 }
 
 interface Step {
-  readonly what: string;
+  readonly description: string;
   readonly commands: readonly string[];
 }
 
 function stepsAlone([child]: readonly ChildNode[], { shown }: Program): Step[] {
   const at = `localhost:${child?.plan.port}`;
   return [
-    { what: "write, and read", commands: [writing(at, "hello", "world"), reading(at, "hello")] },
-    { what: "see how it is", commands: [`${shown} status --node=http://${at}`] },
+    { description: "write a key and read it back", commands: [writeCommand(at, "hello", "world"), readCommand(at, "hello")] },
+    { description: "show the node's status", commands: [`${shown} status --node=http://${at}`] },
   ];
 }
 
@@ -46,30 +47,30 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
   const [here, away, there] = [first, second, last].map(({ plan }) => `localhost:${plan.port}`) as [string, string, string];
   return [
     {
-      what: `write on one node, read on another: w=${children.length} waits until all of them have it`,
-      commands: [writing(here, "hello", "world", `?w=${children.length}`), reading(there, "hello")],
+      description: `write on one node and read on another (w=${children.length} waits until every node has the write)`,
+      commands: [writeCommand(here, "hello", "world", `?w=${children.length}`), readCommand(there, "hello")],
     },
     {
-      what: `stop ${second.plan.name}, and write while it is away`,
-      commands: [`kill ${second.pid}`, writing(here, "missed", "while away")],
+      description: `stop ${second.plan.name} and write while it is down`,
+      commands: [`kill ${second.pid}`, writeCommand(here, "missed", "while away")],
     },
     {
-      what: "start it again, in the background: what it has missed is there as soon as it answers",
-      commands: [`${second.plan.commandLine} &`, reading(away, "missed", "-s --retry 30 --retry-delay 1 --retry-connrefused ")],
+      description: "restart it in the background and read the write that it missed",
+      commands: [`${second.plan.commandLine} &`, readCommand(away, "missed", "-s --retry 30 --retry-delay 1 --retry-connrefused ")],
     },
-    { what: "who is up, and who holds the same", commands: [`${shown} status --node=http://${here}`] },
+    { description: "check which nodes are up and in sync", commands: [`${shown} status --node=http://${here}`] },
   ];
 }
 
-function writing(at: string, key: string, value: string, query = ""): string {
+function writeCommand(at: string, key: string, value: string, query = ""): string {
   return `curl ${query === "" ? `${at}/store` : `'${at}/store${query}'`} -d '{"key":"${key}","value":"${value}"}'`;
 }
 
-function reading(at: string, key: string, flags = ""): string {
+function readCommand(at: string, key: string, flags = ""): string {
   return `curl ${flags}'${at}/store/key?key=${key}'`;
 }
 
-/** One line about a node that nobody asked us to stop. */
+/** Reports a node that exited unexpectedly. */
 export function endedLine({ plan, pid }: ChildNode, end: Ended): string {
   return `${plan.name} (pid ${pid}) ${reasonOf(end)}; to start it again: ${plan.commandLine}`;
 }
@@ -80,6 +81,6 @@ export function reasonOf({ exitCode, signal }: Ended): string {
   return exitCode === 0 ? "has stopped" : `has stopped with exit code ${exitCode}`;
 }
 
-function capital(word: string): string {
+function capitalise(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }

@@ -1,17 +1,18 @@
 /**
- * Short names for writes: a1, a2, … those of the first node, b1 those of the second. A node writes under a new identity after each start, and then gets the
- * next letter. So do identities of earlier days whose values are still there. Others of those days would fill the screen, and get none.
+ * Short names for dots: a1, a2, … for the first node's writes, b1 for the second node's, and so on. A node has a new identity after each
+ * restart and then gets the next letter. An identity from an earlier run gets a letter only if one of its values still exists, to keep the
+ * display short.
  */
 export interface Letters {
-  /** The letter under which the node writes, or will. */
+  /** The node's current letter. */
   of(node: string): string;
-  /** The node has been started again. */
+  /** Assigns a new letter after a restart. */
   renew(node: string): void;
-  /** It writes under this identity. */
+  /** Records the identity that the node writes with. */
   bind(node: string, identity: string): void;
-  /** `00c0ffee00c0ffee:7` as c7. */
+  /** Formats `00c0ffee00c0ffee:7` as c7. */
   nameDot(dot: string): string;
-  /** `{"00c0ffee00c0ffee":"1-3,5"}` as "c1–3 c5", with "…" for those that have no letter. */
+  /** Formats `{"00c0ffee00c0ffee":"1-3,5"}` as "c1–3 c5". Identities without a letter appear as "…". */
   nameSeen(seen: Readonly<Record<string, string>>): string;
 }
 
@@ -20,7 +21,7 @@ export function createLetters(nodes: readonly string[]): Letters {
   const next = (): string => letterAt(count++);
   const byIdentity = new Map<string, string>();
   const own = new Map(nodes.map((node) => [node, next()]));
-  /** Nodes whose letter stands for an identity already. */
+  /** The nodes whose letter is already bound to an identity. */
   const bound = new Map<string, string>();
   const letterOf = (identity: string): string => {
     const known = byIdentity.get(identity) ?? next();

@@ -1,19 +1,17 @@
-/**
- * A local cluster on paper: which nodes there will be, and with which command each is started, by us now or by a person later.
- */
+/** Plans a local cluster: the name, port, folder and command line of each node. */
 import { basename, dirname, join, relative } from "node:path";
 import { DATA_FOLDER } from "../serve.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
-  /** Of the first; the others follow. */
+  /** The first node's port. The others use the following ports. */
   readonly port: number;
-  /** Holds one folder a node; undefined keeps everything in memory. */
+  /** The parent of the nodes' data folders. Undefined keeps all data in memory. */
   readonly folder: string | undefined;
   readonly pingEverySeconds: number;
   readonly timeoutSeconds: number;
   readonly clusterKeyFile: string | undefined;
-  /** As it was typed; empty for no policies. */
+  /** The unparsed --merge value. Empty for no policies. */
   readonly merge: string;
 }
 
@@ -22,19 +20,19 @@ export interface NodePlan {
   readonly port: number;
   readonly url: string;
   readonly folder: string | undefined;
-  /** After the program: "serve" and its flags. */
+  /** The arguments after the program: "serve" and its flags. */
   readonly argv: readonly string[];
-  /** What a person types to start it again. */
+  /** The shell command that the user can type to restart the node. */
   readonly commandLine: string;
 }
 
-/** How this very program was started. */
+/** How the current process was started. */
 export interface Program {
-  /** For spawn: the executable, its own flags, and the program, which the arguments follow. */
+  /** The executable to spawn. It is followed by `nodeFlags`, `script` and the arguments. */
   readonly command: string;
   readonly nodeFlags: readonly string[];
   readonly script: string;
-  /** The same, for a person. */
+  /** The equivalent command to show to the user. */
   readonly shown: string;
 }
 
@@ -72,13 +70,13 @@ interface ProcessLike {
   readonly cwd: () => string;
 }
 
-/** From the source or from dist, through node or through the installed name. */
+/** Works for the sources, for dist, and for the installed `concord` command. */
 export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Program {
   const script = argv[1] ?? "";
-  // A debugger's port is one process's own.
+  // Children cannot share the debugger's port.
   const nodeFlags = execArgv.filter((flag) => !flag.startsWith("--inspect"));
   const fromSource = script.endsWith(".ts");
-  // A package's own commands are found by npx alone.
+  // Commands in node_modules/.bin are not on the PATH, so they need npx.
   const installed = basename(dirname(script)) === ".bin" ? "npx concord" : "concord";
   const shown = basename(script) === "concord" ? installed : `node ${fromSource ? "--import=tsx " : ""}${quote(relative(cwd(), script))}`;
   return { command: execPath, nodeFlags, script, shown };

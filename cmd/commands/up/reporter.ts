@@ -1,61 +1,61 @@
 /**
- * Makes one story (story.ts) of what all nodes tell and what is done to them. Nodes are listened to only while somebody looks at the page, and for some
- * minutes after.
+ * Merges the events of all nodes and of the supervisor into one timeline (timeline.ts). The nodes are followed only while the page is open,
+ * and for a few minutes after that.
  *
- * Each message is told by its sender and by its receiver; the sender's word counts. What several nodes tell arrives within milliseconds in any order. So it
- * waits a moment and is put in order by the clock that all processes of a machine share.
+ * Both sender and receiver report each message, and only the sender's report is used. Events from different nodes arrive out of order, so
+ * they are buffered briefly and sorted by the machine's monotonic clock.
  */
 import type { EventLog, LoggedEvent } from "../../../lib/api/http/exchange/event-log.ts";
-import { wireOf, type Crew } from "./supervisor.ts";
-import { followNode, type ToldEvent } from "./follow.ts";
+import { wireOf, type Supervisor } from "./supervisor.ts";
+import { followNode, type ReportedEvent } from "./follow.ts";
 import { createLetters } from "./letters.ts";
 import type { NodePlan } from "./plan.ts";
-import { createStory, type Change, type ClusterView, type Happening, type NodeView } from "./story.ts";
+import { createTimeline, type Change, type ClusterView, type TimelineEntry, type NodeView } from "./timeline.ts";
 
 export interface Reporter {
-  /** The cluster as it is. Waits a moment for nodes that have not told yet what they hold. */
+  /** The current cluster state. Waits briefly for nodes that have not reported their data yet. */
   now(): Promise<ClusterView & { readonly last: string }>;
   readonly log: EventLog<LoggedEvent>;
   begin(): string;
-  /** What has happened so far is no part of the story: it begins with the cluster as it is. */
-  beginAnew(): Promise<void>;
+  /** Clears the timeline, so that it starts from the current state. */
+  reset(): Promise<void>;
   stop(): void;
 }
 
-/** Longer than a node's word takes, shorter than anybody notices. */
-const ORDER_MS = 100;
+/** The reordering delay: longer than the delivery of an event, too short to notice. */
+const REORDER_MS = 100;
 
-/** A node that has just begun takes a while to answer. */
-const AWAIT_MS = 2_000;
+/** How long to hold back events while a node that just started replays its own. */
+const REPLAY_WAIT_MS = 2_000;
 
-/** Nobody waits longer for the first picture. */
-const FIRST_MS = 2_000;
+/** The longest wait for the nodes' first reports. */
+const FIRST_REPORT_WAIT_MS = 2_000;
 
-/** A class talks for a while before it looks again. */
-const REMEMBER_MS = 600_000;
+/** How long to keep following after the page was closed. Long enough for a discussion in class. */
+const KEEP_FOLLOWING_MS = 600_000;
 
 const MESSAGES: ReadonlySet<string> = new Set([
   ...["ping", "pong", "push", "push-ack", "repair-request", "repair-answer", "read-request", "read-answer"],
 ]);
 
-export function createReporter(crew: Crew): Reporter {
-  const { plans } = crew;
+export function createReporter(supervisor: Supervisor): Reporter {
+  const { plans } = supervisor;
   const letters = createLetters(plans.map(({ name }) => name));
-  const story = createStory(beginning(crew, (name) => letters.of(name)));
-  const inOrder = createOrder();
-  const tell = (make: () => Happening | undefined, machineMs = machineNowMs()): void =>
+  const timeline = createTimeline(initialView(supervisor, (name) => letters.of(name)));
+  const inOrder = createReorderBuffer();
+  const emit = (make: () => TimelineEntry | undefined, machineMs = machineNowMs()): void =>
     inOrder.add(machineMs, () => {
-      const happening = make();
-      if (happening !== undefined) story.add(happening);
+      const entry = make();
+      if (entry !== undefined) timeline.add(entry);
     });
   let stops: (() => void)[] = [];
-  let forgetting: NodeJS.Timeout | undefined;
+  let idleTimer: NodeJS.Timeout | undefined;
   let listeners = 0;
 
-  crew.listen({
+  supervisor.listen({
     onState(name, state, why) {
       const atMs = Date.now();
-      tell(() => {
+      emit(() => {
         if (state === "starting") letters.renew(name);
         const data = { atMs, node: name, is: state, why };
         if (state === "wiped") return { name: "node", data };
@@ -64,80 +64,81 @@ export function createReporter(crew: Crew): Reporter {
     },
     onWire(wire, cut) {
       const data = { atMs: Date.now(), between: wire.split("-"), cut };
-      tell(() => ({ name: "wire", data, change: { wires: { [wire]: { cut } } } }));
+      emit(() => ({ name: "wire", data, change: { wires: { [wire]: { cut } } } }));
     },
   });
 
-  const translate = createTranslation(crew, letters, () => story.now);
+  const translate = createTranslation(supervisor, letters, () => timeline.now);
   const follow = (plan: NodePlan): (() => void) =>
     followNode(plan, {
-      onAwaited: (isAwaited) => inOrder.wait(plan.name, isAwaited),
-      isStarting: () => crew.stateOf(plan.name) === "starting",
-      onEvent: (event) => tell(() => translate(plan, event), event.data.machineMs),
+      onReplaying: (isReplaying) => inOrder.wait(plan.name, isReplaying),
+      isStarting: () => supervisor.stateOf(plan.name) === "starting",
+      onEvent: (event) => emit(() => translate(plan, event), event.data.machineMs),
       onReached(isReached) {
-        // Its process has ended, and yet it answers: somebody has started it in another terminal.
-        if (crew.stateOf(plan.name) !== "stopped") return;
+        // Our child has exited, so a node that responds was started in another terminal.
+        if (supervisor.stateOf(plan.name) !== "stopped") return;
         const [state, atMs] = [isReached ? "up" : "stopped", Date.now()];
         const change = { nodes: { [plan.name]: { state, ours: !isReached } } };
-        const viewed = story.now.nodes.find(({ name }) => name === plan.name);
-        if (viewed?.state !== state) tell(() => ({ name: "node", data: { atMs, node: plan.name, is: state }, change }));
+        const viewed = timeline.now.nodes.find(({ name }) => name === plan.name);
+        if (viewed?.state !== state) emit(() => ({ name: "node", data: { atMs, node: plan.name, is: state }, change }));
       },
     });
-  const look = (): void => {
-    clearTimeout(forgetting);
+  const startFollowing = (): void => {
+    clearTimeout(idleTimer);
     if (stops.length === 0) stops = plans.map(follow);
-    if (listeners === 0) forgetting = setTimeout(lookAway, REMEMBER_MS).unref();
+    if (listeners === 0) idleTimer = setTimeout(stopFollowing, KEEP_FOLLOWING_MS).unref();
   };
-  const lookAway = (): void => {
+  const stopFollowing = (): void => {
     for (const stop of stops) stop();
     stops = [];
-    story.forget();
+    timeline.forget();
   };
   return {
     async now() {
-      look();
-      const isTold = (): boolean => story.now.nodes.every(({ state, hash }) => state !== "up" || hash !== undefined);
-      for (const endMs = performance.now() + FIRST_MS; !isTold() && performance.now() < endMs;) await pause(ORDER_MS / 4);
-      // What was done before this was asked is to be seen.
+      startFollowing();
+      const allReported = (): boolean => timeline.now.nodes.every(({ state, hash }) => state !== "up" || hash !== undefined);
+      for (const endMs = performance.now() + FIRST_REPORT_WAIT_MS; !allReported() && performance.now() < endMs;)
+        await pause(REORDER_MS / 4);
+      // Include everything that happened before this call.
       await inOrder.flushed();
-      return { last: story.log.lastId, ...story.now };
+      return { last: timeline.log.lastId, ...timeline.now };
     },
     log: {
       get lastId() {
-        return story.log.lastId;
+        return timeline.log.lastId;
       },
       get remembered() {
-        return story.log.remembered;
+        return timeline.log.remembered;
       },
-      since: (id) => story.log.since(id),
+      since: (id) => timeline.log.since(id),
       listen(listener) {
         listeners++;
-        look();
-        const unlisten = story.log.listen(listener);
+        startFollowing();
+        const unlisten = timeline.log.listen(listener);
         return () => {
           unlisten();
           listeners--;
-          look();
+          startFollowing();
         };
       },
     },
-    begin: () => story.begin(),
-    async beginAnew() {
+    begin: () => timeline.begin(),
+    async reset() {
       await inOrder.flushed();
-      story.forget();
+      timeline.forget();
     },
     stop() {
-      clearTimeout(forgetting);
+      clearTimeout(idleTimer);
       inOrder.stop();
-      lookAway();
+      stopFollowing();
     },
   };
 }
 
-function beginning(crew: Crew, letterOf: (name: string) => string): ClusterView {
-  const { plans, cuts } = crew;
+function initialView(supervisor: Supervisor, letterOf: (name: string) => string): ClusterView {
+  const { plans, cuts } = supervisor;
   const nodes = plans.map(({ name, url, folder }): NodeView => {
-    return { name, api: `${name}/`, url, state: crew.stateOf(name), ours: true, folder, letter: letterOf(name) };
+    return { name, api: `${name}/`, url, state: supervisor.stateOf(name), ours: true, folder, letter: letterOf(name) };
   });
   const wires = plans.flatMap((plan, at) => plans.slice(at + 1).map((other) => wireOf(plan, other)));
   return { nodes, wires: Object.fromEntries(wires.map((wire) => [wire, { cut: cuts.has(wire) }])) };
@@ -145,13 +146,13 @@ function beginning(crew: Crew, letterOf: (name: string) => string): ClusterView 
 
 type Shown = readonly { readonly key: string; readonly values: readonly { readonly dot: string }[] }[];
 
-/** What a node tells, in the words of the page: names for addresses, letters for identities. */
-function createTranslation(crew: Crew, letters: ReturnType<typeof createLetters>, now: () => ClusterView) {
-  const { plans, cuts } = crew;
+/** Translates a node's events for the page: addresses become names, and identities become letters. */
+function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof createLetters>, now: () => ClusterView) {
+  const { plans, cuts } = supervisor;
   const nameOf = (address: unknown, name: unknown): string =>
     plans.find(({ url }) => url === address)?.name ?? (typeof name === "string" && name !== "" ? name : String(address));
   const hashOf = (name: string): string | undefined => now().nodes.find((node) => node.name === name)?.hash;
-  /** What each node has seen, as it told it: a write may get its name only when its writer is heard. */
+  /** Each node's last reported context. Kept because an identity may get its letter only later, when its own node reports. */
   const seenBy = new Map<string, Readonly<Record<string, string>>>();
   const newlyNamed = (): Record<string, Partial<NodeView>> => {
     const nodes = now().nodes.map(({ name, seen }) => [name, { seen: letters.nameSeen(seenBy.get(name) ?? {}) }, seen] as const);
@@ -159,7 +160,7 @@ function createTranslation(crew: Crew, letters: ReturnType<typeof createLetters>
       nodes.filter(([name, { seen }, before]) => seenBy.has(name) && seen !== before).map(([name, node]) => [name, node]),
     );
   };
-  const storeOf = (plan: NodePlan, { data }: ToldEvent): Happening | undefined => {
+  const storeOf = (plan: NodePlan, { data }: ReportedEvent): TimelineEntry | undefined => {
     const {
       atMs,
       machineMs: _,
@@ -168,7 +169,7 @@ function createTranslation(crew: Crew, letters: ReturnType<typeof createLetters>
       shown,
       changed,
       ...counts
-    } = data as ToldEvent["data"] & {
+    } = data as ReportedEvent["data"] & {
       readonly writesAs?: string;
       readonly seen: Readonly<Record<string, string>>;
       readonly shown?: Shown;
@@ -185,7 +186,7 @@ function createTranslation(crew: Crew, letters: ReturnType<typeof createLetters>
     if (JSON.stringify({ ...known, ...held }) === JSON.stringify(known)) return undefined;
     return { name: "store", data: { atMs, node: plan.name, changed }, change };
   };
-  return (plan: NodePlan, event: ToldEvent): Happening | undefined => {
+  return (plan: NodePlan, event: ReportedEvent): TimelineEntry | undefined => {
     const { name, data } = event;
     if (name === "store") return storeOf(plan, event);
     if (name === "reset" || name === "overrun") return undefined;
@@ -194,46 +195,46 @@ function createTranslation(crew: Crew, letters: ReturnType<typeof createLetters>
     if (!MESSAGES.has(name)) return { name, data: { ...rest, node: plan.name, peer: other } };
     if (way !== "sent") return undefined;
     const to = plans.find((one) => one.name === other);
-    const arrives = to === undefined || (!cuts.has(wireOf(plan, to)) && ["up", "starting"].includes(crew.stateOf(other)));
+    const arrives = to === undefined || (!cuts.has(wireOf(plan, to)) && ["up", "starting"].includes(supervisor.stateOf(other)));
     const isQuiet = arrives && (name === "ping" || name === "pong") && rest["hash"] === hashOf(other);
     const named = seen === undefined ? {} : { seen: letters.nameSeen(seen as Record<string, string>) };
     return { name, data: { from: plan.name, to: other, arrives, ...rest, ...named }, isQuiet };
   };
 }
 
-/** Lets things happen in the order of their times, a moment later. */
-function createOrder() {
+/** A reorder buffer: runs callbacks in timestamp order, after a short delay. */
+function createReorderBuffer() {
   const waiting: { readonly atMs: number; readonly run: () => void }[] = [];
-  /** Who is about to tell what has happened already, and since when that is awaited. */
-  const awaited = new Map<string, number>();
+  /** The nodes that are about to replay past events, and when the wait for each began. */
+  const replaying = new Map<string, number>();
   let timer: NodeJS.Timeout | undefined;
   const flush = (): void => {
     timer = undefined;
     const nowMs = machineNowMs();
-    const untilMs = Math.min(nowMs - ORDER_MS, ...[...awaited.values()].filter((sinceMs) => nowMs - sinceMs < AWAIT_MS));
+    const untilMs = Math.min(nowMs - REORDER_MS, ...[...replaying.values()].filter((sinceMs) => nowMs - sinceMs < REPLAY_WAIT_MS));
     waiting.sort((a, b) => a.atMs - b.atMs);
     const later = waiting.findIndex(({ atMs }) => atMs > untilMs);
     const due = waiting.splice(0, later < 0 ? waiting.length : later);
     for (const { run } of due) run();
-    if (waiting.length > 0) timer ??= setTimeout(flush, Math.max(ORDER_MS / 4, waiting[0]!.atMs - untilMs));
+    if (waiting.length > 0) timer ??= setTimeout(flush, Math.max(REORDER_MS / 4, waiting[0]!.atMs - untilMs));
   };
   const add = (atMs: number, run: () => void): void => {
     waiting.push({ atMs, run });
-    timer ??= setTimeout(flush, ORDER_MS);
+    timer ??= setTimeout(flush, REORDER_MS);
   };
   return {
     add,
-    wait(name: string, isAwaited: boolean) {
-      if (!isAwaited) awaited.delete(name);
-      else if (!awaited.has(name)) awaited.set(name, machineNowMs());
+    wait(name: string, isReplaying: boolean) {
+      if (!isReplaying) replaying.delete(name);
+      else if (!replaying.has(name)) replaying.set(name, machineNowMs());
     },
-    /** Resolves when all that has happened by now is told. */
+    /** Resolves when all earlier events have been emitted. */
     flushed: () => new Promise<void>((resolve) => add(machineNowMs(), resolve)),
     stop: () => clearTimeout(timer),
   };
 }
 
-/** All processes of a machine share it. */
+/** A monotonic clock that all processes on the machine share. */
 function machineNowMs(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1_000 + nanoseconds / 1_000_000;

@@ -1,6 +1,6 @@
 /**
- * The nodes of a local cluster while it runs: which of them are up, and what a person at the page may do to them. Stop, halt, start, empty a disk; cut the
- * wire between two. All of it happens to real processes; the others find out as they would of another machine.
+ * Supervises the nodes of a local cluster. It tracks their states and executes the page's actions: stop, pause, start or wipe a node, and
+ * cut or join a wire. The actions affect real processes, so the other nodes detect them like real failures.
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,177 +12,175 @@ import type { NodePlan } from "./plan.ts";
 
 export type NodeState = "starting" | "up" | "paused" | "stopping" | "stopped";
 
-export interface CrewListeners {
-  /** `why`: it ended, and nobody had asked for it. */
+export interface SupervisorListeners {
+  /** `why` is set when the process exited unexpectedly. */
   readonly onState: (name: string, state: NodeState | "wiped", why?: string) => void;
   readonly onWire: (wire: string, isCut: boolean) => void;
 }
 
-/** What can be done to a node, and what to a wire. */
 export const NODE_ACTIONS = ["stop", "pause", "wipe", "start"] as const;
 export const WIRE_ACTIONS = ["cut", "join"] as const;
 
-export interface Crew {
+export interface Supervisor {
   readonly plans: readonly NodePlan[];
-  /** The processes that run, or are about to. */
+  /** The processes that are running or starting. */
   readonly running: readonly ChildNode[];
-  /** Somebody has stopped or started nodes by the page: that none is left is no end then. */
-  readonly isSteered: boolean;
+  /** True once the page has controlled a node. From then on, `concord up` keeps running even if all nodes are stopped. */
+  readonly isControlledByPage: boolean;
   stateOf(name: string): NodeState;
-  listen(listeners: CrewListeners): void;
-  /** Resolves when it is done. Rejects with HttpError, 409 when it cannot be. */
+  listen(listeners: SupervisorListeners): void;
+  /** Resolves when the action is complete. Rejects with an HttpError, which is 409 if the action is not possible now. */
   do(name: string, action: (typeof NODE_ACTIONS)[number]): Promise<void>;
-  /** `wire`: such as node1-node2. Throws HttpError. */
-  turnWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): void;
+  /** `wire` is a name such as node1-node2. Throws an HttpError. */
+  setWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): void;
   /** Wires that are cut. */
   readonly cuts: ReadonlySet<string>;
 }
 
-export interface CrewOptions {
+export interface SupervisorOptions {
   readonly plans: readonly NodePlan[];
   readonly start: (plan: NodePlan) => ChildNode;
-  /** A node that ended by itself. */
+  /** Called when a node exits unexpectedly. */
   readonly onLost: (child: ChildNode, end: Ended) => void;
-  /** Ends a process in order, and after a while in any case. */
+  /** Stops a process gracefully, and kills it after a timeout. */
   readonly stop: (child: ChildNode) => Promise<void>;
 }
 
-/** A process that was killed, and its end to be heard of. */
-const ENDS_WITHIN_MS = 1_000;
+/** How long to wait for the exit event of a process that was just killed. */
+const EXIT_WAIT_MS = 1_000;
 
-interface Post {
+interface Slot {
   readonly plan: NodePlan;
   child: ChildNode;
   state: NodeState;
-  /** Something is being done to it. */
+  /** An action is in progress. */
   isBusy: boolean;
 }
 
-/** Begins with all nodes started. */
-export function createCrew({ plans, start, onLost, stop }: CrewOptions): Crew {
-  let listeners: CrewListeners | undefined;
-  let isSteered = false;
+/** Starts all nodes. */
+export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptions): Supervisor {
+  let listeners: SupervisorListeners | undefined;
+  let isControlledByPage = false;
   const cuts = new Set<string>();
-  const posts = new Map<string, Post>();
+  const slots = new Map<string, Slot>();
 
-  const turn = (post: Post, state: NodeState, why?: string): void => {
-    post.state = state;
-    listeners?.onState(post.plan.name, state, why);
+  const setState = (slot: Slot, state: NodeState, why?: string): void => {
+    slot.state = state;
+    listeners?.onState(slot.plan.name, state, why);
   };
-  const begin = (post: Post): void => {
-    const { child } = post;
-    tellCuts(post);
-    void child.listening.then(() => post.child === child && post.state === "starting" && turn(post, "up"));
+  const monitor = (slot: Slot): void => {
+    const { child } = slot;
+    sendCuts(slot);
+    void child.listening.then(() => slot.child === child && slot.state === "starting" && setState(slot, "up"));
     void child.ended.then((end) => {
-      if (post.child !== child || post.state === "stopped") return;
-      const isAsked = post.state === "stopping";
-      turn(post, "stopped", isAsked ? undefined : reasonOf(end));
-      if (!isAsked) onLost(child, end);
+      if (slot.child !== child || slot.state === "stopped") return;
+      const wasRequested = slot.state === "stopping";
+      setState(slot, "stopped", wasRequested ? undefined : reasonOf(end));
+      if (!wasRequested) onLost(child, end);
     });
   };
-  const tellCuts = ({ plan, child }: Post): void =>
+  const sendCuts = ({ plan, child }: Slot): void =>
     child.cut(plans.filter((other) => cuts.has(wireOf(plan, other))).map(({ port }) => port));
-  const restart = async (post: Post): Promise<void> => {
-    const { name, port } = post.plan;
-    if (await isTaken(port))
-      throw new HttpError(409, `port ${port} is in use: ${name} may run in another terminal, where it can be stopped`);
-    post.child = start(post.plan);
-    turn(post, "starting");
-    begin(post);
-    await Promise.race([post.child.listening, post.child.ended]);
-    if (post.child.hasEnded) throw new HttpError(409, `${name} does not start; its lines in the terminal say why`);
+  const restart = async (slot: Slot): Promise<void> => {
+    const { name, port } = slot.plan;
+    if (await isTaken(port)) throw new HttpError(409, `port ${port} is in use: ${name} may be running in another terminal; stop it there`);
+    slot.child = start(slot.plan);
+    setState(slot, "starting");
+    monitor(slot);
+    await Promise.race([slot.child.listening, slot.child.ended]);
+    if (slot.child.hasEnded) throw new HttpError(409, `${name} failed to start; see its log in the terminal`);
   };
-  const end = async (post: Post): Promise<void> => {
-    turn(post, "stopping");
-    await stop(post.child);
+  const end = async (slot: Slot): Promise<void> => {
+    setState(slot, "stopping");
+    await stop(slot.child);
   };
-  const actions: Readonly<Record<(typeof NODE_ACTIONS)[number], (post: Post) => Promise<void>>> = {
-    async stop(post) {
-      refuseUnless(post, "up", "paused");
-      await end(post);
+  const actions: Readonly<Record<(typeof NODE_ACTIONS)[number], (slot: Slot) => Promise<void>>> = {
+    async stop(slot) {
+      requireState(slot, "up", "paused");
+      await end(slot);
     },
-    async pause(post) {
-      refuseUnless(post, "up");
-      if (!post.child.kill("SIGSTOP")) throw new HttpError(409, "a process cannot be halted on this system");
-      turn(post, "paused");
+    async pause(slot) {
+      requireState(slot, "up");
+      if (!slot.child.kill("SIGSTOP")) throw new HttpError(409, "this system cannot pause a process");
+      setState(slot, "paused");
     },
-    async start(post) {
-      // Somebody may have killed it by hand a moment ago, which is not known here yet.
-      if (post.state === "up") await Promise.race([post.child.ended, new Promise((resolve) => setTimeout(resolve, ENDS_WITHIN_MS))]);
-      refuseUnless(post, "paused", "stopped");
-      if (post.state === "stopped") return restart(post);
-      post.child.kill("SIGCONT");
-      turn(post, "up");
+    async start(slot) {
+      // The user may have just killed the process, and its exit event may still be pending.
+      if (slot.state === "up") await Promise.race([slot.child.ended, new Promise((resolve) => setTimeout(resolve, EXIT_WAIT_MS))]);
+      requireState(slot, "paused", "stopped");
+      if (slot.state === "stopped") return restart(slot);
+      slot.child.kill("SIGCONT");
+      setState(slot, "up");
     },
-    async wipe(post) {
-      refuseUnless(post, "up", "paused", "stopped");
-      if (post.state !== "stopped") {
-        turn(post, "stopping");
-        // As a disk goes: without a word.
-        post.child.kill("SIGKILL");
-        await post.child.ended;
+    async wipe(slot) {
+      requireState(slot, "up", "paused", "stopped");
+      if (slot.state !== "stopped") {
+        setState(slot, "stopping");
+        // A disk failure gives no time for a clean shutdown.
+        slot.child.kill("SIGKILL");
+        await slot.child.ended;
       }
-      if (post.plan.folder !== undefined) await emptyFolder(post.plan.folder);
-      listeners?.onState(post.plan.name, "wiped");
-      await restart(post);
+      if (slot.plan.folder !== undefined) await emptyFolder(slot.plan.folder);
+      listeners?.onState(slot.plan.name, "wiped");
+      await restart(slot);
     },
   };
 
   for (const plan of plans) {
-    const post: Post = { plan, child: start(plan), state: "starting", isBusy: false };
-    posts.set(plan.name, post);
-    begin(post);
+    const slot: Slot = { plan, child: start(plan), state: "starting", isBusy: false };
+    slots.set(plan.name, slot);
+    monitor(slot);
   }
   return {
     plans,
     cuts,
     get running() {
-      return [...posts.values()].map(({ child }) => child).filter((child) => !child.hasEnded);
+      return [...slots.values()].map(({ child }) => child).filter((child) => !child.hasEnded);
     },
-    get isSteered() {
-      return isSteered;
+    get isControlledByPage() {
+      return isControlledByPage;
     },
-    stateOf: (name) => posts.get(name)!.state,
+    stateOf: (name) => slots.get(name)!.state,
     listen: (given) => void (listeners = given),
     async do(name, action) {
-      const post = posts.get(name);
-      if (post === undefined) throw new HttpError(404, `there is no ${JSON.stringify(name)} here`);
-      if (post.isBusy) throw new HttpError(409, `${name} is being stopped or started already`);
-      isSteered = post.isBusy = true;
+      const slot = slots.get(name);
+      if (slot === undefined) throw new HttpError(404, `there is no ${JSON.stringify(name)} here`);
+      if (slot.isBusy) throw new HttpError(409, `${name} is already being stopped or started`);
+      isControlledByPage = slot.isBusy = true;
       try {
-        await actions[action](post);
+        await actions[action](slot);
       } finally {
-        post.isBusy = false;
+        slot.isBusy = false;
       }
     },
-    turnWire(wire, action) {
-      const ends = [...posts.values()].filter(({ plan }) => wire.split("-").includes(plan.name));
+    setWire(wire, action) {
+      const ends = [...slots.values()].filter(({ plan }) => wire.split("-").includes(plan.name));
       if (ends.length !== 2 || wire !== wireOf(ends[0]!.plan, ends[1]!.plan))
         throw new HttpError(404, `there is no wire ${JSON.stringify(wire)} here`);
       const isCut = action === "cut";
-      if (cuts.has(wire) === isCut) throw new HttpError(409, `the wire ${wire} is ${isCut ? "cut" : "whole"} already`);
+      if (cuts.has(wire) === isCut) throw new HttpError(409, `the wire ${wire} is already ${isCut ? "cut" : "joined"}`);
       if (isCut) cuts.add(wire);
       else cuts.delete(wire);
-      for (const post of ends) tellCuts(post);
+      for (const slot of ends) sendCuts(slot);
       listeners?.onWire(wire, isCut);
     },
   };
 }
 
-/** In the order of the plans: node1-node2, and never node2-node1. */
+/** The node with the lower port comes first: node1-node2, never node2-node1. */
 export function wireOf(a: Pick<NodePlan, "name" | "port">, b: Pick<NodePlan, "name" | "port">): string {
   return a.port < b.port ? `${a.name}-${b.name}` : `${b.name}-${a.name}`;
 }
 
-/** Throws HttpError. */
-function refuseUnless({ plan, state }: Post, ...states: readonly NodeState[]): void {
+/** Throws an HttpError. */
+function requireState({ plan, state }: Slot, ...states: readonly NodeState[]): void {
   if (!states.includes(state)) throw new HttpError(409, `${plan.name} is ${state}`);
 }
 
-/** It says that the data in a folder is a node's (lib/storage/folder.ts). */
+/** The file that marks a folder as a node's data folder. */
 const MARKER = "concord-format.json";
 
-/** Throws HttpError. Only the files of a data folder, and nothing that a person may have put below it. */
+/** Deletes the files of a data folder, but not subfolders, which the user may have added. Throws an HttpError. */
 async function emptyFolder(folder: string): Promise<void> {
   const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
   if (entries.length === 0) return;

@@ -1,8 +1,8 @@
 /**
- * `concord up`, which is what `npm start` runs: a whole cluster on this machine, each node a process with a folder of its own.
+ * `concord up` (also `npm start`): runs a cluster on this machine, with one process and one folder per node.
  *
- * It is for trying out and for development, so it pings more often than a node alone does: what a person has just killed should be
- * seen as down while they are looking.
+ * It is meant for experiments and development. It pings more often than `concord serve`, so that a killed node is reported as down within
+ * seconds.
  */
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { createClient, type NodeStatus } from "../../../lib/client/sdk/client.ts";
@@ -13,21 +13,21 @@ import { readCount, readMerge, readPort, readSeconds } from "../../cli/settings.
 import { listenForStop } from "../../cli/signals.ts";
 import { createPaint, type Colour, type Paint } from "../../cli/terminal.ts";
 import { startChild, type ChildNode } from "./child.ts";
-import { createCrew, type Crew } from "./supervisor.ts";
+import { createSupervisor, type Supervisor } from "./supervisor.ts";
 import { endedLine, reasonOf, renderGuide } from "./guide.ts";
 import { isTaken } from "./ports.ts";
 import { planCluster, programOf, type NodePlan, type Program } from "./plan.ts";
 import type { PageServer } from "./server.ts";
 
-/** Each is a process of some 80 MB. */
+/** Each node uses about 80 MB. */
 const NODES_MAX = 16;
 const PORT_MAX = 65_535;
-/** A node starts in a second; a slow machine with many of them takes longer. */
-const MEET_WITHIN_MS = 30_000;
-const LOOK_EVERY_MS = 100;
-/** Data from last time may differ between the nodes: what is small is repaired before anybody types, what is large goes on meanwhile. */
+/** A node normally starts in a second. This allows for many nodes on a slow machine. */
+const CONNECT_WITHIN_MS = 30_000;
+const POLL_MS = 100;
+/** How long to wait for the initial repair of data from an earlier run. A larger repair continues in the background. */
 const SYNC_WITHIN_MS = 5_000;
-/** Longer than a node gives its own requests to finish. */
+/** Longer than a node's own grace period for open requests. */
 const STOP_WITHIN_MS = 20_000;
 
 type Peer = NodeStatus["peers"][number];
@@ -35,48 +35,62 @@ type Peer = NodeStatus["peers"][number];
 const COLOURS: readonly Colour[] = ["cyan", "magenta", "green", "blue", "yellow"];
 
 const args = {
-  nodes: { type: "string", valueHint: "3", default: "3", description: `How many nodes, ${NODES_MAX} at most.` },
-  port: { type: "string", valueHint: "8001", default: "8001", description: "The port of the first node; the others follow." },
-  data: { type: "string", valueHint: "DIR", default: DATA_FOLDER, description: "Holds a folder for each node, made when missing." },
-  memory: { type: "boolean", description: "Keeps the data in memory; a node that starts again refills from the others." },
-  pingfreq: { type: "string", valueHint: "2", default: "2", description: "Seconds from one ping to the next; serve alone takes 10." },
+  nodes: { type: "string", valueHint: "3", default: "3", description: `The number of nodes, at most ${NODES_MAX}.` },
+  port: {
+    type: "string",
+    valueHint: "8001",
+    default: "8001",
+    description: "The first node's port. The other nodes use the following ports.",
+  },
+  data: {
+    type: "string",
+    valueHint: "DIR",
+    default: DATA_FOLDER,
+    description: "The parent of the nodes' data folders. Created if missing.",
+  },
+  memory: { type: "boolean", description: "Keeps the data in memory. A restarted node gets it back from its peers." },
+  pingfreq: { type: "string", valueHint: "2", default: "2", description: "Seconds between pings (concord serve uses 10)." },
   timeout: {
     type: "string",
     valueHint: "5",
     default: "5",
-    description: "Seconds without an answer after which a peer is down; serve alone takes 15.",
+    description: "Seconds without a response before a peer is down (concord serve uses 15).",
   },
   merge: {
     type: "string",
     valueHint: "cart:=union",
     default: "",
-    description: "How concurrent values merge, by the beginning of the key, as with serve.",
+    description: "Merge policies for concurrent writes, by key prefix, as in concord serve.",
   },
   "page-port": {
     type: "string",
     valueHint: "8000",
-    description: "The port of the page at which one sees the nodes. Default: the one before the first node's, or any free one.",
+    description: "The port of the cluster's web page. Default: one below the first node's port, or any free port.",
   },
-  "cluster-key-file": { type: "string", valueHint: "FILE", description: "The nodes sign what they say to each other, as with serve." },
+  "cluster-key-file": {
+    type: "string",
+    valueHint: "FILE",
+    description: "Signs the messages between nodes with this key, as in concord serve.",
+  },
 } as const;
 
 export const up = createCommand({
   name: "up",
-  summary: "a local cluster in one command, which is what npm start runs",
+  summary: "starts a local cluster, like npm start",
   details: [
-    "Starts the nodes, waits until they see each other, and says what to try. The data stays between one time and the next. Ctrl-C stops all of " +
-      "them. A node that is killed is reported, and the rest goes on.",
-    "At its page, on a port of its own, one sees the nodes and what passes between them, stops and starts them, and cuts the wires between them. It is " +
-      "there for this machine alone.",
+    "Starts the nodes, waits until they are connected, and prints commands to try. The data is kept between runs. If a node is " +
+      "killed, the others keep running. Ctrl-C stops all nodes.",
+    "A web page on a separate port shows the nodes and their messages. You can use it to stop and start nodes and to cut the " +
+      "connections between them. The page is reachable from this machine only.",
   ],
   args,
   conflicts: [["data", "memory"]],
   lists: ["merge"],
   examples: [
-    ["npm start", "three nodes on 8001, 8002 and 8003"],
-    ["npm start -- --nodes=5 --port=9001", "five nodes on 9001 to 9005"],
-    ["concord up --memory", "three nodes that leave nothing on the disk"],
-    ["concord keygen cluster.key && concord up --cluster-key-file=cluster.key", "three nodes that sign what they say to each other"],
+    ["npm start", "start three nodes on ports 8001 to 8003"],
+    ["npm start -- --nodes=5 --port=9001", "start five nodes on ports 9001 to 9005"],
+    ["concord up --memory", "start three nodes that write nothing to disk"],
+    ["concord keygen cluster.key && concord up --cluster-key-file=cluster.key", "start three nodes that sign their messages"],
   ],
   run: runCluster,
 });
@@ -88,86 +102,86 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const pagePort = values["page-port"] === undefined ? undefined : readPort("page-port", values["page-port"], 0);
   await checkPorts(plans, pagePort);
   const paint = createPaint(stdout);
-  const say = (line: string): void => void stdout.write(`${line}\n`);
-  const complain = (line: string): void => void stderr.write(`concord up: ${line}\n`);
-  say(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
-  let isStanding = false;
+  const print = (line: string): void => void stdout.write(`${line}\n`);
+  const logError = (line: string): void => void stderr.write(`concord up: ${line}\n`);
+  print(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
+  let isUp = false;
   let endAll: (isLeft: false) => void = () => undefined;
   const noneLeft = new Promise<false>((resolve) => (endAll = resolve));
-  const crew = createCrew({
+  const supervisor = createSupervisor({
     plans,
-    start: (plan) => startChild(plan, program, env, prefixed(say, plan, plans.indexOf(plan), plans, paint)),
-    stop: (child) => stopAll([child], complain),
+    start: (plan) => startChild(plan, program, env, prefixed(print, plan, plans.indexOf(plan), plans, paint)),
+    stop: (child) => stopAll([child], logError),
     onLost(child, end) {
-      if (!isStanding) return;
-      say(paint("yellow", endedLine(child, end)));
-      if (crew.running.length === 0 && !crew.isSteered) endAll(false);
+      if (!isUp) return;
+      print(paint("yellow", endedLine(child, end)));
+      if (supervisor.running.length === 0 && !supervisor.isControlledByPage) endAll(false);
     },
   });
-  const children = crew.running;
+  const children = supervisor.running;
   const stop = listenForStop(() => {
-    for (const child of crew.running) child.kill("SIGKILL");
-    complain("stopped at once; what was acknowledged is safe");
-    exit(EXIT.impatient);
+    for (const child of supervisor.running) child.kill("SIGKILL");
+    logError("forced to stop; acknowledged writes are safe");
+    exit(EXIT.interrupted);
   });
-  // One that is halted would not notice that we are gone, and stay for ever.
-  const wakeAll = (): void => crew.running.forEach((child) => child.kill("SIGCONT"));
+  // A paused node would never notice that its parent has exited.
+  const wakeAll = (): void => supervisor.running.forEach((child) => child.kill("SIGCONT"));
   process.once("exit", wakeAll);
-  const opening = openPage(crew, plans, pagePort, complain);
-  // It may fail while the nodes are waited for; whoever awaits it is told.
+  const opening = openPage(supervisor, plans, pagePort, logError);
+  // Avoid an unhandled rejection while waiting for the nodes. The error is thrown by the await below.
   opening.catch(() => undefined);
   try {
-    const outcome = await Promise.race([stop.asked, firstEnd(children), meet(children)]);
-    isStanding = !(outcome instanceof Failure);
+    const outcome = await Promise.race([stop.requested, firstExit(children), waitUntilConnected(children)]);
+    isUp = !(outcome instanceof Failure);
     const page = await opening;
     if (outcome instanceof Failure) throw outcome;
-    if (stop.isAsked) return EXIT.done;
-    if (outcome === false) say(`the nodes do not all see each other yet, after ${MEET_WITHIN_MS / 1_000} s; their lines may say why`);
+    if (stop.isRequested) return EXIT.done;
+    if (outcome === false) print(`not all nodes are connected after ${CONNECT_WITHIN_MS / 1_000} s; check their logs above`);
     await page.begin();
-    say(renderGuide(children, program, page.url, paint));
-    if ((await Promise.race([stop.asked, noneLeft])) !== false) return EXIT.done;
-    throw new Failure(EXIT.storage, "no node of this cluster is left");
+    print(renderGuide(children, program, page.url, paint));
+    if ((await Promise.race([stop.requested, noneLeft])) !== false) return EXIT.done;
+    throw new Failure(EXIT.storage, "all nodes of this cluster have stopped");
   } finally {
-    isStanding = false;
-    const { running } = crew;
-    if (running.length > 0) say(paint("gray", `stopping ${running.map(({ plan }) => plan.name).join(", ")} …`));
-    await Promise.all([opening.then((page) => page.close()).catch(() => undefined), stopAll(running, complain)]);
+    isUp = false;
+    const { running } = supervisor;
+    if (running.length > 0) print(paint("gray", `stopping ${running.map(({ plan }) => plan.name).join(", ")} …`));
+    await Promise.all([opening.then((page) => page.close()).catch(() => undefined), stopAll(running, logError)]);
     stop.dispose();
     process.off("exit", wakeAll);
   }
 }
 
-/** On the port before the nodes' own, or any free one if nobody has named one. It is loaded while the nodes start. */
+/** Without an explicit port, tries the port below the first node's and then any free port. The server is loaded while the nodes start. */
 async function openPage(
-  crew: Crew,
+  supervisor: Supervisor,
   [first]: readonly NodePlan[],
   port: number | undefined,
-  complain: (line: string) => void,
+  logError: (line: string) => void,
 ): Promise<PageServer> {
   const { startPageServer } = await import("./server.ts");
   try {
-    return await startPageServer(crew, port ?? Math.max(0, (first?.port ?? 0) - 1), complain);
+    return await startPageServer(supervisor, port ?? Math.max(0, (first?.port ?? 0) - 1), logError);
   } catch (error) {
     if (port !== undefined) throw nodeFailure(error);
-    return startPageServer(crew, 0, complain);
+    return startPageServer(supervisor, 0, logError);
   }
 }
 
 function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const nodes = readCount("nodes", values.nodes, 1, NODES_MAX);
   const port = readPort("port", values.port, 1);
-  if (port + nodes - 1 > PORT_MAX) throw usageFailure(`--port=${port} leaves no ports for ${nodes} nodes; the last is ${PORT_MAX}`);
-  if (values.data === "") throw usageFailure("--data is the name of a folder; for none, write --memory");
+  if (port + nodes - 1 > PORT_MAX) throw usageFailure(`--port=${port} is too high for ${nodes} nodes; the highest port is ${PORT_MAX}`);
+  if (values.data === "") throw usageFailure("--data must be the name of a folder; to run without one, use --memory");
   const pingEverySeconds = readSeconds("pingfreq", values.pingfreq) / 1_000;
   const timeoutSeconds = readSeconds("timeout", values.timeout) / 1_000;
   const folder = values.memory ? undefined : values.data;
   const clusterKeyFile = readKeyFile(values["cluster-key-file"]);
-  // Looked at here, because each node would say the same of it.
+  // Validate here, so that the error appears once instead of once per node.
   readMerge("merge", values.merge);
   return planCluster({ nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge: values.merge }, program);
 }
 
-/** Like the policies. */
+/** Validates the key file here, so that an error appears once instead of once per node. */
 function readKeyFile(path: string | undefined): string | undefined {
   try {
     if (path !== undefined) readClusterKeys(path);
@@ -177,7 +191,7 @@ function readKeyFile(path: string | undefined): string | undefined {
   }
 }
 
-/** Before anything is started: one clear line instead of three nodes that fail one after the other. */
+/** Checks the ports first, to print one clear error instead of one failure per node. */
 async function checkPorts(plans: readonly NodePlan[], pagePort = 0): Promise<void> {
   if (plans.some(({ port }) => port === pagePort)) throw usageFailure(`--page-port=${pagePort} is the port of a node: choose another one`);
   if (pagePort > 0 && (await isTaken(pagePort))) throw new Failure(EXIT.usage, `--page-port=${pagePort} is in use: choose another one`);
@@ -187,12 +201,12 @@ async function checkPorts(plans: readonly NodePlan[], pagePort = 0): Promise<voi
   const ports = taken.length === 1 ? `port ${taken[0]} is` : `ports ${taken.join(", ")} are`;
   const other = (plans[0]?.port ?? 0) + 1_000;
   const advice = other + plans.length <= PORT_MAX ? `, such as --port=${other} (npm start -- --port=${other})` : " with --port";
-  throw new Failure(EXIT.usage, `${ports} in use: stop what listens there, or choose others${advice}`);
+  throw new Failure(EXIT.usage, `${ports} in use: stop the program that is listening there, or choose other ports${advice}`);
 }
 
-/** The node's own lines begin with its name as well. */
+/** Prefixes each line with the node's name, and strips the name that the node's log already adds. */
 function prefixed(
-  say: (line: string) => void,
+  print: (line: string) => void,
   plan: NodePlan,
   index: number,
   plans: readonly NodePlan[],
@@ -201,52 +215,49 @@ function prefixed(
   const width = Math.max(...plans.map(({ name }) => name.length));
   const prefix = paint(COLOURS[index % COLOURS.length] ?? "cyan", `${plan.name.padEnd(width)} |`);
   const own = `[${plan.name}] `;
-  return (line) => say(`${prefix} ${line.startsWith(own) ? line.slice(own.length) : line}`);
+  return (line) => print(`${prefix} ${line.startsWith(own) ? line.slice(own.length) : line}`);
 }
 
-/** Resolves with true when every node sees every other one as up, and holds the same if that is soon; with false when they take too long. */
-async function meet(children: readonly ChildNode[]): Promise<boolean> {
+/** Resolves with true once all nodes see each other and are in sync, or have had SYNC_WITHIN_MS to get there. False on timeout. */
+async function waitUntilConnected(children: readonly ChildNode[]): Promise<boolean> {
   await Promise.all(children.map((child) => child.listening));
-  const clients = children.map(({ plan }) => createClient({ node: `http://127.0.0.1:${plan.port}`, timeoutMs: MEET_WITHIN_MS }));
+  const clients = children.map(({ plan }) => createClient({ node: `http://127.0.0.1:${plan.port}`, timeoutMs: CONNECT_WITHIN_MS }));
   const startMs = performance.now();
-  let metMs = Infinity;
+  let connectedMs = Infinity;
   try {
-    while (performance.now() - startMs < MEET_WITHIN_MS) {
+    while (performance.now() - startMs < CONNECT_WITHIN_MS) {
       const states = await Promise.all(clients.map((client) => client.status().catch(() => undefined)));
       const peers = states.flatMap((state): readonly (Peer | undefined)[] => state?.peers ?? [undefined]);
-      if (peers.every((peer) => peer?.status === "alive")) metMs = Math.min(metMs, performance.now());
-      if (performance.now() - metMs > SYNC_WITHIN_MS || peers.every((peer) => peer?.status === "alive" && peer.inSync === true))
+      if (peers.every((peer) => peer?.status === "alive")) connectedMs = Math.min(connectedMs, performance.now());
+      if (performance.now() - connectedMs > SYNC_WITHIN_MS || peers.every((peer) => peer?.status === "alive" && peer.inSync === true))
         return true;
       if (children.some((child) => child.hasEnded)) return false;
-      await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
-    return metMs < Infinity;
+    return connectedMs < Infinity;
   } finally {
     for (const client of clients) client.close();
   }
 }
 
-/** A node that ends before the cluster stands has a reason that concerns all of them. */
-async function firstEnd(children: readonly ChildNode[]): Promise<Failure> {
+/** Resolves when the first node exits. During startup, that fails the whole cluster. */
+async function firstExit(children: readonly ChildNode[]): Promise<Failure> {
   return Promise.race(
     children.map(async (child) => {
       const end = await child.ended;
-      return new Failure(
-        end.exitCode ?? EXIT.storage,
-        `${child.plan.name} ${reasonOf(end)} before the cluster stood; its lines above say why`,
-      );
+      return new Failure(end.exitCode ?? EXIT.storage, `${child.plan.name} ${reasonOf(end)} during startup; see its log above`);
     }),
   );
 }
 
-async function stopAll(children: readonly ChildNode[], say: (line: string) => void): Promise<void> {
+async function stopAll(children: readonly ChildNode[], print: (line: string) => void): Promise<void> {
   await Promise.all(
     children.map(async (child) => {
       child.kill("SIGTERM");
-      // One that is halted hears it when it goes on.
+      // A paused process handles SIGTERM only after it resumes.
       child.kill("SIGCONT");
       const deadline = setTimeout(() => {
-        say(`${child.plan.name} did not stop within ${STOP_WITHIN_MS / 1_000} s and was killed; what it acknowledged is safe`);
+        print(`${child.plan.name} did not stop within ${STOP_WITHIN_MS / 1_000} s and was killed; acknowledged writes are safe`);
         child.kill("SIGKILL");
       }, STOP_WITHIN_MS);
       await child.ended;

@@ -1,14 +1,14 @@
 /**
- * Lets `concord up` cut the wires between its nodes. It is loaded into each of them before the node itself (child.ts), and into no other process:
- * `concord serve` by itself has nothing of it.
+ * Simulates network partitions for `concord up`. It is preloaded into each child node (child.ts) and is not part of a normal `concord
+ * serve`.
  *
- * A wire is cut at both ends, since each node opens connections of its own. Those that are open break, and no new ones come about: to the node this is a
- * network that has no way to its peer. No message is looked at, and the node's own code has no part in it.
+ * A wire is cut at both ends, because each node opens its own connections. Open sockets are destroyed and new connections fail, so the node
+ * sees an unreachable host. No messages are inspected, and the node's own code is not involved.
  */
 import { subscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 
-/** From `concord up`, whenever a wire is cut or joined: the ports that this node cannot reach. */
+/** Sent by `concord up` whenever a wire is cut or joined: the ports that this node must not reach. */
 export interface CutPorts {
   readonly cutPorts: readonly number[];
 }
@@ -16,21 +16,21 @@ export interface CutPorts {
 const sockets = new Set<Socket>();
 let cutPorts: ReadonlySet<number> = new Set();
 
-const breakOff = (socket: Socket): void => void socket.destroy(Object.assign(new Error("the wire is cut"), { code: "EHOSTUNREACH" }));
+const destroySocket = (socket: Socket): void => void socket.destroy(Object.assign(new Error("the wire is cut"), { code: "EHOSTUNREACH" }));
 
 subscribe("net.client.socket", (message) => {
   const { socket } = message as { readonly socket: Socket };
   sockets.add(socket);
   socket.once("close", () => sockets.delete(socket));
-  // The attempt is still being made while this is told.
-  socket.on("connectionAttempt", (_address: string, port: number) => cutPorts.has(port) && process.nextTick(breakOff, socket));
+  // The event fires during the connection attempt, so destroy the socket on the next tick.
+  socket.on("connectionAttempt", (_address: string, port: number) => cutPorts.has(port) && process.nextTick(destroySocket, socket));
 });
 
 process.on("message", (message: Partial<CutPorts>) => {
   if (message.cutPorts === undefined) return;
   cutPorts = new Set(message.cutPorts);
-  for (const socket of sockets) if (cutPorts.has(socket.remotePort ?? 0)) breakOff(socket);
+  for (const socket of sockets) if (cutPorts.has(socket.remotePort ?? 0)) destroySocket(socket);
 });
-// The node decides when its process ends.
+// The channel must not keep the process alive.
 process.channel?.unref();
-process.send?.({ takesCuts: true });
+process.send?.({ acceptsCuts: true });

@@ -1,24 +1,23 @@
 /**
- * What has happened in a local cluster, as one list of events in order, and how the cluster was before and after each: what the page needs to go
- * back and forth in it.
+ * The timeline of a local cluster: an ordered list of events that the page can step through in both directions.
  *
- * Each event may have a change of the state. The state before the oldest event is kept, so that from there the state at any later event can be made. Pings
- * between nodes that agree are most of what happens and tell nothing new: they are forgotten first.
+ * An event may carry a state change. The state before the oldest event is kept, so the state at any later event can be rebuilt. Pings
+ * between nodes that agree are the most common and least informative events, so they are dropped first.
  */
 import type { EventLog, LoggedEvent } from "../../../lib/api/http/exchange/event-log.ts";
 import { renderEvent } from "../../../lib/api/http/exchange/event-log.ts";
 
-/** One node, for the page. What it holds is as it was last heard, and missing before that. */
+/** One node as the page sees it. The optional fields come from its last report and are missing before the first. */
 export interface NodeView {
   readonly name: string;
-  /** Under it this server hands requests on to the node. */
+  /** The path prefix under which this server proxies requests to the node. */
   readonly api: string;
   readonly url: string;
   readonly state: string;
-  /** False when somebody else has started it: it can be looked at, and not stopped. */
+  /** False if the node was started outside `concord up`. It can then be viewed but not stopped. */
   readonly ours: boolean;
   readonly folder: string | undefined;
-  /** What its writes are called. */
+  /** The letter in the short names of its dots (letters.ts). */
   readonly letter: string;
   readonly hash?: string;
   readonly keys?: number;
@@ -37,37 +36,37 @@ export interface Change {
   readonly wires?: ClusterView["wires"];
 }
 
-export interface Happening {
+export interface TimelineEntry {
   readonly name: string;
   readonly data: object;
   readonly change?: Change | undefined;
-  /** Of no interest when it is over. */
+  /** A routine event that may be dropped early. */
   readonly isQuiet?: boolean | undefined;
 }
 
-interface StoryEvent extends LoggedEvent, Pick<Happening, "change" | "isQuiet"> {}
+interface TimelineEvent extends LoggedEvent, Pick<TimelineEntry, "change" | "isQuiet"> {}
 
-export interface Story {
+export interface Timeline {
   readonly now: ClusterView;
-  readonly log: EventLog<StoryEvent>;
-  add(happening: Happening): void;
-  /** For a new reader: the state before the oldest event, and all events since. */
+  readonly log: EventLog<TimelineEvent>;
+  add(entry: TimelineEntry): void;
+  /** The first data for a new reader: the state before the oldest event, followed by all events. */
   begin(): string;
-  /** Nobody looks: it begins anew with the state as it is. */
+  /** Drops all events and restarts from the current state. */
   forget(): void;
 }
 
 const EVENTS_MAX = 2_000;
 const BYTES_MAX = 8 * 1024 * 1024;
-/** Some seconds of pings, for a page that has just been opened. */
+/** A few seconds of pings, for a page that was just opened. */
 const QUIET_MAX = 30;
 
-export function createStory(beginning: ClusterView): Story {
+export function createTimeline(initial: ClusterView): Timeline {
   const epoch = Date.now().toString(36);
-  const listeners = new Set<(event: StoryEvent) => void>();
-  let before = beginning;
-  let now = beginning;
-  let events: StoryEvent[] = [];
+  const listeners = new Set<(event: TimelineEvent) => void>();
+  let before = initial;
+  let now = initial;
+  let events: TimelineEvent[] = [];
   let quiet = 0;
   let bytes = 0;
   let last = 0;
@@ -75,7 +74,7 @@ export function createStory(beginning: ClusterView): Story {
   const drop = (at: number): void => {
     const [event] = events.splice(at, 1);
     if (event === undefined) return;
-    before = after(before, event.change);
+    before = applyChange(before, event.change);
     bytes -= event.bytes.length;
     if (event.isQuiet === true) quiet--;
   };
@@ -91,8 +90,8 @@ export function createStory(beginning: ClusterView): Story {
         return events;
       },
       since(id) {
-        const [of, number] = id.split("-");
-        const isKnown = of === epoch && Number(number) <= last && Number(number) >= (events[0]?.number ?? last + 1) - 1;
+        const [idEpoch, number] = id.split("-");
+        const isKnown = idEpoch === epoch && Number(number) <= last && Number(number) >= (events[0]?.number ?? last + 1) - 1;
         return isKnown ? events.filter((event) => event.number > Number(number)) : undefined;
       },
       listen(listener) {
@@ -102,12 +101,17 @@ export function createStory(beginning: ClusterView): Story {
     },
     add({ name, data, change, isQuiet }) {
       const number = ++last;
-      now = after(now, change);
-      const told = { ...data, ...(isQuiet === true && { quiet: true }), ...(change !== undefined && { change }) };
-      const event = { number, change, isQuiet, bytes: Buffer.from(renderEvent(`${epoch}-${number}`, name, JSON.stringify(told)), "utf8") };
+      now = applyChange(now, change);
+      const payload = { ...data, ...(isQuiet === true && { quiet: true }), ...(change !== undefined && { change }) };
+      const event = {
+        number,
+        change,
+        isQuiet,
+        bytes: Buffer.from(renderEvent(`${epoch}-${number}`, name, JSON.stringify(payload)), "utf8"),
+      };
       events.push(event);
       bytes += event.bytes.length;
-      // They change nothing, so any of them can go.
+      // Quiet events carry no state change, so they can be dropped out of order.
       if (isQuiet === true && ++quiet > QUIET_MAX) drop(events.findIndex((one) => one.isQuiet === true));
       while (events.length > EVENTS_MAX || bytes > BYTES_MAX) drop(0);
       for (const listener of listeners) listener(event);
@@ -123,6 +127,6 @@ export function createStory(beginning: ClusterView): Story {
   };
 }
 
-function after(state: ClusterView, { nodes = {}, wires = {} }: Change = {}): ClusterView {
+function applyChange(state: ClusterView, { nodes = {}, wires = {} }: Change = {}): ClusterView {
   return { nodes: state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), wires: { ...state.wires, ...wires } };
 }
