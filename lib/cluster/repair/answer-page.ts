@@ -1,8 +1,8 @@
 /**
- * Fills one page of an answer with entries.
+ * Fills one page of a repair response with entries.
  *
- * Large entries go last. On a slow line two hundred small keys would otherwise wait twenty seconds behind one megabyte. A large entry that
- * is left out counts as not sent, so the peer will ask for it again. Only when no small ones are left, the page is filled with large ones.
+ * Large entries are deferred to avoid head-of-line blocking: on a slow link, 200 small keys could wait 20 seconds behind one megabyte. A
+ * deferred entry counts as not sent, so the peer requests it again. Large entries fill a page only when no small ones remain.
  */
 import { Context } from "../../core/data/context.ts";
 import { counterAtEnd, dotKey, type Dot, type Incarnation } from "../../core/data/dot.ts";
@@ -14,17 +14,17 @@ import type { Store } from "../../core/store/store.ts";
 
 const PAGE_ROWS = 256;
 
-/** The share of a page from which on an entry is large: 64 KB of the usual megabyte, which take a second at 400 kbit/s. */
+/** An entry is large above this fraction of a page: 64 KB of the usual megabyte, or one second at 400 kbit/s. */
 const LARGE_SHARE = 1 / 16;
 
-/** Reading so many bytes of a large entry, only to leave it, counts in a turn as a row does. */
+/** Reading this many bytes of a deferred entry counts as one row of a step's work. */
 const BYTES_PER_ROW = 2_048;
 
-/** How many bytes of large entries may be read only to be left out. */
-const LEFT_BYTES_MAX = 64 * 1024 * 1024;
+/** Limit on the bytes of entries that are read and then deferred, per page. */
+const DEFERRED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** How many large entries may be left out. Each makes a gap in what the asker has seen, and slows down all further questions. */
-const LEFT_MAX = 256;
+/** Limit on deferred entries per page. Each one leaves a gap in the initiator's context, which slows down later requests. */
+const DEFERRED_MAX = 256;
 
 export interface PageLimits {
   readonly bytes: number;
@@ -36,19 +36,19 @@ export class Page {
   readonly covered = new Context();
   readonly #store: Store;
   readonly #keys = new Map<EntryKey, number>();
-  /** Large entries that are left out, and the writes because of which they would have been sent. */
-  readonly #left = new Map<EntryKey, Dot[]>();
+  /** The deferred entries, each with the dots that selected it. */
+  readonly #deferred = new Map<EntryKey, Dot[]>();
   readonly #large: LargeDots | undefined;
   readonly #largeBytes: number;
   readonly #step: PageLimits;
   #bytesLeft: number;
   #workLeft: number;
-  #leftBytes = 0;
-  /** Where the current step ends. */
+  #deferredBytes = 0;
+  /** The current step ends when the remaining budget falls to these values. */
   #stepBytesEnd = 0;
   #stepWorkEnd = 0;
 
-  /** `large`: entries that are known to be large, and are left out. Undefined: entries of any size are taken. */
+  /** `large`: the entries known to be large, which are deferred. If undefined, entries of any size are included. */
   constructor(store: Store, all: PageLimits, step: PageLimits, large: LargeDots | undefined) {
     this.#store = store;
     this.#step = step;
@@ -59,17 +59,16 @@ export class Page {
   }
 
   get isFull(): boolean {
-    return this.#bytesLeft <= 0 || this.#workLeft <= 0 || this.#left.size >= LEFT_MAX || this.#leftBytes >= LEFT_BYTES_MAX;
+    return this.#bytesLeft <= 0 || this.#workLeft <= 0 || this.#deferred.size >= DEFERRED_MAX || this.#deferredBytes >= DEFERRED_BYTES_MAX;
   }
 
-  /** The page is full, or the step is over. */
-  get pauses(): boolean {
+  /** True if the page is full or the step's budget is spent. */
+  get shouldPause(): boolean {
     return this.isFull || this.#bytesLeft <= this.#stepBytesEnd || this.#workLeft <= this.#stepWorkEnd;
   }
 
-  /** Something had to be left out. */
-  get leavesOut(): boolean {
-    return this.#left.size > 0;
+  get hasDeferred(): boolean {
+    return this.#deferred.size > 0;
   }
 
   beginStep(workMax = this.#step.work): void {
@@ -77,7 +76,7 @@ export class Page {
     this.#stepWorkEnd = this.#workLeft - workMax;
   }
 
-  /** Goes through these writes as far as there is room. Returns the rest. */
+  /** Adds the entries for these dots until the budget is spent. Returns the remaining ranges. */
   coverAll(incarnation: Incarnation, ranges: readonly number[]): readonly number[] {
     for (let i = 0; i < ranges.length; i += 2) {
       const to = ranges[i + 1]!;
@@ -87,15 +86,15 @@ export class Page {
     return [];
   }
 
-  /** The page is finished. What was left out does not count as sent. */
+  /** Finishes the page. Deferred entries do not count as sent. */
   end(): void {
-    for (const dots of this.#left.values()) for (const dot of dots) this.covered.remove(dot);
+    for (const dots of this.#deferred.values()) for (const dot of dots) this.covered.remove(dot);
   }
 
-  /** Sends the entries of the writes from..to, and names recent deletions among them. Returns where to go on. */
+  /** Adds the entries and recent deletions for the counters from..to. Returns the counter to resume at. */
   #cover(incarnation: Incarnation, from: number, to: number): number {
     let next = from;
-    while (next <= to && !this.pauses) {
+    while (next <= to && !this.shouldPause) {
       const { rows, more } = this.#store.reader.range(indexAt(incarnation, next), indexAt(incarnation, to) + "\0", PAGE_ROWS);
       this.#workLeft--;
       const last = more ? counterAtEnd(rows[rows.length - 1]!.key) : to;
@@ -106,22 +105,22 @@ export class Page {
     return next;
   }
 
-  /** Goes through stored and deleted writes in one order, so that a full page ends at a certain write. Returns up to which all were dealt with. */
+  /** Processes live and deleted dots in counter order, so that a full page ends at a definite dot. Returns the last counter covered. */
   #sendRows(incarnation: Incarnation, rows: StoragePage["rows"], deletions: readonly RecentDeletion[], last: number): number {
     let deleted = 0;
     for (const row of rows) {
       const counter = counterAtEnd(row.key);
       for (; deleted < deletions.length && deletions[deleted]!.dot.counter <= counter; deleted++) {
         const { dot, key } = deletions[deleted]!;
-        if (this.pauses) return dot.counter - 1;
-        // If the index has the write, it is not deleted.
+        if (this.shouldPause) return dot.counter - 1;
+        // A dot that is still in the index is not deleted.
         if (dot.counter < counter) this.#send(key, dot, true);
       }
-      if (this.pauses) return counter - 1;
+      if (this.shouldPause) return counter - 1;
       this.#send(keyOfRow(row.value), { incarnation, counter }, false);
     }
     for (const { dot, key } of deletions.slice(deleted)) {
-      if (this.pauses) return dot.counter - 1;
+      if (this.shouldPause) return dot.counter - 1;
       this.#send(key, dot, true);
     }
     return last;
@@ -131,36 +130,33 @@ export class Page {
     this.#workLeft--;
     const at = this.#keys.get(key);
     if (at !== undefined) {
-      // In an earlier step it may still have been there.
+      // The dot may still have been live when an earlier step read the entry.
       if (isGone) this.entries[at] = this.#store.wireEntry(key, [...this.entries[at]!.gone, dot]);
       return;
     }
-    const left = this.#left.get(key);
-    if (left !== undefined) return void left.push(dot);
-    if (this.#large?.has(dot) === true) return void this.#left.set(key, [dot]);
+    const deferred = this.#deferred.get(key);
+    if (deferred !== undefined) return void deferred.push(dot);
+    if (this.#large?.has(dot) === true) return void this.#deferred.set(key, [dot]);
     const entry = this.#store.wireEntry(key, isGone ? [dot] : []);
-    if (this.#large !== undefined && entry.record.length > this.#largeBytes) return this.#leave(entry, dot, this.#large);
+    if (this.#large !== undefined && entry.record.length > this.#largeBytes) return this.#defer(entry, dot, this.#large);
     this.#keys.set(key, this.entries.length);
     this.entries.push(entry);
     this.#bytesLeft -= key.length + entry.record.length + 16 * entry.gone.length;
   }
 
-  #leave({ key, record }: WireEntry, dot: Dot, large: LargeDots): void {
-    this.#left.set(key, [dot]);
+  #defer({ key, record }: WireEntry, dot: Dot, large: LargeDots): void {
+    this.#deferred.set(key, [dot]);
     large.add(dot);
-    this.#leftBytes += record.length;
-    // This ends the step sooner, not the page.
+    this.#deferredBytes += record.length;
+    // Charged to the step's budget only, not to the page's.
     this.#stepWorkEnd += record.length / BYTES_PER_ROW;
   }
 }
 
-/** A megabyte or two. */
+/** Takes one or two megabytes of memory. */
 const DOTS_MAX = 16_384;
 
-/**
- * Remembers which entries turned out to be large. Otherwise each page would have to read them again only to leave them out. Forgetting one
- * costs no more than that.
- */
+/** Cache of the dots whose entries are large, so that each page does not read them again just to defer them. Safe to clear. */
 export class LargeDots {
   #dots = new Set<string>();
 

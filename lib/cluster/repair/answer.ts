@@ -1,12 +1,12 @@
 /**
- * The usual answer to a peer that repairs itself: one page of the entries that it has not seen.
+ * The responder's side of a delta or full repair (anti-entropy): builds one page of the entries that the initiator has not seen.
  *
- * The peer says with each question which writes it has seen so far. So this side remembers nothing between two pages, and after a crash or
- * a lost message the peer simply asks again, here or elsewhere. Entries go out in the order in which they were written, each with all
- * current values of its key. If a key changes after its page was sent, the change is a new write and comes with a later page.
+ * Each request carries the initiator's context, so the responder keeps no state between pages. After a crash or a lost message, the
+ * initiator repeats its request, to this node or to another. Entries are sent in write order, each with all current values of its key. If a
+ * key changes after its page was sent, the change has a new dot and is sent in a later page.
  *
- * A deleted key has no entry that could be sent. Recent deletions are remembered and named. If the peer may have missed older ones, the
- * last page also carries a sketch (sketch.ts), a small table from which the peer can work out what it has to delete.
+ * A deleted key has no entry to send. The response lists recent deletions explicitly. If the initiator may have missed older ones, the last
+ * page also carries a sketch (sketch.ts), from which the initiator works out what to delete.
  */
 import { Context } from "../../core/data/context.ts";
 import type { Incarnation } from "../../core/data/dot.ts";
@@ -17,43 +17,41 @@ import { Page, LargeDots } from "./answer-page.ts";
 import { dotsShownBy, sketchPays, type LadderOptions } from "./strategy.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** Bytes of entries in one answer: what a page says beside them is a hundred bytes, and little is lost when an answer is. */
+/** Bytes of entries per response. Large enough to amortise about 100 bytes of overhead, small enough to be cheap to resend. */
 export const ANSWER_BYTES = 1024 * 1024;
 
-/**
- * How much is looked at for one page at the most, so that a page also ends if there is little to send. To merge so many entries takes the asker some
- * eight milliseconds.
- */
+/** Rows examined per page, so that a page ends even if there is little to send. Merging this many takes the initiator about 8 ms. */
 const ANSWER_WORK_MAX = 6144;
 
 /** Bytes of entries that one step reads. */
 export const STEP_BYTES = 256 * 1024;
 
-/** Gaps in the context that goes with a page. Only with the last page it has to be complete. */
+/** Limit on the gaps in the context sent with a page. Only the last page needs the complete context. */
 const BOUND_EXCEPTIONS = 64;
 
-/** If the asker's context has more gaps than this, its new writes are not counted, which would take a copy. */
+/** If the initiator's context has more gaps than this, its new dots are not counted, because counting copies the context. */
 const SEEN_EXCEPTIONS_MAX = 65_536;
 
 export interface AnswerOptions extends LadderOptions {
-  /** How many rows one step looks at. */
+  /** Rows examined per step. */
   readonly answerStepMax: number;
-  /** How many ranges of contexts one step compares. */
+  /** Context ranges compared per step. */
   readonly stepRangesMax: number;
 }
 
-/** A whole answer in one step. Without `sketches` and `options` it has no sketch. */
+/** Builds a whole response synchronously. It can include a sketch only if `sketches` is given. */
 export function answerRequest(store: Store, request: RepairRequest, sketches?: Sketches, options?: AnswerOptions): RepairAnswer {
-  const answering = new EntriesAnswer(store, request, sketches, options);
+  const builder = new EntriesAnswer(store, request, sketches, options);
   for (;;) {
-    const answer = answering.step();
+    const answer = builder.step();
     if (answer !== undefined) return answer;
   }
 }
 
 /**
- * Prepares an answer in several steps, with clients served in between. Clients may write meanwhile. Therefore the answer says what this node had seen
- * when it began: an entry that was read early knows nothing of later writes. And if anything has changed since, the answer is not the last one.
+ * Builds a response in several steps, so that clients are served in between. Clients may write meanwhile, and an entry that was read early
+ * does not reflect those writes. The response therefore carries the context from the first step, and is not marked as the last page if the
+ * store has changed.
  */
 export class EntriesAnswer {
   readonly #store: Store;
@@ -61,20 +59,20 @@ export class EntriesAnswer {
   readonly #sketches: Sketches | undefined;
   readonly #options: AnswerOptions | undefined;
   #page: Page;
-  /** Begins the page again, with large entries, if there are no small ones. */
-  readonly #pageOfAny: () => Page;
+  /** Creates a page that accepts large entries, for when no small ones remain. */
+  readonly #newPageForAnySize: () => Page;
   readonly #missing: Context;
   readonly #due: Context;
-  #rest: Rest[];
+  #pending: PendingRanges[];
   /**
-   * The first step only compares the contexts. Not if the rest fits into one step: on a node that is written to all the time no page would ever be
-   * the last.
+   * If set, the first step only compares the contexts. Not set if the remaining work fits in one step: otherwise a node under constant
+   * writes could never send a last page.
    */
-  #comparesAlone: boolean;
-  /** What this node had seen and held at the first step, if there were several. */
+  #onlyCompares: boolean;
+  /** This node's context and summary at the first step. Set only if there are several steps. */
   #began: { readonly context: RelativeContext; readonly summary: Summary } | undefined;
 
-  /** `inSteps`: the answer may take several steps; otherwise it is small enough for one. `large`: entries that are known to be large. */
+  /** `inSteps`: if false, the page is kept small enough for one step. `large`: the entries known to be large. */
   constructor(store: Store, request: RepairRequest, sketches?: Sketches, options?: AnswerOptions, inSteps = true, large = new LargeDots()) {
     this.#store = store;
     this.#request = request;
@@ -84,20 +82,20 @@ export class EntriesAnswer {
     const bytesMax = Math.min(request.bytesMax, inSteps ? ANSWER_BYTES : step.bytes);
     const all = { bytes: bytesMax, work: inSteps ? ANSWER_WORK_MAX : step.work };
     this.#page = new Page(store, all, step, large);
-    this.#pageOfAny = () => new Page(store, all, step, undefined);
+    this.#newPageForAnySize = () => new Page(store, all, step, undefined);
     this.#missing = store.context.minus(request.seen);
     this.#due = request.wanted ?? (request.bytesMax === 0 ? NOTHING : this.#missing);
-    this.#rest = restOf(this.#due);
+    this.#pending = pendingRangesOf(this.#due);
     const isSlow = inSteps && options !== undefined && areFullOfGaps(store.context, request.seen, options);
-    this.#comparesAlone = isSlow && this.#due.dotCount() > step.work;
+    this.#onlyCompares = isSlow && this.#due.dotCount() > step.work;
   }
 
-  /** Does the next step. Returns undefined if there is more to do. */
+  /** Runs the next step. Returns undefined if there is more to do. */
   step(workMax?: number): RepairAnswer | undefined {
     this.#gather(workMax);
-    if (this.#hasPage && this.#page.entries.length === 0 && this.#page.leavesOut) {
-      this.#page = this.#pageOfAny();
-      this.#rest = restOf(this.#due);
+    if (this.#hasPage && this.#page.entries.length === 0 && this.#page.hasDeferred) {
+      this.#page = this.#newPageForAnySize();
+      this.#pending = pendingRangesOf(this.#due);
       this.#gather(workMax);
     }
     if (this.#hasPage) return this.#answer();
@@ -107,34 +105,34 @@ export class EntriesAnswer {
 
   #gather(workMax: number | undefined): void {
     this.#page.beginStep(workMax);
-    while (this.#rest.length > 0 && !this.#page.pauses && !this.#comparesAlone) {
-      const { incarnation, ranges } = this.#rest.pop()!;
+    while (this.#pending.length > 0 && !this.#page.shouldPause && !this.#onlyCompares) {
+      const { incarnation, ranges } = this.#pending.pop()!;
       const left = this.#page.coverAll(incarnation, ranges);
-      if (left.length > 0) this.#rest.push({ incarnation, ranges: left });
+      if (left.length > 0) this.#pending.push({ incarnation, ranges: left });
     }
-    this.#comparesAlone = false;
+    this.#onlyCompares = false;
   }
 
   get #hasPage(): boolean {
-    return this.#rest.length === 0 || this.#page.isFull;
+    return this.#pending.length === 0 || this.#page.isFull;
   }
 
   #answer(): RepairAnswer {
     this.#page.end();
     const { exchange, seen, wanted } = this.#request;
     const summary = this.#store.summary();
-    // Who asks for certain writes will ask for the others afterwards.
+    // A request for specific dots is always followed by a request for the rest.
     const more =
       wanted !== undefined ||
-      this.#rest.length > 0 ||
-      this.#page.leavesOut ||
+      this.#pending.length > 0 ||
+      this.#page.hasDeferred ||
       (this.#began !== undefined && !sameSummary(this.#began.summary, summary));
     const namesDeletions = this.#store.recentDeletions.namesAll(this.#missing);
     const { entries, covered } = this.#page;
-    const said = { kind: "repair-answer" as const, exchange, entries, more, namesDeletions };
-    if (more) return { ...said, covered, context: this.#began?.context ?? this.#bound() };
+    const response = { kind: "repair-answer" as const, exchange, entries, more, namesDeletions };
+    if (more) return { ...response, covered, context: this.#began?.context ?? this.#bound() };
     const cells = sketchFor(this.#store, this.#request, namesDeletions, this.#sketches, this.#options);
-    return { ...said, covered: NOTHING, context: relativeTo(seen, this.#store.context, this.#missing), summary, ...cells };
+    return { ...response, covered: NOTHING, context: relativeTo(seen, this.#store.context, this.#missing), summary, ...cells };
   }
 
   #bound(): RelativeContext {
@@ -142,26 +140,26 @@ export class EntriesAnswer {
   }
 }
 
-/** Whether comparing these two takes so long that it is done in a step of its own. */
+/** Whether the two contexts have so many gaps that comparing them needs its own step. */
 export function areFullOfGaps(some: Context, others: Context, { stepRangesMax }: Pick<AnswerOptions, "stepRangesMax">): boolean {
   return some.exceptionCount + others.exceptionCount > stepRangesMax;
 }
 
-/** The writes of one writer that are still to be looked at. */
-interface Rest {
+/** The counter ranges of one incarnation that remain to be examined. */
+interface PendingRanges {
   readonly incarnation: Incarnation;
   readonly ranges: readonly number[];
 }
 
-/** In reverse order, so that the next one can be taken from the end. */
-function restOf(due: Context): Rest[] {
+/** Sorted in reverse, so that `pop` returns the next item. */
+function pendingRangesOf(due: Context): PendingRanges[] {
   return [...due.incarnations()]
     .sort()
     .reverse()
     .map((incarnation) => ({ incarnation, ranges: due.rangesOf(incarnation) }));
 }
 
-/** The sketch that goes with the last page: of the size that was asked for, or a small one if the asker may have missed deletions. */
+/** The sketch for the last page: of the requested size, or a small one if the initiator may have missed deletions. */
 function sketchFor(
   store: Store,
   request: RepairRequest,
@@ -178,10 +176,10 @@ function sketchFor(
     !sketchPays(options.firstCells, store.count, options)
   )
     return {};
-  // Writes that only the asker holds differ too, and take room in the sketch.
-  const unheard = request.seen.minus(store.context).dotCount();
-  const shown = dotsShownBy(options.firstCells);
-  if (unheard > shown || request.count - store.count - unheard > shown) return {};
+  // Dots that only the initiator holds are differences too, and use up capacity in the sketch.
+  const unseenHere = request.seen.minus(store.context).dotCount();
+  const capacity = dotsShownBy(options.firstCells);
+  if (unseenHere > capacity || request.count - store.count - unseenHere > capacity) return {};
   return { sketch: sketches.take(options.firstCells).encode() };
 }
 

@@ -1,8 +1,8 @@
 /**
- * Compares this node with one peer for a person who wants to know what a repair would do. It changes nothing.
+ * A dry run of a repair: compares this node with one peer for an operator, without changing any data.
  *
- * It asks the peer for a sketch of its data (sketch.ts), larger ones if the first does not suffice. One comparison runs at a time, beside
- * a repair if there is one.
+ * It requests the peer's sketch (sketch.ts), and retries with larger ones if decoding fails. One comparison runs at a time, independently
+ * of any repair.
  */
 import type { Comparison } from "../../core/interface/status.ts";
 import { dotHash, type Digest } from "../../core/data/digest.ts";
@@ -21,16 +21,16 @@ import { CELL_BYTES, cellsFor } from "./sketch.ts";
 import { DifferenceNames, NAMES_BYTES_MAX } from "./difference-names.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** Fourteen thousand differences, in 200 kB. */
+/** Enough for 14,000 differences, in 200 kB. */
 const CELLS_MAX = 16_384;
 
-/** How much larger the next sketch is when nothing better is known. */
+/** Growth factor for the next sketch when there is no better estimate. */
 const GROWTH = 16;
 
 export interface ComparerOptions {
-  /** How long nothing may come of the answers. */
+  /** The comparison fails after this long without progress. */
   readonly answerTimeoutMs: number;
-  /** Cells of the first sketch. */
+  /** Size of the first sketch. */
   readonly firstCells: number;
 }
 
@@ -38,30 +38,30 @@ interface Run {
   readonly peer: string;
   readonly ticket: number;
   readonly startedMs: number;
-  /** When something last came. */
-  movedMs: number;
+  /** Time of the last progress. */
+  lastProgressMs: number;
   cells: number;
-  /** Of the request that waits for its answer. */
+  /** The exchange number of the pending request. */
   exchange: number | undefined;
-  asked: RepairRequest["seen"];
+  sentContext: RepairRequest["seen"];
   requests: number;
   bytesIn: number;
   bytesOut: number;
-  /** What came, while it is decoded. */
-  answered?: Answered | undefined;
-  /** What was found, while the peer is asked for the names of its keys. */
+  /** The response that is being decoded. */
+  received?: Received | undefined;
+  /** The result so far, kept while the key names are requested from the peer. */
   found?: { readonly names: DifferenceNames; readonly comparison: Found } | undefined;
 }
 
 type Found = Pick<Comparison, "atLeast" | "atMost" | "sides" | "keys">;
 
-interface Answered {
+interface Received {
   readonly decoding: Decoding;
-  /** What we held when it came. */
+  /** This node's digest and count when the response arrived. */
   readonly dotRoot: Digest;
   readonly count: number;
   readonly summary: Summary;
-  /** The most that the two can differ in, by what they have seen. */
+  /** Upper bound on the differences, derived from the two contexts. */
   readonly atMost: number;
 }
 
@@ -82,31 +82,31 @@ export class Comparer {
   }
 
   start(peer: string, ticket: number, now: Now): Output[] {
-    const asker = { peer, ticket };
-    if (this.#run !== undefined) return [failed(asker, `a comparison with ${this.#run.peer} is under way; try again in a moment`)];
-    if (!this.#sketches.isReady) return [failed(asker, NOT_READY)];
+    const request = { peer, ticket };
+    if (this.#run !== undefined) return [failed(request, `a comparison with ${this.#run.peer} is under way; try again in a moment`)];
+    if (!this.#sketches.isReady) return [failed(request, NOT_READY)];
     const { context } = this.#store;
-    const asked = contextBytes(context) <= this.#options.firstCells * CELL_BYTES ? context.clone() : context.lowerBound(0).clone();
+    const sentContext = contextBytes(context) <= this.#options.firstCells * CELL_BYTES ? context.clone() : context.lowerBound(0).clone();
     const counts = { requests: 0, bytesIn: 0, bytesOut: 0 };
     this.#run = {
-      ...asker,
+      ...request,
       startedMs: now.monotonicMs,
-      movedMs: now.monotonicMs,
+      lastProgressMs: now.monotonicMs,
       cells: this.#options.firstCells,
       exchange: undefined,
-      asked,
+      sentContext,
       ...counts,
     };
-    return [this.#ask(this.#run)];
+    return [this.#sendRequest(this.#run)];
   }
 
-  /** What this exchange asks for is on its way. */
+  /** The response to this exchange is still arriving, so the timeout restarts. */
   onMoving(exchange: number, now: Now): void {
-    if (this.#run?.exchange === exchange) this.#run.movedMs = now.monotonicMs;
+    if (this.#run?.exchange === exchange) this.#run.lastProgressMs = now.monotonicMs;
   }
 
   onTick(now: Now): Output[] {
-    if (this.#run === undefined || now.monotonicMs - this.#run.movedMs < this.#options.answerTimeoutMs) return [];
+    if (this.#run === undefined || now.monotonicMs - this.#run.lastProgressMs < this.#options.answerTimeoutMs) return [];
     return this.#end(this.#withoutNames(this.#run, now) ?? failed(this.#run, "it did not answer in time"));
   }
 
@@ -114,23 +114,23 @@ export class Comparer {
     return this.#run?.peer === peer ? this.#end(this.#withoutNames(this.#run, now) ?? failed(this.#run, "it went down")) : [];
   }
 
-  /** Undefined for an answer that belongs to somebody else. */
+  /** Returns undefined if the response does not belong to this comparison. */
   onAnswer(answer: RepairAnswer, now: Now): Output[] | undefined {
     const run = this.#run;
     if (run?.exchange !== answer.exchange) return undefined;
-    // Were it to come twice, the second is nobody's.
+    // Ensures that a duplicate response is not handled again.
     run.exchange = undefined;
     run.bytesIn += encodeFrame(answer).length;
-    if (run.found !== undefined) return this.#named(run, run.found, answer, now);
+    if (run.found !== undefined) return this.#onNames(run, run.found, answer, now);
     const { summary } = answer;
     if (!this.#sketches.isReady) return this.#end(failed(run, NOT_READY));
     if (answer.sketch === undefined || summary === undefined)
       return this.#end(failed(run, "it is still building its sketch; try again in some seconds"));
-    const theirs = absoluteOf(answer.context, run.asked);
+    const theirs = absoluteOf(answer.context, run.sentContext);
     const atMost = differencesAtMost(this.#store, { context: theirs, count: summary.count });
     try {
       const decoding = new Decoding(this.#store, this.#sketches, answer.sketch, theirs, run.cells, true);
-      run.answered = { decoding, summary, atMost, dotRoot: this.#store.dotRoot.clone(), count: this.#store.count };
+      run.received = { decoding, summary, atMost, dotRoot: this.#store.dotRoot.clone(), count: this.#store.count };
       return [{ type: "continue" }];
     } catch (error) {
       if (!(error instanceof ConcordError)) throw error;
@@ -138,46 +138,46 @@ export class Comparer {
     }
   }
 
-  /** One slice of decoding, after which others have theirs. Undefined when there is nothing to decode. */
+  /** Decodes one slice, then yields to other work. Returns undefined if there is nothing to decode. */
   step(now: Now): Output[] | undefined {
     const run = this.#run;
-    if (run?.answered === undefined) return undefined;
-    const { answered } = run;
-    const { decoding, summary, atMost } = answered;
+    if (run?.received === undefined) return undefined;
+    const { received } = run;
+    const { decoding, summary, atMost } = received;
     const decoded = decoding.step();
     if (decoded === undefined) return [{ type: "continue" }];
-    run.answered = undefined;
-    const outputs = decoded === "undecodable" ? this.#askOn(run, summary, atMost, now) : this.#found(run, decoded, answered, now);
+    run.received = undefined;
+    const outputs = decoded === "undecodable" ? this.#retryLarger(run, summary, atMost, now) : this.#onDecoded(run, decoded, received, now);
     return [...outputs, { type: "continue" }];
   }
 
-  #askOn(run: Run, { count }: Summary, atMost: number, now: Now): Output[] {
+  #retryLarger(run: Run, { count }: Summary, atMost: number, now: Now): Output[] {
     const next = cellsFor(atMost) > run.cells ? Math.min(cellsFor(atMost), GROWTH * run.cells) : GROWTH * run.cells;
     if (run.cells < CELLS_MAX) {
       run.cells = Math.min(CELLS_MAX, next);
-      return [this.#ask(run)];
+      return [this.#sendRequest(run)];
     }
     const atLeast = Math.abs(this.#store.count - count);
     return this.#end(this.#compared(run, { atLeast, atMost: atMost > CELLS_MAX ? atMost : undefined, sides: undefined }, now));
   }
 
-  #ask(run: Run, what: Pick<RepairRequest, "bytesMax" | "cells" | "wanted"> = { bytesMax: 0, cells: run.cells }): Output {
+  #sendRequest(run: Run, what: Pick<RepairRequest, "bytesMax" | "cells" | "wanted"> = { bytesMax: 0, cells: run.cells }): Output {
     const exchange = this.#nextExchange();
     run.exchange = exchange;
-    const request: RepairRequest = { kind: "repair-request", exchange, seen: run.asked, count: this.#store.count, ...what };
+    const request: RepairRequest = { kind: "repair-request", exchange, seen: run.sentContext, count: this.#store.count, ...what };
     run.requests++;
     run.bytesOut += encodeFrame(request).length;
     return { type: "send", to: run.peer, message: request };
   }
 
-  #found(run: Run, decoded: Decoded, answered: Answered, now: Now): Output[] {
+  #onDecoded(run: Run, decoded: Decoded, received: Received, now: Now): Output[] {
     const { drops, news, superseded, missing } = decoded;
     const [onlyOurs, onlyTheirs] = [
       [...drops.dots(), ...news.dots()],
       [...superseded, ...missing.dots()],
     ];
-    if (!this.#explains(onlyOurs, onlyTheirs, answered))
-      return this.#end(failed(run, "its sketch does not fit what it says that it holds"));
+    if (!this.#matchesSummary(onlyOurs, onlyTheirs, received))
+      return this.#end(failed(run, "its sketch does not match its summary"));
     const here = { receives: missing.dotCount(), removes: drops.dotCount() };
     const peer = { receives: news.dotCount(), removes: superseded.length };
     const differences = onlyOurs.length + onlyTheirs.length;
@@ -185,11 +185,11 @@ export class Comparer {
     const names = new DifferenceNames(this.#store, decoded);
     if (names.wanted === undefined) return this.#end(this.#compared(run, { ...comparison, keys: names.with([]) }, now));
     run.found = { names, comparison };
-    run.movedMs = now.monotonicMs;
-    return [this.#ask(run, { bytesMax: NAMES_BYTES_MAX, cells: 0, wanted: names.wanted })];
+    run.lastProgressMs = now.monotonicMs;
+    return [this.#sendRequest(run, { bytesMax: NAMES_BYTES_MAX, cells: 0, wanted: names.wanted })];
   }
 
-  #named(run: Run, { names, comparison }: NonNullable<Run["found"]>, { entries }: RepairAnswer, now: Now): Output[] {
+  #onNames(run: Run, { names, comparison }: NonNullable<Run["found"]>, { entries }: RepairAnswer, now: Now): Output[] {
     try {
       return this.#end(this.#compared(run, { ...comparison, keys: names.with(entries) }, now));
     } catch (error) {
@@ -198,13 +198,13 @@ export class Comparer {
     }
   }
 
-  /** The names did not come. What was found is true without them. */
+  /** The result to report if the key names never arrive. The counts are valid without them. */
   #withoutNames(run: Run, now: Now): Output | undefined {
     return run.found && this.#compared(run, run.found.comparison, now);
   }
 
-  /** As after a repair: our digest, less what only we hold, with what only they hold, is theirs. */
-  #explains(onlyOurs: readonly Dot[], onlyTheirs: readonly Dot[], { dotRoot, count, summary }: Answered): boolean {
+  /** The same check as in verification.ts: our digest, minus the dots only we hold, plus the dots only they hold, must equal theirs. */
+  #matchesSummary(onlyOurs: readonly Dot[], onlyTheirs: readonly Dot[], { dotRoot, count, summary }: Received): boolean {
     const rest = dotRoot.clone();
     const { digestKey } = this.#store.options;
     for (const { incarnation, counter } of onlyOurs) rest.subtract(dotHash(digestKey, incarnation, counter));
@@ -218,7 +218,7 @@ export class Comparer {
   }
 
   #end(output: Output): Output[] {
-    this.#run?.answered?.decoding.stop();
+    this.#run?.received?.decoding.stop();
     this.#run = undefined;
     return [output];
   }

@@ -1,13 +1,13 @@
 /**
- * Finds out from a peer's sketch which writes only one of the two nodes holds, and what to do about each.
+ * Decodes a peer's sketch into the dots that only one of the two nodes holds, and classifies each of them.
  *
- * Both nodes remember all writes that they have ever seen, also those that were replaced or deleted. That decides it:
+ * A context includes the dots of replaced and deleted writes, so the contexts decide what a difference means:
  *
- *                     the other side has seen it             the other side has not
- *   only we hold it   it was replaced there: we drop it      it is new: they will ask for it
- *   only they do      it was replaced here: they drop it     it is new: we ask for it
+ *                       the other side has seen the dot        the other side has not
+ *     only we hold it   it was replaced there: we drop it      it is new: they will request it
+ *     only they do      it was replaced here: they drop it     it is new: we request it
  *
- * The work is done in steps, and clients go on writing meanwhile. The result is correct for the store as it is at the end.
+ * Decoding runs in steps while clients keep writing. The result is correct for the state of the store at the end.
  */
 import { Context } from "../../core/data/context.ts";
 import { dotKey, incarnationLow32, type Dot, type DotKey, type Incarnation } from "../../core/data/dot.ts";
@@ -16,7 +16,7 @@ import type { Store } from "../../core/store/store.ts";
 import { readSketch, SKETCH_CELLS_MAX, type Sketch } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** Cells looked at in one step: a millisecond, and some ten in a process that has not decoded before. What a larger sketch shows is sorted in steps of its own. */
+/** Cells examined per step: 1 ms, or about 10 ms before JIT warm-up. The dots of a larger sketch are sorted in separate steps. */
 const STEP_CELLS = 4_096;
 
 export interface Decoded {
@@ -32,24 +32,23 @@ export interface Decoded {
 
 export class Decoding {
   readonly #theirs: Context;
-  /** What we have seen. */
   readonly #ours: Context;
   readonly #steps: Steps<Decoded | "undecodable">;
-  /** Dots that they have seen and that came or went here since the beginning: whether they are live now. */
+  /** Dots in the peer's context that were added or removed here since decoding began, and whether each is live now. */
   readonly #changed = new Map<DotKey, { readonly dot: Dot; readonly live: boolean }>();
   readonly #stopListening: () => void;
 
   /**
-   * Throws `malformed` for cells that are none, or are more than `cellsMax`. `isStill`: what it says is to be true of our store as it is now, and
-   * not as it is at the end.
+   * Throws `malformed` if the frame is invalid or has more than `cellsMax` cells. `asOfStart`: compute the result for the current state of
+   * the store instead of its state at the end.
    */
-  constructor(store: Store, sketches: Sketches, frame: Uint8Array, theirs: Context, cellsMax = SKETCH_CELLS_MAX, isStill = false) {
+  constructor(store: Store, sketches: Sketches, frame: Uint8Array, theirs: Context, cellsMax = SKETCH_CELLS_MAX, asOfStart = false) {
     const sketch = readSketch(frame, { key: sketches.key, cellsMax });
     this.#theirs = theirs;
-    this.#ours = isStill ? store.context.clone() : store.context;
+    this.#ours = asOfStart ? store.context.clone() : store.context;
     this.#steps = this.#decode(sketches.take(sketch.cells), sketch);
     this.#stopListening = store.listen((dot, live) => {
-      if (!isStill && theirs.has(dot)) this.#changed.set(dotKey(dot.incarnation, dot.counter), { dot, live });
+      if (!asOfStart && theirs.has(dot)) this.#changed.set(dotKey(dot.incarnation, dot.counter), { dot, live });
     });
   }
 
@@ -57,7 +56,7 @@ export class Decoding {
     this.#stopListening();
   }
 
-  /** Undefined while there is more to do; "undecodable" when the sketch was too small. */
+  /** Returns undefined while there is more to do, and "undecodable" if the sketch was too small. */
   step(): Decoded | "undecodable" | undefined {
     const step = this.#steps.next();
     return step.done === true ? step.value : undefined;
@@ -86,24 +85,24 @@ export class Decoding {
   #classify(onlyOurs: readonly Dot[], onlyTheirs: readonly Dot[]): Decoded {
     const drops = Context.of(onlyOurs.filter((dot) => this.#theirs.has(dot)));
     const news = Context.of(onlyOurs.filter((dot) => !drops.has(dot)));
-    const still = onlyTheirs.filter(({ incarnation, counter }) => this.#changed.get(dotKey(incarnation, counter))?.live !== true);
-    const superseded = still.filter((dot) => this.#ours.has(dot));
+    const stillOnlyTheirs = onlyTheirs.filter(({ incarnation, counter }) => this.#changed.get(dotKey(incarnation, counter))?.live !== true);
+    const superseded = stillOnlyTheirs.filter((dot) => this.#ours.has(dot));
     const known = Context.of(superseded);
     for (const { dot, live } of this.#changed.values()) if (!live && !drops.has(dot) && !known.has(dot)) superseded.push(dot);
-    return { drops, news, superseded, missing: Context.of(still.filter((dot) => !this.#ours.has(dot))) };
+    return { drops, news, superseded, missing: Context.of(stillOnlyTheirs.filter((dot) => !this.#ours.has(dot))) };
   }
 }
 
 export type Names = ReadonlyMap<number, Incarnation>;
 
-/** Sketches name incarnations by their low halves. */
+/** A sketch identifies an incarnation by its low 32 bits. This builds the reverse mapping. */
 export function namesOf(...contexts: readonly Context[]): Names {
   const names = new Map<number, Incarnation>();
   for (const context of contexts) for (const incarnation of context.incarnations()) names.set(incarnationLow32(incarnation), incarnation);
   return names;
 }
 
-/** The dots of decoded pairs (low half of the incarnation, counter), in order; those of incarnations that nobody knows are left out. */
+/** Converts decoded pairs (low 32 bits of the incarnation, counter) to dots, sorted by counter. Skips unknown incarnations. */
 export function dotsOfPairs(pairs: Uint32Array, names: Names): Dot[] {
   const dots: Dot[] = [];
   for (let i = 0; i < pairs.length; i += 2) {

@@ -1,6 +1,6 @@
 /**
- * The names of keys that differ, for a person who compares two nodes. A sketch shows which writes only one side holds. For those of this node its
- * own index has the keys; the peer is asked for the entries of its own.
+ * Looks up the names of the keys that differ, for a comparison of two nodes. A sketch only yields dots. This node's dots are resolved in
+ * its own index, and the peer's dots by requesting their entries.
  */
 import { siblingsIn } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
@@ -11,10 +11,10 @@ import type { WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Decoded } from "./decoding.ts";
 
-/** Of each kind. */
+/** Limit on the names in each of the four lists. */
 const NAMES_MAX = 100;
 
-/** The values come along with their names. A few large ones leave room for fewer names. */
+/** The peer sends whole entries, so a few large values reduce the number of names that fit. */
 export const NAMES_BYTES_MAX = 256 * 1024;
 
 export class DifferenceNames {
@@ -24,7 +24,7 @@ export class DifferenceNames {
 
   constructor(store: Store, { drops, news, missing, superseded }: Decoded) {
     const namesOf = (dots: Iterable<Dot>): string[] =>
-      named(first(dots), ({ incarnation, counter }) => {
+      keyNames(first(dots), ({ incarnation, counter }) => {
         const row = store.reader.get(indexAt(incarnation, counter));
         return row === undefined ? undefined : keyOfRow(row);
       });
@@ -33,17 +33,17 @@ export class DifferenceNames {
     this.#superseded = first(superseded);
   }
 
-  /** Writes whose keys only the peer knows; undefined when there are none. */
+  /** The dots whose keys only the peer knows, or undefined if there are none. */
   get wanted(): Context | undefined {
     const dots = [...this.#missing, ...this.#superseded];
     return dots.length === 0 ? undefined : Context.of(dots);
   }
 
-  /** `entries`: what the peer has answered. Throws `malformed`. */
+  /** `entries`: the peer's response. Throws `malformed`. */
   with(entries: readonly WireEntry[]): DifferingKeys {
     const keys = new Map<string, EntryKey>();
     for (const { key, record } of entries) for (const { dot } of siblingsIn(record)) keys.set(dotKey(dot.incarnation, dot.counter), key);
-    const namesOf = (dots: readonly Dot[]): string[] => named(dots, (dot) => keys.get(dotKey(dot.incarnation, dot.counter)));
+    const namesOf = (dots: readonly Dot[]): string[] => keyNames(dots, (dot) => keys.get(dotKey(dot.incarnation, dot.counter)));
     return {
       here: { receives: namesOf(this.#missing), removes: this.#ours.removes },
       peer: { receives: this.#ours.peerReceives, removes: namesOf(this.#superseded) },
@@ -51,17 +51,17 @@ export class DifferenceNames {
   }
 }
 
-/** Each name once: a key may hold several values. */
-function named(dots: readonly Dot[], keyOf: (dot: Dot) => EntryKey | undefined): string[] {
+/** Removes duplicates, because a key may hold several values. */
+function keyNames(dots: readonly Dot[], keyOf: (dot: Dot) => EntryKey | undefined): string[] {
   const keys = new Set(dots.map(keyOf).filter((key) => key !== undefined));
   return [...keys].sort().map((key) => keyFromBytes(key));
 }
 
 function first(dots: Iterable<Dot>): Dot[] {
-  const taken: Dot[] = [];
+  const selected: Dot[] = [];
   for (const dot of dots) {
-    if (taken.length >= NAMES_MAX) break;
-    taken.push(dot);
+    if (selected.length >= NAMES_MAX) break;
+    selected.push(dot);
   }
-  return taken;
+  return selected;
 }

@@ -1,9 +1,9 @@
 /**
- * The end of a repair, after a check has shown that nothing is missing: what the peer has deleted is deleted here too, and all writes that
- * the peer has seen count as seen here. Both is done in slices.
+ * The last phase of a repair, after verification has shown that nothing is missing. It drops the values that the peer has deleted, then
+ * joins the peer's context into this node's. Both happen in slices.
  *
- * Clients may write in between, and the repair may be broken off there: each slice is correct by itself. When a scrub finds meanwhile that
- * the disk has lost writes, those count as not seen, and the repair is broken off, lest it count them as seen again.
+ * Each slice is correct on its own, so clients may write and the repair may be aborted between slices. If a scrub finds lost writes
+ * meanwhile, their dots leave the context and the repair is aborted. Otherwise the join would mark them as seen again.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { partsOf, type Context } from "../../core/data/context.ts";
@@ -12,14 +12,14 @@ import type { Store } from "../../core/store/store.ts";
 import type { PullCounts } from "./pull-counts.ts";
 import { summaryOf, type RepairAnswer } from "../../core/wire/message.ts";
 
-/** Drops of one step: two milliseconds or three. */
+/** 128 drops take 2 to 3 ms. */
 const DROPS_PER_STEP = 128;
 
 export interface VerifiedRepair {
   readonly drops: readonly Dot[];
-  /** All that the peer had seen. */
+  /** The peer's complete context. */
   readonly theirs: Context;
-  /** Each deletion that was news was named. */
+  /** The peer explicitly listed every deletion that was new to this node. */
   readonly namesDeletions: boolean;
 }
 
@@ -28,10 +28,10 @@ export class Finish {
   readonly #verified: VerifiedRepair;
   readonly #rangesMax: number;
   readonly #drops: Dot[];
-  /** What is left of the news in their context; undefined while there is something to drop. */
+  /** The parts of the peer's context that remain to be joined. Undefined until all drops are done. */
   #parts: Context[] | undefined;
 
-  /** `rangesMax`: ranges that one step joins. */
+  /** `rangesMax`: ranges joined per step. */
   constructor(store: Store, verified: VerifiedRepair, rangesMax: number) {
     this.#store = store;
     this.#verified = verified;
@@ -52,7 +52,7 @@ export class Finish {
 
   #join(nothingDropped: boolean): boolean {
     if (this.#parts === undefined) {
-      // One range of theirs may close all the gaps of ours, so it is the gaps that are counted.
+      // A single range of the peer's context may fill all our gaps, so the work is measured on the difference of the contexts.
       this.#parts = partsOf(this.#verified.theirs.minus(this.#store.context), this.#rangesMax);
       if (this.#parts.length > 1) return false;
     }
@@ -62,15 +62,15 @@ export class Finish {
   }
 }
 
-/** The last page, merged, and all that the peer has seen. */
+/** The last page, already merged, and the peer's complete context. */
 interface LastPage {
   readonly answer: RepairAnswer;
   readonly theirs: Context;
 }
 
 /**
- * Whether this node may delete what the peer has seen and no longer holds. The peer may have deleted it, or may have lost it to a broken
- * disk; core/store/guards.ts tells the two apart.
+ * Whether this node may drop values that the peer has seen but no longer holds. The peer may have deleted them or lost them to disk damage.
+ * lib/core/store/guards.ts distinguishes the two cases.
  */
 export function mayRemove({ length }: readonly Dot[], { answer, theirs }: LastPage, { context, count, removals }: Store): boolean {
   if (length === 0) return true;

@@ -1,9 +1,8 @@
 /**
- * Decides what a repair asks the peer for next, depending on what has come so far.
+ * Plans the next request of a repair from the responses so far.
  *
- * There are three ways to repair (ladder.ts), but only one kind of question: "what do you hold that I have not seen?" For an ordinary
- * repair the node says what it has really seen. To get everything it says that it has seen nothing. After a sketch it says that it has
- * seen all but the writes that the sketch showed to be missing.
+ * All three strategies (strategy.ts) use the same request: "send what you hold and I have not seen". A delta repair sends the node's real
+ * context. A full repair sends an empty context. After a sketch, the node claims to have seen everything except the missing dots.
  */
 import { Context } from "../../core/data/context.ts";
 import { PeerFault } from "../../core/wire/fault.ts";
@@ -24,43 +23,42 @@ import {
 import { cellsFor } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** How many writes one question can name. */
+/** Limit on the dots that one request lists explicitly. */
 const WANTED_MAX = 1024;
 
-/** So many pages in a row may bring nothing new. One may simply arrive twice. */
+/** Consecutive pages without progress that are tolerated. A page may simply be a duplicate. */
 const IDLE_PAGES_MAX = 3;
 
 const NOTHING = new Context();
 
 export interface RequestOptions extends LadderOptions {
-  /** About how many bytes of entries one page is to have. */
+  /** Approximate bytes of entries per page. */
   readonly answerBytesMax: number;
 }
 
 export class RequestPlanner {
   kind: RepairKind;
-  /** Why this way to repair was chosen. */
+  /** The reason for choosing this strategy. */
   why: string;
   readonly #store: Store;
   readonly #options: RequestOptions;
   readonly #sketches: Sketches | undefined;
-  /** What the peer is told that this node has seen: its own context, and everything that earlier pages have dealt with. */
+  /** The context to send: this node's own, plus all dots that earlier pages covered. */
   #seen: Context;
-  /** The same in the question that waits for its answer. */
-  #asked = new Context();
-  /** Writes whose entries are to be asked for. */
+  /** The context sent with the pending request. */
+  #sentContext = new Context();
+  /** Dots whose entries must still be requested. */
   #wanted = new Context();
-  /** How large a sketch goes with the next question, and how large a sketch the peer is to send with its last page. 0 for none. */
+  /** Sizes of the sketch to send with the next request, and of the sketch to request with the last page. 0 means none. */
   #ownCells: number;
   #theirCells: number;
-  /** How many sketches were of no use so far. */
-  #failed = 0;
+  #failedSketches = 0;
   #namesDeletions = true;
-  /** The question that waits for its answer has a sketch. */
-  #sketchAsked = false;
+  /** The pending request carries a sketch. */
+  #hasSentSketch = false;
   #idlePages = 0;
-  /** The number of the last exchange, if the next question follows from its answer. Then the next page may be on its way already. */
-  #goesOnFrom: number | undefined;
+  /** The previous exchange, if the next request just continues it. In that case the peer may already be streaming the next page. */
+  #previousExchange: number | undefined;
 
   constructor(store: Store, options: RequestOptions, sketches: Sketches | undefined, hint: PeerHint) {
     this.#store = store;
@@ -71,65 +69,65 @@ export class RequestPlanner {
     this.why = first.why;
     this.#ownCells = first.ownCells;
     this.#theirCells = first.theirCells;
-    // A sketch tells the peer what this node holds, so the context can be short.
+    // The sketch already describes what this node holds, so a compact lower bound of the context is enough.
     this.#seen = first.ownCells > 0 ? store.context.lowerBound(0).clone() : store.context.clone();
   }
 
-  /** The next question needs a sketch of this node, whose table is not built yet. */
+  /** The next request needs this node's sketch, which is not built yet. */
   get waitsForTable(): boolean {
     return this.#ownCells > 0 && this.#sketches?.isReady === false;
   }
 
-  /** The peer has named all deletions that were new here. */
+  /** The peer has explicitly listed all deletions that were new to this node. */
   get namesDeletions(): boolean {
     return this.kind === "delta" && this.#namesDeletions;
   }
 
   request(exchange: number): RepairRequest {
     const request = this.#next(exchange);
-    const goesOnFrom = this.#goesOnFrom;
-    // Asked for once more, the page did not come: it is not on its way.
-    this.#goesOnFrom = undefined;
-    this.#asked = request.seen;
-    this.#sketchAsked = request.sketch !== undefined;
+    const goesOnFrom = this.#previousExchange;
+    // If this request has to be retried, the stream has failed, so the retry must not continue it.
+    this.#previousExchange = undefined;
+    this.#sentContext = request.seen;
+    this.#hasSentSketch = request.sketch !== undefined;
     return { ...request, goesOnFrom };
   }
 
   #next(exchange: number): RepairRequest {
-    const plain = { kind: "repair-request" as const, exchange, bytesMax: this.#options.answerBytesMax, count: this.#store.count, cells: 0 };
-    if (this.#ownCells > 0) return { ...plain, seen: this.#seen.clone(), sketch: this.#sketches!.take(this.#ownCells).encode() };
+    const base = { kind: "repair-request" as const, exchange, bytesMax: this.#options.answerBytesMax, count: this.#store.count, cells: 0 };
+    if (this.#ownCells > 0) return { ...base, seen: this.#seen.clone(), sketch: this.#sketches!.take(this.#ownCells).encode() };
     if (this.#wanted.dotCount() > WANTED_MAX) {
-      return { ...plain, seen: this.#seen.clone(), wanted: this.#wanted.firstDots(WANTED_MAX) };
+      return { ...base, seen: this.#seen.clone(), wanted: this.#wanted.firstDots(WANTED_MAX) };
     }
-    return { ...plain, cells: this.#theirCells, seen: this.#seen.minus(this.#wanted) };
+    return { ...base, cells: this.#theirCells, seen: this.#seen.minus(this.#wanted) };
   }
 
-  /** All writes that the peer has seen. Throws PeerFault if they are too many to remember, or if the answer does not fit the question. */
+  /** Returns the peer's complete context. Throws PeerFault if it is too large or the response does not match the request. */
   contextOf({ context, found }: RepairAnswer): Context {
-    if (found !== undefined && !this.#sketchAsked) throw new PeerFault("malformed", "an answer to a sketch that it was not sent");
-    const theirs = absoluteOf(context, this.#asked);
+    if (found !== undefined && !this.#hasSentSketch) throw new PeerFault("malformed", "a response to a sketch that this node did not send");
+    const theirs = absoluteOf(context, this.#sentContext);
     checkJoinRoom(NOTHING, theirs);
     return theirs;
   }
 
-  /** A page has come, and there are more. Throws PeerFault if page after page brings nothing new, since that might go on for ever. */
+  /** Records a page that is not the last. Throws PeerFault after repeated pages without progress, which could otherwise loop forever. */
   cover({ exchange, covered, namesDeletions }: RepairAnswer): void {
     const isIdle = this.#seen.covers(covered) && !this.#wanted.overlaps(covered);
     this.#idlePages = isIdle ? this.#idlePages + 1 : 0;
     if (this.#idlePages > IDLE_PAGES_MAX) {
-      throw new PeerFault("no-progress", "a page of its repair brings nothing and says that there is more");
+      throw new PeerFault("no-progress", "its repair pages announce more data but make no progress");
     }
     checkJoinRoom(this.#seen, covered.minus(this.#seen));
     this.#seen.join(covered);
     this.#wanted = this.#wanted.minus(covered);
     this.#note(namesDeletions);
     const cells = this.#theirCells;
-    // The peer has forgotten deletions. A sketch shows them, and is asked for with the last page, which saves a question.
+    // The peer has forgotten some deletions, which only a sketch reveals. Requesting it with the last page saves a round trip.
     if (!this.#namesDeletions && this.kind === "delta" && cells === 0) this.#theirCells = this.#cellsFor(0, 0, 0);
-    this.#goesOnFrom = this.#theirCells === cells ? exchange : undefined;
+    this.#previousExchange = this.#theirCells === cells ? exchange : undefined;
   }
 
-  /** The last page has come. */
+  /** Records the last page. */
   end({ namesDeletions }: RepairAnswer): void {
     this.#note(namesDeletions);
   }
@@ -138,37 +136,37 @@ export class RequestPlanner {
     if (!namesDeletions) this.#namesDeletions = false;
   }
 
-  /** The peer could read the sketch. These writes are to be asked for, if there are any. */
+  /** The peer decoded our sketch. Plans to request the `missing` dots, if any. */
   fetch(missing: Context, theirs: Context): void {
     this.#ownCells = 0;
     this.#seen = theirs.clone();
     this.#wanted = missing;
   }
 
-  /** The sketch was too small. Now it is known what the peer has seen, and so about how large it must be. */
+  /** Our sketch was too small. The peer's context is now known, which gives an estimate of the size needed. */
   onUndecoded(theirs: Context, theirCount: number): void {
     const differences = differencesAtMost(this.#store, { context: theirs, count: theirCount });
-    // The estimate may be far too high, since old deletions count too. If it is beyond any sketch, larger ones are tried one after the other.
-    const isTold = cellsFor(differences) <= ASKED_CELLS_MAX;
-    const cells = Math.min(ASKED_CELLS_MAX, this.#cellsFor(isTold ? differences : 0, this.#ownCells, theirCount));
-    if (isTold) this.#failed++;
-    if (this.#failed >= SKETCHES_MAX) return this.toFull(NO_SKETCH_DID);
+    // The estimate includes old deletions and may be far too high. If it exceeds the largest sketch, grow step by step instead.
+    const isEstimateUsable = cellsFor(differences) <= ASKED_CELLS_MAX;
+    const cells = Math.min(ASKED_CELLS_MAX, this.#cellsFor(isEstimateUsable ? differences : 0, this.#ownCells, theirCount));
+    if (isEstimateUsable) this.#failedSketches++;
+    if (this.#failedSketches >= SKETCHES_MAX) return this.toFull(SKETCHES_FAILED);
     if (cells <= this.#ownCells) return this.toFull(tooMany(differences));
     this.#ownCells = cells;
   }
 
   /**
-   * Everything that the peer sent is merged, and still some values differ. A sketch of the peer is asked for, or everything. `missing`: writes that a
-   * sketch has shown to be missing here.
+   * Values still differ after everything was merged. Plans to request the peer's sketch, or falls back to a full repair. `missing`: dots
+   * that a sketch has shown to be missing here.
    */
   onDiffers(differences: number, theirs: Context, theirCount: number, missing = new Context()): void {
     const before = this.kind === "delta" ? 0 : this.#theirCells;
-    if (before > 0) this.#failed++;
+    if (before > 0) this.#failedSketches++;
     const cells = missing.isEmpty ? this.#cellsFor(differences, before, theirCount) : before;
     if (this.#sketches === undefined) return this.toFull("the digests still differ, and there is no sketch");
-    if (this.#failed >= SKETCHES_MAX) return this.toFull(NO_SKETCH_DID);
+    if (this.#failedSketches >= SKETCHES_MAX) return this.toFull(SKETCHES_FAILED);
     if (cells === 0) return this.toFull(tooMany(differences));
-    if (this.kind === "delta") this.why = `what the contexts tell is merged, and some ${differences} values still differ`;
+    if (this.kind === "delta") this.why = `about ${differences} values still differ after the delta`;
     this.kind = "sketch";
     this.#ownCells = 0;
     this.#theirCells = cells;
@@ -176,9 +174,9 @@ export class RequestPlanner {
     this.#wanted = missing;
   }
 
-  /** A sketch has come with the last page, and is to be used. */
+  /** Switches to the sketch that arrived with the last page. */
   toSketch(): void {
-    if (this.#theirCells === 0) this.why = "the peer has forgotten deletions that this node has not heard of";
+    if (this.#theirCells === 0) this.why = "the peer has forgotten deletions that this node has not received";
     this.kind = "sketch";
     this.#theirCells = Math.max(this.#theirCells, this.#options.firstCells);
   }
@@ -198,8 +196,8 @@ export class RequestPlanner {
   }
 }
 
-const NO_SKETCH_DID = "two sketches in a row did not show what differs";
+const SKETCHES_FAILED = "two sketches in a row failed to find the differences";
 
 function tooMany(differences: number): string {
-  return `up to ${differences} values differ: no sketch tells them for less than everything costs`;
+  return `up to ${differences} values differ, too many for a sketch`;
 }

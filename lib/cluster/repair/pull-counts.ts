@@ -1,4 +1,4 @@
-/** Counts what a repair has cost so far and what it has brought, for its receipt. */
+/** Counts the traffic and the changes of one repair, for its receipt. */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { holds } from "../../core/data/entry.ts";
 import { encodeFrame, entriesBytes } from "../../core/wire/frame.ts";
@@ -10,8 +10,8 @@ export type PullFigures = Pick<
   "requests" | "differences" | "entriesIn" | "peerLacks" | "dropped" | "kept" | "bytesIn" | "bytesOut" | "entryBytesIn"
 >;
 
-/** Each request says who asks: a lasting id, always as long (core/extras.ts). */
-const ASKER = { id: "\0".repeat(8) };
+/** Placeholder for the size calculation: each request carries the sender's node id, which has a fixed length. */
+const SENDER_PLACEHOLDER = { id: "\0".repeat(8) };
 
 export class PullCounts {
   requests = 0;
@@ -23,23 +23,23 @@ export class PullCounts {
   bytesIn = 0;
   bytesOut = 0;
   entryBytesIn = 0;
-  /** Of the last request. */
+  /** Size of the last request. */
   #requestBytes = 0;
 
   onRequest(request: RepairRequest): void {
-    this.#requestBytes = encodeFrame({ ...request, extras: ASKER }).length;
+    this.#requestBytes = encodeFrame({ ...request, extras: SENDER_PLACEHOLDER }).length;
     this.requests++;
     this.bytesOut += this.#requestBytes;
   }
 
   onAnswer(answer: RepairAnswer): void {
     const { part, entries } = answer;
-    // Of a page that has nothing but entries, their checksum is counted with them.
+    // For a streamed page that holds only entries, the checksum is counted as entry bytes.
     const entryBytes = part?.is === "page" ? part.bytes : entriesBytes(entries);
     this.entryBytesIn += entryBytes;
     this.bytesIn += part?.bytes ?? entryBytes + encodeFrame({ ...answer, entries: [] }).length;
     if (part === undefined || part.is === "first") return;
-    // The page was on its way, so the request for it was never sent.
+    // The page was streamed, so the request for it was never sent.
     this.requests--;
     this.bytesOut -= this.#requestBytes;
   }
@@ -58,5 +58,5 @@ export class PullCounts {
   }
 }
 
-/** Of a repair that asked for nothing. */
+/** The figures of a repair that sent no request. */
 export const NO_FIGURES: PullFigures = new PullCounts();

@@ -1,16 +1,15 @@
 /**
- * One repair: this node asks a peer for what it lacks, merges it, checks that nothing is missing, and finishes.
+ * One anti-entropy session: this node requests what it lacks from a peer, merges it, verifies that nothing is missing, and finishes.
  *
- *   asking ──last answer──► checking ──both hold the same──► removing what the peer deleted ──► done
- *     ▲                          │
- *     └── for more, in a more ◄──┘ they still differ
- *         thorough way
+ *     requesting ──last page──► verifying ──digests match──► dropping what the peer deleted ──► done
+ *       ▲                           │
+ *       └── next strategy ◄─────────┘ digests differ
  *
- * The check at the end compares short hashes of both stores (verification.ts). If they differ, the next way to repair is taken
- * (ladder.ts). There is one exception: the difference may consist of writes that the peer has not got from this node yet. Then the peer is
- * given time to repair itself first, but only a few times, since it may be waiting for this node in turn.
+ * Verification compares the digests of both stores (verification.ts). If they differ, the session moves to the next strategy (strategy.ts).
+ * The exception is a difference that may consist of writes that the peer has not yet received from this node. The peer is then given time
+ * to repair itself first, but only a few times, because it may be waiting for this node too.
  *
- * A repair can be broken off at any point. What was merged stays, and the next repair goes on from there.
+ * A repair can be aborted at any point. Merged entries are kept, and the next repair continues from there.
  */
 import type { Context } from "../../core/data/context.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
@@ -29,55 +28,55 @@ import { PullCounts, type PullFigures } from "./pull-counts.ts";
 import type { Sketches } from "./sketches.ts";
 
 /**
- * How a repair ended. `joined`: this node holds everything that the peer held. `behind`: the peer lacks writes of this node, and must get them first
- * before it can be told whether something is missing here.
+ * How a repair ended. `joined`: this node holds everything that the peer held. `behind`: verification has to wait until the peer has
+ * received this node's writes.
  */
 export type PullResult = "joined" | "behind" | "differs" | "too-many-drops";
 
-/** Bytes of entries that one step merges: some hundred microseconds of hashing. */
+/** Bytes of entries merged per step: a few hundred microseconds of hashing. */
 const STEP_BYTES_MAX = 128 * 1024;
 
-/** A context with many gaps makes each merge slow. So the more gaps there are, the fewer entries one step merges. */
-const GAPS_MOVED = 1_000_000;
+/** Limit on entries × context gaps per step. Gaps make each merge slower, so a step merges fewer entries when there are many. */
+const STEP_GAP_WORK_MAX = 1_000_000;
 
-/** Pages that may wait to be merged while the next one is asked for. */
+/** Backpressure: no further page is requested while this many wait to be merged. */
 const PAGES_AHEAD = 2;
 
-/** If the peer lacks more writes than this, the check would take long, and the peer is given time to repair itself first. */
-const WALK_PATIENTLY_MAX = 65_536;
+/** If the peer lacks more dots than this, verification would be slow, so the peer is given time to repair itself first. */
+const PEER_LAG_DOTS_MAX = 65_536;
 
-/** If one entry has such a fault, the others are taken all the same. */
-const GOES_ON: ReadonlySet<FaultReason> = new Set(["no-room", "dot"]);
+/** These faults reject only the affected entry. The remaining entries are still merged. */
+const NON_FATAL_FAULTS: ReadonlySet<FaultReason> = new Set(["no-room", "dot"]);
 
-/** A page that has come, and how many of its entries are merged. */
+/** A received page, and how many of its entries are merged. */
 interface Page {
   readonly answer: RepairAnswer;
-  /** All writes that the peer had seen. */
+  /** The peer's context. */
   readonly theirs: Context;
   readonly nowMs: number;
   merged: number;
 }
 
 export class Pull {
-  /** Why one of the peer's entries was not taken although later ones were; undefined if all were taken. */
+  /** The error of the first entry that was rejected without aborting the repair. */
   refused: ConcordError | undefined;
-  /** A person has decided that what the peer no longer holds is to be deleted here too, whatever speaks against it. */
+  /** An operator has overridden the removal guard: values that the peer no longer holds are dropped here too. */
   acceptsRemovals = false;
   readonly #store: Store;
   readonly #options: PullOptions;
-  readonly #patient: boolean;
+  readonly #canWait: boolean;
   readonly #sketches: Sketches | undefined;
   readonly #requests: RequestPlanner;
   readonly #counts = new PullCounts();
-  /** Pages that are not completely merged yet, in the order in which they came. */
+  /** Pages that are not fully merged yet, in order of arrival. */
   #pages: Page[] = [];
-  #named: NamedByPeer;
+  #received: NamedByPeer;
   /** The peer's last page, once it is merged. */
   #last: Page | undefined;
-  /** The sketch that came with it, if it is to be decoded. */
+  /** The sketch from the last page, if it has to be decoded. */
   #cells: Uint8Array | undefined;
   #decoding: Decoding | undefined;
-  /** What the sketch has shown. */
+  /** The result of decoding a sketch. */
   #shown: SketchShows | undefined;
   #verification: Verification | undefined;
   #finish: Finish | undefined;
@@ -85,17 +84,17 @@ export class Pull {
   #stepEntries = 0;
 
   /**
-   * `patient`: the peer may be given time to repair itself first (`behind`). Without `sketches` everything is asked for if the first attempt does not
-   * suffice.
+   * `canWait`: the repair may end as `behind`, so that the peer repairs itself first. Without `sketches`, the only fallback is a full
+   * repair.
    */
-  constructor(store: Store, kind: "delta" | "full", options: PullOptions, patient: boolean, sketches?: Sketches, hint: PeerHint = {}) {
+  constructor(store: Store, kind: "delta" | "full", options: PullOptions, canWait: boolean, sketches?: Sketches, hint: PeerHint = {}) {
     this.#store = store;
     this.#options = options;
-    this.#patient = patient;
+    this.#canWait = canWait;
     this.#sketches = sketches;
     this.#requests = new RequestPlanner(store, options, sketches, hint);
-    if (kind === "full" && this.#requests.kind !== "full") this.#requests.toFull("everything was asked for");
-    this.#named = new NamedByPeer(store);
+    if (kind === "full" && this.#requests.kind !== "full") this.#requests.toFull("a full repair was requested");
+    this.#received = new NamedByPeer(store);
     if (store.context.isEmpty) sketches?.hold();
   }
 
@@ -108,18 +107,18 @@ export class Pull {
     return this.#last?.answer.extras?.mark;
   }
 
-  /** There is work that needs no message: call `advance`. */
+  /** True if there is local work to do. The caller should then call `advance`. */
   get isBusy(): boolean {
     return this.hasAll || this.#pages.length > 0 || this.#requests.waitsForTable;
   }
 
-  /** The next page can be asked for. The peer prepares it while this node still merges the last one. */
-  get isAsking(): boolean {
+  /** True if the next page can be requested. Pages are pipelined: the peer prepares one while this node merges the previous one. */
+  get needsRequest(): boolean {
     if (this.hasAll || this.#requests.waitsForTable || this.#pages.length >= PAGES_AHEAD) return false;
     return this.#pages.every(({ answer }) => answer.found === undefined);
   }
 
-  /** The last page is here, and the peer is not needed any more. */
+  /** The last page has arrived, so the peer is no longer needed. */
   get hasAll(): boolean {
     return this.#last !== undefined || this.#pages.some(({ answer }) => !answer.more);
   }
@@ -131,8 +130,8 @@ export class Pull {
   }
 
   /**
-   * Takes a page and merges its first entries. What has changed is added to `merged`, even if this throws `malformed`. Afterwards the repair is over
-   * (a result), or `isBusy`, or `isAsking`, or both.
+   * Accepts a page and merges a first slice. Appends the changes to `merged`, even if it throws `malformed`. If it returns no result, then
+   * `isBusy`, `needsRequest` or both are true.
    */
   onAnswer(answer: RepairAnswer, nowMs: number, merged: MergeOutcome[]): PullResult | undefined {
     this.#counts.onAnswer(answer);
@@ -145,7 +144,7 @@ export class Pull {
     const { entries } = page.answer;
     const { stepEntriesMax, firstStepEntries } = this.#options;
     this.#stepEntries = Math.min(stepEntriesMax, this.#stepEntries + firstStepEntries);
-    const stepEntries = Math.min(this.#stepEntries, Math.ceil(GAPS_MOVED / (1 + this.#store.context.exceptionCount)));
+    const stepEntries = Math.min(this.#stepEntries, Math.ceil(STEP_GAP_WORK_MAX / (1 + this.#store.context.exceptionCount)));
     const end = Math.min(entries.length, page.merged + stepEntries);
     for (let bytes = 0; page.merged < end && bytes < STEP_BYTES_MAX;) {
       const entry = entries[page.merged++]!;
@@ -157,36 +156,36 @@ export class Pull {
     return this.#endPage(page);
   }
 
-  /** A page is completely merged. */
+  /** Called when a page is fully merged. */
   #endPage(page: Page): PullResult | undefined {
     const { answer, theirs } = page;
-    if (answer.found !== undefined && !this.#takeFound(answer.found, theirs, summaryOf(answer).count))
+    if (answer.found !== undefined && !this.#onSketchResult(answer.found, theirs, summaryOf(answer).count))
       return this.#notReady(answer.found.result);
     if (answer.more) return undefined;
-    // Since entries were refused, the check would fail. Those after them are here, at least.
+    // Verification would fail because entries were rejected. The other entries have been merged.
     if (this.refused !== undefined) return "differs";
     this.#requests.end(answer);
     this.#last = page;
-    // A sketch says more than the entries that came.
+    // The sketch gives more complete information than the received entries.
     if (this.#requests.kind === "sketch" && answer.sketch !== undefined) {
-      this.#named.stop();
+      this.#received.stop();
       this.#cells = answer.sketch;
       return undefined;
     }
-    // With many gaps the beginning of the check takes a step of its own.
+    // With many gaps, setting up the verification needs its own step.
     return areFullOfGaps(this.#store.context, theirs, this.#options) ? undefined : this.#verify(page);
   }
 
   #verify({ answer, theirs }: Page): PullResult | undefined {
     const { kind } = this.#requests;
-    this.#named.stop();
-    this.#verification = new Verification(this.#store, theirs, summaryOf(answer), this.#named, kind === "full", this.#shown);
-    if (kind !== "delta" || !this.#patient || this.#verification.dotsToWalk <= WALK_PATIENTLY_MAX) return undefined;
-    // The peer lacks so much that it is repairing itself, or soon will. After that the check is quick.
+    this.#received.stop();
+    this.#verification = new Verification(this.#store, theirs, summaryOf(answer), this.#received, kind === "full", this.#shown);
+    if (kind !== "delta" || !this.#canWait || this.#verification.dotsToWalk <= PEER_LAG_DOTS_MAX) return undefined;
+    // The peer lacks so much that it is repairing itself, or soon will. Verification is cheap after that.
     return "behind";
   }
 
-  /** Does the next slice of the work. Returns a result when the repair is over. */
+  /** Runs the next slice of local work. Returns a result when the repair has ended. */
   advance(merged: MergeOutcome[]): PullResult | undefined {
     if (this.#pages.length > 0) return this.#mergeSlice(this.#pages[0]!, merged);
     if (this.#finish !== undefined) return this.#finish.step(this.#counts, merged) ? "joined" : undefined;
@@ -210,45 +209,45 @@ export class Pull {
     this.#finish = new Finish(this.#store, verified, this.#options.stepRangesMax);
   }
 
-  /** The repair is broken off, or has ended. */
+  /** Releases listeners when the repair ends or is aborted. */
   stop(): void {
     this.#sketches?.release();
-    this.#named.stop();
+    this.#received.stop();
     this.#decoding?.stop();
     this.#verification?.stop();
   }
 
-  /** One entry that is refused does not keep out the others. Only a malformed one ends the repair. */
+  /** A rejected entry does not block the others, unless it is malformed, which aborts the repair. */
   #merge(entry: WireEntry, theirs: Context, nowMs: number, merged: MergeOutcome[]): void {
     this.#counts.entriesIn++;
     try {
-      const outcome = this.#named.merge(entry, theirs, nowMs);
+      const outcome = this.#received.merge(entry, theirs, nowMs);
       this.#counts.onMerged(outcome);
       merged.push(outcome);
     } catch (error) {
-      if (!(error instanceof ConcordError) || !GOES_ON.has(faultOf(error))) throw error;
+      if (!(error instanceof ConcordError) || !NON_FATAL_FAULTS.has(faultOf(error))) throw error;
       this.refused ??= error;
     }
   }
 
-  /** Returns true if the peer could read this node's sketch. */
-  #takeFound({ result, missing, drops }: SketchFound, theirs: Context, theirCount: number): boolean {
+  /** Returns true if the peer decoded this node's sketch. */
+  #onSketchResult({ result, missing, drops }: SketchFound, theirs: Context, theirCount: number): boolean {
     if (result === "decoded") {
       this.#shown = { drops };
       this.#requests.fetch(missing, theirs);
       return true;
     }
     if (result === "undecodable") this.#requests.onUndecoded(theirs, theirCount);
-    else if (!this.#patient) this.#requests.toFull("the peer is still building its sketch");
-    this.#beginAgain();
+    else if (!this.#canWait) this.#requests.toFull("the peer is still building its sketch");
+    this.#resetRound();
     return false;
   }
 
   #notReady(result: SketchFound["result"]): PullResult | undefined {
-    return result === "not-ready" && this.#patient ? "behind" : undefined;
+    return result === "not-ready" && this.#canWait ? "behind" : undefined;
   }
 
-  /** The next step of decoding the peer's sketch, or of building this node's own table first. */
+  /** Runs the next step of decoding the peer's sketch. Finishes building this node's own sketch first. */
   #decode(): PullResult | undefined {
     const sketches = this.#sketches!;
     if (!sketches.isReady) return void sketches.step();
@@ -259,9 +258,9 @@ export class Pull {
     this.#decoding = undefined;
     this.#cells = undefined;
     if (decoded === "undecodable")
-      return this.#askOn(differencesAtMost(this.#store, { context: page.theirs, count: summaryOf(page.answer).count }));
-    // What the peer holds and this node has not seen is asked for. After that the two are compared again.
-    if (!decoded.missing.isEmpty) return this.#askOn(decoded.missing.dotCount(), decoded.missing);
+      return this.#escalate(differencesAtMost(this.#store, { context: page.theirs, count: summaryOf(page.answer).count }));
+    // Request the missing dots, then compare again.
+    if (!decoded.missing.isEmpty) return this.#escalate(decoded.missing.dotCount(), decoded.missing);
     this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };
     return this.#verify(page);
   }
@@ -276,32 +275,32 @@ export class Pull {
       return undefined;
     }
     // Either the peer has to repair itself first, or its sketch is not ready yet.
-    if (this.#patient && (kind === "delta" ? peerBehind : cells === undefined)) return "behind";
-    return this.#askOn(differences);
+    if (this.#canWait && (kind === "delta" ? peerBehind : cells === undefined)) return "behind";
+    return this.#escalate(differences);
   }
 
-  #askOn(differences: number, missing?: Context): undefined {
+  #escalate(differences: number, missing?: Context): undefined {
     const { answer, theirs } = this.#last!;
     this.#requests.onDiffers(differences, theirs, summaryOf(answer).count, missing);
-    this.#beginAgain();
+    this.#resetRound();
   }
 
-  #beginAgain(): void {
+  #resetRound(): void {
     this.#last = undefined;
     this.#shown = undefined;
-    this.#named.stop();
-    this.#named = new NamedByPeer(this.#store);
+    this.#received.stop();
+    this.#received = new NamedByPeer(this.#store);
   }
 }
 
 /** Limits of one repair. */
 export interface PullOptions extends LadderOptions {
-  /** About how many bytes of entries one page is to have. */
+  /** Approximate bytes of entries per page. */
   readonly answerBytesMax: number;
-  /** Entries that one step merges. */
+  /** Limit on the entries merged per step. */
   readonly stepEntriesMax: number;
-  /** The first step merges so many, and each further one as many more. */
+  /** Entries merged in the first step. Each later step merges this many more than the one before. */
   readonly firstStepEntries: number;
-  /** How many ranges of a context one step works through. */
+  /** Context ranges processed per step. */
   readonly stepRangesMax: number;
 }

@@ -1,9 +1,9 @@
 /**
- * Decides when to repair from which peer. The node that lacks something asks for it; nobody sends a repair unasked.
+ * Schedules anti-entropy: decides when to repair from which peer. Repair is pull-based: the node that lacks data requests it.
  *
- * A node repairs from one peer at a time. Otherwise a node that comes back after an hour would get the same entries from every peer at
- * once. The start is delayed by a random moment, so that several nodes do not all ask the same peer together. After a failure the next
- * attempt waits longer.
+ * A node repairs from one peer at a time. Otherwise a node that returns after an hour would receive the same entries from every peer. Each
+ * start is delayed by random jitter, so that nodes do not all contact the same peer at once. Failed repairs are retried with exponential
+ * backoff.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -21,25 +21,25 @@ import type { Sketches } from "./sketches.ts";
 import { Stalls } from "./stalls.ts";
 
 export interface PullerOptions extends PullOptions {
-  /** If nothing of an answer comes for so long, the page is asked for again. */
+  /** A request is retried after this long without progress on its response. */
   readonly answerTimeoutMs: number;
   /** The longest random delay before a repair. */
   readonly jitterMs: number;
 }
 
-/** After so many attempts for one page the repair is given up. */
+/** The repair is aborted after this many attempts for one page. */
 const ATTEMPTS_MAX = 3;
 
 /**
- * How often in a row a peer that lacks writes of this node is given time to repair itself first. Not for ever: both nodes may have forgotten
- * deletions that the other lacks, and would wait for each other.
+ * How many times in a row to wait for a lagging peer to repair itself first. The limit prevents a deadlock when both nodes have forgotten
+ * deletions that the other lacks.
  */
 const BEHIND_MAX = 2;
 
 /** Longer than a peer takes to merge the last page. */
 const POSTPONED_MS = 5_000;
 
-/** The longest pause after failures in a row. */
+/** Upper limit of the exponential backoff. */
 const BACKOFF_MAX_MS = 60_000;
 
 export interface PullerStep {
@@ -49,10 +49,10 @@ export interface PullerStep {
 
 interface Scheduled {
   readonly notBeforeMs: number;
-  /** The summary of the peer when it was last heard. */
+  /** The peer's most recent summary. */
   readonly summary: Summary | undefined;
-  /** A person has asked for it and waits for the result, so it is done whatever becomes known meanwhile. */
-  readonly isAsked: boolean;
+  /** An operator requested this repair and waits for the result, so it runs even if it turns out to be unnecessary. */
+  readonly isManual: boolean;
   readonly acceptsRemovals?: boolean;
 }
 
@@ -60,15 +60,15 @@ interface Session {
   readonly peer: string;
   readonly pull: Pull;
   readonly startedMs: number;
-  /** By how many values the peer had more when it began. */
+  /** How many more values than this node the peer held at the start. */
   readonly expected: number;
   /** The mark for which the peer awaited a receipt when the repair began. */
   readonly mark: string | undefined;
   exchange: number;
-  /** The answer to the last question has not come yet. */
+  /** A request is waiting for its response. */
   isAwaited: boolean;
-  /** When the question was sent, or part of the answer came. */
-  movedMs: number;
+  /** When the request was sent, or part of the response last arrived. */
+  lastProgressMs: number;
   attempts: number;
 }
 
@@ -81,14 +81,11 @@ export class Puller {
   /** Peers to repair from. */
   readonly #scheduled = new Map<string, Scheduled>();
   readonly #failures = new Map<string, number>();
-  /** For each peer how many repairs in a row have ended as `behind`. */
+  /** Consecutive `behind` results, per peer. */
   readonly #behind = new Map<string, number>();
-  /**
-   * Peers that have just repaired themselves from this node, and probably hold the same now. They are not asked for a while. With the time since
-   * when.
-   */
+  /** Peers that have just repaired from this node and are probably in sync now, each with the time when postponing began. */
   readonly #postponed = new Map<string, number>();
-  /** Peers that are repairing themselves from this node, and until when they are expected to ask for the next page. */
+  /** Peers that are repairing from this node, each with the deadline for its next request. */
   readonly #served = new Map<string, number>();
   #session: Session | undefined;
   readonly stalls = new Stalls();
@@ -96,8 +93,8 @@ export class Puller {
   #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
-  /** The output `continue` has been given, and has not come back yet. */
-  #continues = false;
+  /** A `continue` output is outstanding. */
+  #isContinuePending = false;
 
   constructor(store: Store, options: PullerOptions, random: Random, nextExchange: () => number, sketches?: Sketches) {
     this.#store = store;
@@ -119,23 +116,21 @@ export class Puller {
     return { peer, kind, why, entriesIn, bytesIn, sinceMs: Math.round(wallMs - monotonicMs + startedMs), entriesExpected };
   }
 
-  /** How many repairs have ended. */
   get endedCount(): number {
     return this.#endedCount;
   }
 
-  /** How many peers wait to be repaired from. */
   get scheduledCount(): number {
     return this.#scheduled.size;
   }
 
-  /** Whether this node is about to repair from the peer, as far as it can tell. */
+  /** Whether a repair from this peer is running or can be expected soon. */
   willRepairFrom(peer: string): boolean {
     if (this.#isPaused) return false;
     return this.activePeer === peer || !this.#failures.has(peer);
   }
 
-  /** The peer may hold something that is missing here. `atOnce`: without a random delay, for a first meeting. */
+  /** Schedules a repair because the peer may hold data that this node lacks. `atOnce`: skip the jitter, as on first contact. */
   schedule(peer: string, atOnce: boolean, now: Now, summary?: Summary): void {
     this.stalls.onDiffers(peer, now);
     if (this.#session?.peer === peer) return;
@@ -144,13 +139,13 @@ export class Puller {
     const failures = this.#failures.get(peer) ?? 0;
     const backoffMs = failures === 0 ? 0 : Math.min(1000 * 2 ** failures, BACKOFF_MAX_MS);
     const jitterMs = atOnce ? 0 : this.#random.uint32() % (this.#options.jitterMs + 1);
-    this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs + backoffMs + jitterMs, summary, isAsked: false });
+    this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs + backoffMs + jitterMs, summary, isManual: false });
   }
 
-  /** A person wants a repair from this peer, whatever is known. Its result will be told in any case. */
+  /** Schedules a repair that an operator requested. It always ends with a receipt. */
   scheduleNow(peer: string, now: Now, acceptsRemovals = false): void {
     if (this.#session?.peer === peer) this.#session.pull.acceptsRemovals ||= acceptsRemovals;
-    else this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs, summary: undefined, isAsked: true, acceptsRemovals });
+    else this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs, summary: undefined, isManual: true, acceptsRemovals });
   }
 
   /** A peer that has frozen its data needs a repair for its receipt, even if the summaries are equal. */
@@ -171,66 +166,66 @@ export class Puller {
     this.#isPaused = false;
   }
 
-  /** The peer holds the same now. Earlier failures with it are forgotten. */
+  /** The peer is in sync, so its backoff is reset. */
   onEqual(peer: string): void {
     for (const known of [this.#postponed, this.#failures, this.#behind]) known.delete(peer);
     this.stalls.forget(peer);
-    if (this.#scheduled.get(peer)?.isAsked !== true) this.#scheduled.delete(peer);
+    if (this.#scheduled.get(peer)?.isManual !== true) this.#scheduled.delete(peer);
   }
 
   /**
-   * The peer has just got everything that it had not seen, and probably holds the same in a moment. So it is not asked for a while. If it still
-   * differs after that, something is missing here.
+   * The peer has just received everything that it lacked and will probably be in sync soon, so the repair from it is postponed. If it still
+   * differs afterwards, this node lacks something.
    */
   postpone(peer: string, { monotonicMs }: Now): void {
     const wanted = this.#scheduled.get(peer);
-    if (wanted === undefined || wanted.isAsked) return;
+    if (wanted === undefined || wanted.isManual) return;
     const sinceMs = this.#postponed.get(peer) ?? monotonicMs;
     this.#postponed.set(peer, sinceMs);
     if (monotonicMs - sinceMs < POSTPONED_MS) this.#scheduled.delete(peer);
   }
 
   /**
-   * This node has answered a question of the peer. While a peer repairs itself it lacks a lot, and would look different with every ping. To repair
-   * from it at the same time would be wasted work.
+   * This node has responded to the peer's repair request. A peer that is still repairing reports a different summary with every ping, so
+   * repairing from it at the same time would be wasted work.
    */
   onAnswered(peer: string, more: boolean, now: Now): void {
     if (more) this.#served.set(peer, now.monotonicMs + this.#options.answerTimeoutMs);
     else this.#served.delete(peer);
   }
 
-  /** The answer is slow, and still making progress. */
+  /** The response is slow but still arriving, so the timeout restarts. */
   onMoving(exchange: number, now: Now): void {
     if (this.#session?.exchange !== exchange) return;
-    this.#session.movedMs = now.monotonicMs;
+    this.#session.lastProgressMs = now.monotonicMs;
     this.stalls.onProgress(this.#session.peer, now);
   }
 
-  /** Begins the next repair if one is due, or asks again for a page that does not come. */
+  /** Starts the next repair if one is due, or retries a request that has timed out. */
   onTick(now: Now): Output[] {
     const session = this.#session;
-    if (this.#isPaused) return this.#refuseScheduled(now);
+    if (this.#isPaused) return this.#cancelScheduled(now);
     if (session === undefined) return this.#startDue(now);
-    if (!session.isAwaited || session.pull.isBusy || now.monotonicMs - session.movedMs < this.#options.answerTimeoutMs) return [];
+    if (!session.isAwaited || session.pull.isBusy || now.monotonicMs - session.lastProgressMs < this.#options.answerTimeoutMs) return [];
     if (session.attempts >= ATTEMPTS_MAX) return this.#end("interrupted", now);
-    this.#pageSize.onLate();
-    return [this.#ask(session, now)];
+    this.#pageSize.onTimeout();
+    return [this.#sendRequest(session, now)];
   }
 
   onPeerDown(peer: string, now: Now): Output[] {
-    const isAsked = this.#scheduled.get(peer)?.isAsked === true;
+    const isManual = this.#scheduled.get(peer)?.isManual === true;
     this.#scheduled.delete(peer);
     this.#postponed.delete(peer);
     this.#served.delete(peer);
     this.stalls.forget(peer);
     this.receipts.onMark(peer, undefined);
-    if (isAsked) return [this.#ended({ peer, ...NEVER_BEGUN, result: "interrupted", tookMs: 0, endedMs: now.wallMs })];
+    if (isManual) return [this.#ended({ peer, ...NEVER_STARTED, result: "interrupted", tookMs: 0, endedMs: now.wallMs })];
     return this.#session?.peer === peer && !this.#session.pull.hasAll ? this.#end("interrupted", now) : [];
   }
 
   /**
-   * This node has lost writes to a damaged disk, so what the repair has told the peer is not true any more. It is broken off, which is not the peer's
-   * fault.
+   * Aborts the repair without backoff, since the peer is not at fault. Needed when this node has lost writes to disk damage, which
+   * invalidates the context that it sent.
    */
   abandon(now: Now): Output[] {
     this.receipts.revokeAll();
@@ -251,13 +246,13 @@ export class Puller {
     return this.#run(session, (merged) => session.pull.onAnswer(answer, now.wallMs, merged), now);
   }
 
-  /** Does the next slice of the work that needs no message. */
+  /** Runs the next slice of local work. */
   onContinue(now: Now): PullerStep {
-    this.#continues = false;
+    this.#isContinuePending = false;
     const session = this.#session;
     if (session === undefined) return NOTHING;
-    // Whatever it waited for may have been done by somebody else.
-    if (!session.pull.isBusy) return { outputs: this.#goOn(session, now), merged: [] };
+    // The work may have been finished elsewhere, such as the sketch by the background builder.
+    if (!session.pull.isBusy) return { outputs: this.#proceed(session, now), merged: [] };
     return this.#run(session, (merged) => session.pull.advance(merged), now);
   }
 
@@ -271,50 +266,50 @@ export class Puller {
       return { outputs: [refusedOf(session.peer, error), ...this.#end("interrupted", now, error.message)], merged };
     }
     if (result !== undefined) return { outputs: this.#end(result, now), merged };
-    return { outputs: this.#goOn(session, now), merged };
+    return { outputs: this.#proceed(session, now), merged };
   }
 
   /** An operator who asked for a repair gets a result. The next pings schedule the others again. */
-  #refuseScheduled({ wallMs }: Now): Output[] {
-    const asked = [...this.#scheduled].filter(([, { isAsked }]) => isAsked);
+  #cancelScheduled({ wallMs }: Now): Output[] {
+    const manual = [...this.#scheduled].filter(([, { isManual }]) => isManual);
     this.#scheduled.clear();
     const why = "this node is leaving the cluster";
-    return asked.map(([peer]) => this.#ended({ peer, ...NEVER_BEGUN, why, result: "interrupted", tookMs: 0, endedMs: wallMs }));
+    return manual.map(([peer]) => this.#ended({ peer, ...NEVER_STARTED, why, result: "interrupted", tookMs: 0, endedMs: wallMs }));
   }
 
   #startDue(now: Now): Output[] {
-    for (const [peer, { notBeforeMs, summary, isAsked, acceptsRemovals = false }] of this.#scheduled) {
+    for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false }] of this.#scheduled) {
       if (notBeforeMs > now.monotonicMs || (this.#served.get(peer) ?? 0) > now.monotonicMs) continue;
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
-      // Another peer held the same, and this node has repaired from that one.
-      if (!isAsked && summary !== undefined && sameSummary(summary, this.#store.summary())) continue;
+      // A repair from another peer has already brought this node to the same state.
+      if (!isManual && summary !== undefined && sameSummary(summary, this.#store.summary())) continue;
       const doubted = this.#behind.has(peer) || this.#failures.has(peer);
-      const patient = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
-      const pull = new Pull(this.#store, "delta", this.#options, patient, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
+      const canWait = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
+      const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals;
       const expected = (summary?.count ?? 0) - this.#store.count;
       const mark = this.receipts.awaitedBy(peer);
-      this.#session = { peer, pull, startedMs: now.monotonicMs, expected, mark, exchange: 0, isAwaited: false, movedMs: 0, attempts: 0 };
-      return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#goOn(this.#session, now)];
+      this.#session = { peer, pull, startedMs: now.monotonicMs, expected, mark, exchange: 0, isAwaited: false, lastProgressMs: 0, attempts: 0 };
+      return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
     return [];
   }
 
-  #goOn(session: Session, now: Now): Output[] {
+  #proceed(session: Session, now: Now): Output[] {
     const outputs: Output[] = [];
-    if (!session.isAwaited && session.pull.isAsking) outputs.push(this.#ask(session, now));
-    if (session.pull.isBusy && !this.#continues) {
-      this.#continues = true;
+    if (!session.isAwaited && session.pull.needsRequest) outputs.push(this.#sendRequest(session, now));
+    if (session.pull.isBusy && !this.#isContinuePending) {
+      this.#isContinuePending = true;
       outputs.push({ type: "continue" });
     }
     return outputs;
   }
 
-  #ask(session: Session, now: Now): Output {
+  #sendRequest(session: Session, now: Now): Output {
     session.exchange = this.#nextExchange();
     session.isAwaited = true;
-    session.movedMs = now.monotonicMs;
+    session.lastProgressMs = now.monotonicMs;
     session.attempts++;
     const message = this.#pageSize.of(session.pull.request(session.exchange));
     return { type: "send", to: session.peer, message };
@@ -339,7 +334,7 @@ export class Puller {
   }
 }
 
-/** Something that a peer has sent was refused: this node's own record is damaged, or the peer's data is wrong. */
+/** The event for rejected peer data. The cause is either a damaged local record or invalid data from the peer. */
 export function refusedOf(peer: string, error: ConcordError): Output {
   if (error instanceof DamagedRecordError) return damageFound(error);
   return { type: "event", event: { kind: "refused", peer, reason: faultOf(error), why: error.message } };
@@ -349,28 +344,28 @@ export function damageFound({ key }: DamagedRecordError): Output {
   return { type: "event", event: { kind: "damage-found", key } };
 }
 
-const NEVER_BEGUN = { kind: "delta", why: "the peer went down before anything was asked", ...NO_FIGURES } as const;
+const NEVER_STARTED = { kind: "delta", why: "the peer went down before the repair started", ...NO_FIGURES } as const;
 
 const NOTHING: PullerStep = { outputs: [], merged: [] };
 
-const LESS = 0.5;
-const MORE = 1.25;
+const DECREASE_FACTOR = 0.5;
+const INCREASE_FACTOR = 1.25;
 const SHARE_MIN = 1 / 64;
 
 /**
- * How much is asked for with one page. If a page does not come in time, the next question asks for half as much, because the peer may be
- * too busy to prepare so much at once. With each page that comes it is a quarter more again.
+ * Adapts the requested page size. A timeout halves it, because the peer may be too busy to prepare a large page. Each received page
+ * increases it by a quarter.
  */
 class PageSize {
-  /** The share of a full page that is asked for. */
+  /** The fraction of a full page to request. */
   #share = 1;
 
-  onLate(): void {
-    this.#share = Math.max(SHARE_MIN, LESS * this.#share);
+  onTimeout(): void {
+    this.#share = Math.max(SHARE_MIN, DECREASE_FACTOR * this.#share);
   }
 
   onPage(): void {
-    this.#share = Math.min(1, MORE * this.#share);
+    this.#share = Math.min(1, INCREASE_FACTOR * this.#share);
   }
 
   of(request: RepairRequest): RepairRequest {

@@ -1,15 +1,15 @@
 /**
- * The queue of new writes for one peer. They are sent in batches, the next one when the last was confirmed.
+ * The replication queue for one peer. New writes are sent in batches, with one batch in flight at a time.
  *
- * The queue holds keys, not values. The value is read when the batch is made, so a key that was written ten times is sent once. Large
- * values have a queue of their own, so that on a slow line small ones do not wait for them. While much is written, a batch waits some
- * milliseconds for more to join it, because each batch costs both nodes a request.
+ * The queue holds keys, not values. Values are read when the batch is built, so ten writes to one key are sent once. Large values have a
+ * separate queue, so that they do not block small ones on a slow link. Under load, a batch waits a few milliseconds to collect more keys,
+ * because each batch costs both nodes a request.
  *
- * The queue is limited. When it is full it is emptied, and the peer gets those writes by the next repair. Sending writes at once only
- * saves time; that nothing is missing in the end is the repair's task.
+ * The queue is bounded. On overflow it is cleared, and the next repair delivers those writes. Pushing only reduces latency: anti-entropy is
+ * what guarantees convergence.
  *
- * A batch carries only a part of the sender's context, because the whole has an incarnation for every restart in the cluster's history.
- * A smaller context is always safe: the receiver may keep a replaced value until the next repair, but never drops a live one.
+ * A batch carries only a part of the sender's context, because the whole has an incarnation for every restart in the cluster's history. A
+ * smaller context is always safe: the receiver may keep a replaced value until the next repair, but never drops a live one.
  */
 import { CounterDeltas } from "../../core/policy/counter-delta.ts";
 import { includesDot, type Dot, type Incarnation } from "../../core/data/dot.ts";
@@ -21,33 +21,33 @@ import type { Store } from "../../core/store/store.ts";
 /** Bytes of entries in one batch. */
 export const PUSH_BYTES = 256 * 1024;
 
-/** From this size on an entry counts as large: it takes a second at 400 kbit/s. */
+/** An entry is large above this size, which takes one second at 400 kbit/s. */
 export const LARGE_BYTES = 64 * 1024;
 
-/** Entries in one batch. To merge them keeps the peer busy for a few milliseconds. */
+/** Entries per batch. Merging them takes the peer a few milliseconds. */
 const PUSH_ENTRIES_MAX = 1_024;
 
-/** Gaps in the context that goes with a batch. It may say less than was seen, never more. */
+/** Limit on the gaps in a batch's context. The context may omit dots that were seen, but never adds any. */
 const PUSH_EXCEPTIONS = 16;
 
-/** How many replaced writes of one key are named. If there were more, the peer keeps old values until the next repair. */
+/** Limit on the replaced dots listed per key. Beyond it, the peer keeps old values until the next repair. */
 const GONE_MAX = 1024;
 
-/** With so many keys a batch goes at once. */
+/** A batch with this many keys is sent without delay. */
 const KEYS_AT_ONCE = 512;
 
-/** The pause between two batches for which no client waits. */
+/** The minimum delay between batches that no client is waiting for. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_PER_KEY = 1;
 
 const NO_DOTS: readonly Dot[] = [];
 
-interface Waiting {
+interface QueuedKey {
   /** The writes that were replaced or deleted. */
   gone: readonly Dot[];
-  /** Clients that wait until the peer holds this key as it is now. */
+  /** Clients that are waiting for the peer to acknowledge the current state of this key. */
   tickets: number[] | undefined;
-  /** The peer has refused a batch with deltas, so this key goes in full. */
+  /** The peer rejected a batch with deltas, so this key is sent in full. */
   isInFull?: boolean;
 }
 
@@ -64,34 +64,34 @@ export interface BatchOptions {
 
 export interface InFlight {
   readonly exchange: number;
-  /** When it was sent, or was last seen to be on its way. */
+  /** When the batch was sent, or last made progress. */
   movedMs: number;
   readonly tickets: readonly number[];
-  /** The keys of a batch with deltas, to be sent again if the peer refuses it; otherwise empty. */
-  readonly retry: ReadonlyMap<EntryKey, Waiting>;
+  /** The keys to resend if the peer rejects the batch. Empty unless the batch contains deltas. */
+  readonly retry: ReadonlyMap<EntryKey, QueuedKey>;
 }
 
 export class PushQueue {
   /** This queue, and the one for large entries. */
   readonly lanes: readonly PushQueue[];
-  /** Undefined in the queue of the large entries itself. */
+  /** Undefined if this is the queue for large entries. */
   readonly #large: PushQueue | undefined;
   readonly #keysMax: number;
-  #waiting = new Map<EntryKey, Waiting>();
-  /** A client waits for something in the queue. */
+  #waiting = new Map<EntryKey, QueuedKey>();
+  /** A client is waiting for one of the queued keys. */
   #urgent = false;
   #inFlight: InFlight | undefined;
   #sentMs = -Infinity;
-  /** Of the last batch. */
+  /** Number of keys in the last batch. */
   #sentKeys = 0;
 
-  constructor(keysMax: number, takesLarge = false) {
+  constructor(keysMax: number, isForLarge = false) {
     this.#keysMax = keysMax;
-    this.#large = takesLarge ? undefined : new PushQueue(keysMax, true);
+    this.#large = isForLarge ? undefined : new PushQueue(keysMax, true);
     this.lanes = this.#large === undefined ? [this] : [this, this.#large];
   }
 
-  /** How many keys wait, in both queues. */
+  /** Number of queued keys, including those of large entries. */
   get size(): number {
     return this.#waiting.size + (this.#large?.size ?? 0);
   }
@@ -100,26 +100,26 @@ export class PushQueue {
     return this.#inFlight;
   }
 
-  /** Returns how many keys were dropped because the queue was full; 0 if it was not. */
+  /** Returns the number of keys dropped because the queue overflowed, normally 0. */
   add(key: EntryKey, gone: readonly Dot[], ticket: number | undefined): number {
     let waiting = this.#waiting.get(key);
-    let givenUp = 0;
+    let droppedKeys = 0;
     if (waiting === undefined) {
-      if (this.size >= this.#keysMax) givenUp = this.clear();
+      if (this.size >= this.#keysMax) droppedKeys = this.clear();
       waiting = { gone: NO_DOTS, tickets: undefined };
       this.#waiting.set(key, waiting);
     }
-    if (gone.length > 0) waiting.gone = waiting.gone.length === 0 && gone.length <= GONE_MAX ? gone : united(waiting.gone, gone);
-    if (ticket === undefined) return givenUp;
+    if (gone.length > 0) waiting.gone = waiting.gone.length === 0 && gone.length <= GONE_MAX ? gone : mergeGoneDots(waiting.gone, gone);
+    if (ticket === undefined) return droppedKeys;
     this.#urgent = true;
     if (waiting.tickets === undefined) waiting.tickets = [ticket];
     else waiting.tickets.push(ticket);
-    return givenUp;
+    return droppedKeys;
   }
 
   /**
-   * When the next batch may go: at once after a pause, or when a client waits for it; else up to `everyMs` after the one before, which a thousand
-   * keys a second and more lead to. Undefined while one is under way, or when nothing waits.
+   * When the next batch is due: immediately if a client is waiting or the batch is large. Otherwise the delay grows with the size of the
+   * previous batch, and reaches `everyMs` at about 1,000 keys per second. Undefined if a batch is in flight or the queue is empty.
    */
   dueMs(everyMs: number): number | undefined {
     if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
@@ -127,11 +127,11 @@ export class PushQueue {
     return this.#sentMs + Math.min(everyMs, Math.max(PAUSE_MS_MIN, this.#sentKeys * PAUSE_MS_PER_KEY));
   }
 
-  /** The next batch, when there is one and none is under way. */
+  /** Builds the next batch. Returns undefined if a batch is in flight or there is nothing to send. */
   next(store: Store, nextExchange: () => number, monotonicMs: number, options: BatchOptions = {}): Push | undefined {
     if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
     const { recordOf = recordsOf(store), recent = [], takesDeltas = false } = options;
-    const taken = new Map<EntryKey, Waiting>();
+    const batchKeys = new Map<EntryKey, QueuedKey>();
     const entries: WireEntry[] = [];
     const tickets: number[] = [];
     let bytes = 0;
@@ -140,12 +140,12 @@ export class PushQueue {
       this.#waiting.delete(key);
       const entry = { key, record: recordOf(key), gone: waiting.gone };
       if (this.#large !== undefined && entry.record.length > LARGE_BYTES) {
-        this.#large.#take(key, waiting);
+        this.#large.#enqueue(key, waiting);
         continue;
       }
       bytes += key.length + entry.record.length + 16 * entry.gone.length;
       entries.push(entry);
-      taken.set(key, waiting);
+      batchKeys.set(key, waiting);
       if (waiting.tickets !== undefined) tickets.push(...waiting.tickets);
     }
     if (this.#waiting.size === 0) this.#urgent = false;
@@ -156,20 +156,20 @@ export class PushQueue {
     const context = contextFor(store, entries, recent);
     const deltas = new CounterDeltas(context);
     const sent = entries.map((entry) => {
-      const record = takesDeltas && taken.get(entry.key)!.isInFull !== true ? deltas.shorten(entry.record) : entry.record;
+      const record = takesDeltas && batchKeys.get(entry.key)!.isInFull !== true ? deltas.shorten(entry.record) : entry.record;
       return record === entry.record ? entry : { ...entry, record };
     });
-    if (sent.every((entry, i) => entry === entries[i])) taken.clear();
-    this.#inFlight = { exchange, movedMs: monotonicMs, tickets, retry: taken };
+    if (sent.every((entry, i) => entry === entries[i])) batchKeys.clear();
+    this.#inFlight = { exchange, movedMs: monotonicMs, tickets, retry: batchKeys };
     return { kind: "push", exchange, entries: sent, context };
   }
 
-  /** The peer has refused this batch. If it had deltas, its keys are queued again, to go in full. */
+  /** The peer rejected this batch. If it contained deltas, its keys are queued again to be sent in full. */
   retryInFull({ retry }: InFlight): void {
-    for (const [key, waiting] of retry) this.#take(key, { ...waiting, isInFull: true });
+    for (const [key, waiting] of retry) this.#enqueue(key, { ...waiting, isInFull: true });
   }
 
-  /** The batch under way was answered, or given up. Returns it when the exchange is the right one. */
+  /** Ends the batch in flight, after a response or a timeout. Returns it if the exchange number matches. */
   finish(exchange: number): InFlight | undefined {
     if (this.#inFlight?.exchange !== exchange) return undefined;
     const finished = this.#inFlight;
@@ -177,13 +177,13 @@ export class PushQueue {
     return finished;
   }
 
-  #take(key: EntryKey, { gone, tickets = [], isInFull }: Waiting): void {
+  #enqueue(key: EntryKey, { gone, tickets = [], isInFull }: QueuedKey): void {
     if (tickets.length === 0) this.add(key, gone, undefined);
     for (const ticket of tickets) this.add(key, gone, ticket);
     if (isInFull === true) this.#waiting.get(key)!.isInFull = true;
   }
 
-  /** Forgets what waits; returns how many keys that were. */
+  /** Empties the queue and returns the number of keys dropped. */
   clear(): number {
     const keys = this.size;
     this.#large?.clear();
@@ -204,7 +204,7 @@ export function recordsOf(store: Store): RecordOf {
   return (key) => store.wireEntry(key, NO_DOTS).record;
 }
 
-function united(known: readonly Dot[], more: readonly Dot[]): Dot[] {
+function mergeGoneDots(known: readonly Dot[], more: readonly Dot[]): Dot[] {
   const all = [...known];
   for (const dot of more) if (all.length < GONE_MAX && !includesDot(all, dot)) all.push(dot);
   return all;

@@ -1,8 +1,8 @@
 /**
- * Sends new writes to the peers, and keeps clients waiting until enough nodes hold their write.
+ * Replicates new writes to the peers, and delays the reply to a client until the write quorum is reached.
  *
- * A client that asks for two copies is answered when one peer has confirmed that the write is on its disk. If that takes too long, the
- * client is told how many nodes hold the write for certain. The write is not undone, and reaches the other nodes later.
+ * A client that requests two copies gets its reply when one peer has acknowledged the write as durable. On a timeout, the error reports how
+ * many copies are confirmed. The write is not rolled back, and reaches the other nodes later.
  */
 import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -14,21 +14,21 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import { PushQueue, recordsOf, type RecordOf } from "./push.ts";
 
-/** The list of peers, as far as it is needed here. */
+/** The part of the member list that the pusher needs. */
 export interface PushPeers {
   members(): readonly { readonly address: string; readonly isUp: boolean; readonly takesDeltas?: boolean }[];
 }
 
 export interface PusherOptions {
-  /** Keys that may wait for one peer. */
+  /** Capacity of each peer's queue, in keys. */
   readonly pushKeysMax: number;
-  /** The longest pause between two batches for which no client waits. The first one goes at once. */
+  /** The longest delay between batches that no client is waiting for. The first batch is sent immediately. */
   readonly pushEveryMs: number;
-  /** A batch that is not confirmed and makes no progress for so long is given up. */
+  /** An unacknowledged batch is abandoned after this long without progress. */
   readonly pushTimeoutMs: number;
-  /** How long a client waits until enough nodes hold its write. */
+  /** How long a write waits for its quorum. */
   readonly copiesTimeoutMs: number;
-  /** How many writes may wait for that at once. */
+  /** Limit on the writes that wait for a quorum at the same time. */
   readonly waitingWritesMax: number;
 }
 
@@ -39,7 +39,7 @@ interface WaitingWrite {
   readonly parts: number;
   /** For each peer, how many of the write's keys it has acknowledged. */
   readonly acked: Map<string, number>;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
 const NO_LANES: readonly PushQueue[] = [];
@@ -59,7 +59,7 @@ export class Pusher {
   readonly #recent = new Set<Incarnation>();
   /** One for each node and one for the writer of an old value. */
   #recentMax = 2;
-  /** When the node will wake this replica for the next batch. In the past if it was not asked to. */
+  /** When the node will wake this replica for the next batch. In the past if no wake-up is pending. */
   #wakeMs = -Infinity;
 
   constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number, placement = everywhere) {
@@ -77,7 +77,7 @@ export class Pusher {
     return keys;
   }
 
-  /** The queue of some peer is half full. Work that can wait should leave the rest to clients. */
+  /** Backpressure signal: some peer's queue is at least half full. Background work should leave the remaining capacity to clients. */
   get isCrowded(): boolean {
     const { pushKeysMax } = this.#options;
     for (const queue of this.#queues.values()) if (2 * queue.size >= pushKeysMax) return true;
@@ -88,44 +88,44 @@ export class Pusher {
     return this.#waiting.size;
   }
 
-  /** A client has changed a key here: the peers that hold it are to get the change. Adds to `outputs` what it decides. */
+  /** Queues a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[] = []): Output[] {
     const holders = this.#placement.holdersOf(this.#placement.partitionOf(key), this.#peers.members());
     for (const { address, isUp } of holders) if (isUp) this.#addFor(address, key, gone, ticket, outputs);
     return outputs;
   }
 
-  /** A peer has sent this change, and others may not have it. */
+  /** Forwards a change received from one peer to the others. */
   passOn(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
     const holders = this.#placement.holdersOf(this.#placement.partitionOf(key), this.#peers.members());
     for (const { address, isUp } of holders) if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
   }
 
-  /** A read has shown that this peer lacks something of the key. If it has left meanwhile, nothing would ever empty its queue. */
+  /** Read repair: queues the key for one peer. Skips a peer that has left, because its queue would never be drained. */
   addFor(address: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
     if (this.#peers.members().some((peer) => peer.address === address)) this.#addFor(address, key, gone, undefined, outputs);
   }
 
-  /** The write is done here. Returns the answer for the client, unless it has to wait for other nodes. */
+  /** Called after the write is applied locally. Returns the reply to the client, or undefined if it must wait for a quorum. */
   answerOrWait(ticket: number, dots: readonly (Dot | readonly Dot[] | undefined)[], copies: number, now: Now): Output | undefined {
-    const clientAnswer: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
-    if (copies <= 1) return clientAnswer;
+    const reply: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
+    if (copies <= 1) return reply;
     const parts = dots.filter((dot) => dot !== undefined).length;
-    if (parts === 0) return clientAnswer;
+    if (parts === 0) return reply;
     if (this.#waiting.size >= this.#options.waitingWritesMax) {
-      const error = new ConcordError("overloaded", "too many writes wait for copies; the write is stored on this node");
+      const error = new ConcordError("overloaded", "too many writes are waiting for copies; the write is stored on this node");
       return { type: "answer-client", ticket, result: { ok: false, error, copies: 1, dots } };
     }
-    const untilMs = now.monotonicMs + this.#options.copiesTimeoutMs;
-    this.#waiting.set(ticket, { dots, needed: copies, holders: new Set(), parts, acked: new Map(), untilMs });
+    const deadlineMs = now.monotonicMs + this.#options.copiesTimeoutMs;
+    this.#waiting.set(ticket, { dots, needed: copies, holders: new Set(), parts, acked: new Map(), deadlineMs });
     return undefined;
   }
 
-  /** Returns the batches that are due, and a request to be woken for the next ones. */
+  /** Returns the batches that are due, and a `wake` output for the next ones. */
   flush(now: Now): Output[] {
     const outputs: Output[] = [];
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
-    const recordOf = once(recordsOf(this.#store));
+    const recordOf = memoised(recordsOf(this.#store));
     let nextMs = Infinity;
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
@@ -161,25 +161,25 @@ export class Pusher {
       this.#waiting.delete(ticket);
       outputs.push({ type: "answer-client", ticket, result: { ok: true, dots: write.dots, copies: 1 + write.holders.size } });
     }
-    return outputs.concat(this.#giveUpLate(now));
+    return outputs.concat(this.#failTimedOutWrites(now));
   }
 
   onPeerDown(peer: string): void {
     this.#queues.delete(peer);
   }
 
-  /** This batch is slow, and still making progress. */
+  /** The batch is slow but still making progress, so its timeout restarts. */
   onMoving(exchange: number, now: Now): void {
     for (const { inFlight } of this.#allLanes()) if (inFlight?.exchange === exchange) inFlight.movedMs = now.monotonicMs;
   }
 
-  /** Gives up batches and clients that have waited too long. */
+  /** Times out batches and waiting writes. */
   onTick(now: Now): Output[] {
     for (const queue of this.#allLanes()) {
       const batch = queue.inFlight;
       if (batch !== undefined && now.monotonicMs - batch.movedMs >= this.#options.pushTimeoutMs) queue.finish(batch.exchange);
     }
-    return this.#giveUpLate(now);
+    return this.#failTimedOutWrites(now);
   }
 
   #noteRecent(incarnation: Incarnation): void {
@@ -192,14 +192,14 @@ export class Pusher {
   }
 
   #addFor(address: string, key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[]): void {
-    const givenUp = this.#queue(address).add(key, gone, ticket);
-    if (givenUp > 0) outputs.push({ type: "event", event: { kind: "push-dropped", peer: address, keys: givenUp } });
+    const droppedKeys = this.#queue(address).add(key, gone, ticket);
+    if (droppedKeys > 0) outputs.push({ type: "event", event: { kind: "push-dropped", peer: address, keys: droppedKeys } });
   }
 
-  #giveUpLate(now: Now): Output[] {
+  #failTimedOutWrites(now: Now): Output[] {
     const outputs: Output[] = [];
     for (const [ticket, write] of this.#waiting) {
-      if (write.untilMs > now.monotonicMs) continue;
+      if (write.deadlineMs > now.monotonicMs) continue;
       this.#waiting.delete(ticket);
       const copies = 1 + write.holders.size;
       const message = `${copies} of ${write.needed} nodes hold the write durably; it stays, and reaches the others when they are back`;
@@ -227,8 +227,8 @@ export class Pusher {
   }
 }
 
-/** Reads each record only once, since most writes go to all peers at the same moment. */
-function once(recordOf: RecordOf): RecordOf {
+/** Memoises record reads, since most writes are sent to all peers at the same time. */
+function memoised(recordOf: RecordOf): RecordOf {
   const records = new Map<EntryKey, Uint8Array>();
   return (key) => {
     let record = records.get(key);

@@ -1,7 +1,4 @@
-/**
- * Answers the questions that peers ask to repair themselves. A long answer is prepared in several short steps, so that clients are served
- * in between.
- */
+/** Responds to repair requests from peers. A long response is built in short steps, so that clients are served in between. */
 import { ConcordError } from "../../core/errors.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { contextBytes } from "../../core/data/relative-context.ts";
@@ -11,25 +8,25 @@ import { LargeDots } from "./answer-page.ts";
 import { sketchAnswerSteps } from "./sketch-answer.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** About five thousand gaps: such a context comes from a store that was rebuilt from its entries. */
+/** About 5,000 gaps. Such a context comes from a store that was rebuilt from its entries. */
 const HEAVY_CONTEXT_BYTES = 16 * 1024;
 
 /**
- * An answer now would tell a context full of gaps, which the asker's own replaces as soon as this node has repaired from it. The asker has
- * seen all that is here; it will ask again, and be told the same in a hundred bytes. One that sends a sketch has such a context itself, and
- * is answered: else two of them would wait for each other.
+ * Whether to delay the response because this node's context is large and fragmented, and the initiator has seen all of it. Repairing from
+ * the initiator first fills the gaps, so the response to its retry takes only about 100 bytes. A request with a sketch is never delayed:
+ * its sender has a fragmented context too, and the two nodes would wait for each other.
  */
 export function isBetterAnsweredLater({ context }: Store, { seen, sketch }: RepairRequest): boolean {
   return sketch === undefined && contextBytes(context) > HEAVY_CONTEXT_BYTES && seen.covers(context) && !context.covers(seen);
 }
 
-/** So many answers may be prepared in several steps at the same time. Further ones are small enough for one step. */
+/** Limit on concurrent multi-step responses. Further responses are kept small enough for one step. */
 const IN_STEPS_MAX = 4;
 
-/** The first step is short, and each further one twice as long, because code runs slowly the first time. */
+/** Rows in the first step. Steps start small and double, because code is slow before JIT warm-up. */
 const FIRST_STEP_MAX = 64;
 
-/** Does one step of about so many rows. */
+/** Runs one step of about `stepMax` rows. */
 type AnswerStep = (stepMax: number) => RepairAnswer | undefined;
 
 export class RepairAnswers {
@@ -37,9 +34,9 @@ export class RepairAnswers {
   readonly #sketches: Sketches;
   readonly #options: AnswerOptions;
   readonly #large = new LargeDots();
-  /** Answers that are being prepared. */
-  readonly #begun = new Map<RepairRequest, AnswerStep>();
-  /** How many rows the next step looks at. */
+  /** Responses in progress. */
+  readonly #inProgress = new Map<RepairRequest, AnswerStep>();
+  /** Rows to examine in the next step. */
   #stepMax: number;
 
   constructor(store: Store, sketches: Sketches, options: AnswerOptions) {
@@ -50,29 +47,29 @@ export class RepairAnswers {
   }
 
   hasBegun(request: RepairRequest): boolean {
-    return this.#begun.has(request);
+    return this.#inProgress.has(request);
   }
 
-  /** This node has lost writes to a damaged disk. Answers that are being prepared would claim to know them, and begin again. */
+  /** Restarts the responses in progress after this node has lost writes to disk damage. They would claim the lost dots as seen. */
   abandon(): void {
-    this.#begun.clear();
+    this.#inProgress.clear();
   }
 
-  /** Does the next step of this answer. Returns undefined if there is more to do, or an error that says why there is no answer. */
+  /** Runs the next step of the response. Returns undefined if there is more to do, or an error if the request fails. */
   step(request: RepairRequest): RepairAnswer | ConcordError | undefined {
-    const begun = this.#begun.get(request);
-    this.#begun.delete(request);
+    const resumed = this.#inProgress.get(request);
+    this.#inProgress.delete(request);
     const stepMax = this.#stepMax;
     this.#stepMax = Math.min(2 * stepMax, this.#options.answerStepMax);
     try {
-      const inSteps = this.#begun.size < IN_STEPS_MAX;
-      if (begun === undefined && inSteps && areFullOfGaps(this.#store.context, request.seen, this.#options))
-        return void this.#begun.set(request, this.#beginLater(request));
-      const step = begun ?? this.#begin(request, inSteps);
+      const inSteps = this.#inProgress.size < IN_STEPS_MAX;
+      if (resumed === undefined && inSteps && areFullOfGaps(this.#store.context, request.seen, this.#options))
+        return void this.#inProgress.set(request, this.#beginLater(request));
+      const step = resumed ?? this.#begin(request, inSteps);
       for (;;) {
         const answer = step(stepMax);
         if (answer !== undefined) return answer;
-        if (inSteps) return void this.#begun.set(request, step);
+        if (inSteps) return void this.#inProgress.set(request, step);
       }
     } catch (error) {
       if (error instanceof ConcordError) return error;
@@ -80,7 +77,7 @@ export class RepairAnswers {
     }
   }
 
-  /** Begins in a step of its own, since looking at the question has taken some milliseconds already. */
+  /** Defers the setup to the next step, because validating the request has already taken a few milliseconds. */
   #beginLater(request: RepairRequest): AnswerStep {
     let step: AnswerStep | undefined;
     return (stepMax) => (step ??= this.#begin(request, true))(stepMax);
@@ -88,8 +85,8 @@ export class RepairAnswers {
 
   #begin(request: RepairRequest, inSteps: boolean): AnswerStep {
     if (request.sketch === undefined) {
-      const answering = new EntriesAnswer(this.#store, request, this.#sketches, this.#options, inSteps, this.#large);
-      return (stepMax) => answering.step(stepMax);
+      const builder = new EntriesAnswer(this.#store, request, this.#sketches, this.#options, inSteps, this.#large);
+      return (stepMax) => builder.step(stepMax);
     }
     const steps = sketchAnswerSteps(this.#store, this.#sketches, request, request.sketch, this.#options);
     return () => steps.next().value;

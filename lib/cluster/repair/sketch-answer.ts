@@ -1,9 +1,9 @@
 /**
- * The answer to a peer that has sent a sketch of its data: the entries that it lacks, and the writes that it should delete. If the sketch
- * is too small to show the difference, the answer says so, and the peer sends a larger one.
+ * Responds to a repair request that carries a sketch, with the entries that the initiator lacks and the dots that it should drop. If the
+ * sketch is too small to decode, the response reports that, and the initiator sends a larger one.
  *
- * A large sketch is compared in several steps, so that clients are served in between. What the answer says about this node's data is true
- * of the moment at which the comparison began. If anything has changed since, the answer says that there is more to ask for.
+ * A large sketch is decoded in several steps, so that clients are served in between. The response describes the store as it was when
+ * decoding began. If the store has changed since, the response sets `more`.
  */
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -25,16 +25,16 @@ import { ASKED_CELLS_MAX } from "./strategy.ts";
 import { readSketch } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** Entries looked up for one answer: some ten milliseconds, all turns together. */
+/** Entries read per response: about 10 ms over all steps. */
 const ENTRIES_MAX = 1024;
 
-/** Of the steps that a turn may take (AnswerOptions): cells that are looked at cost less than the reading of a row, entries more. */
+/** Cells and entries per step, as multiples of `answerStepMax`. A cell costs less than a row, and an entry costs more. */
 const CELLS_SHARE = 4;
 const ENTRIES_SHARE = 0.5;
 
 const NOTHING: Pick<SketchFound, "missing" | "drops"> = { missing: new Context(), drops: new Context() };
 
-/** Throws `malformed` for cells that are none. */
+/** Throws `malformed` if the frame is not a valid sketch. */
 export function* sketchAnswerSteps(
   store: Store,
   sketches: Sketches,
@@ -44,20 +44,20 @@ export function* sketchAnswerSteps(
 ): Steps<RepairAnswer> {
   const { answerStepMax: stepMax } = options;
   const theirs = readSketch(frame, { key: sketches.key, cellsMax: ASKED_CELLS_MAX });
-  // A small sketch is answered at once: after a pause something will have been written, and then the asker has to come back for it.
+  // A small sketch is handled without yielding. A write during a pause would cost the initiator another request.
   const isSlow = theirs.cells > CELLS_SHARE * stepMax && areFullOfGaps(store.context, request.seen, options);
   if (isSlow) yield;
-  // These three are of one instant.
+  // Context, summary and sketch must form one consistent snapshot.
   const [seen, summary] = [store.context.clone(), store.summary()];
   const ours = sketches.isReady ? sketches.take(theirs.cells) : undefined;
   if (isSlow) yield;
-  const beginning = beginningOf(request, relativeTo(request.seen, seen), summary);
-  if (ours === undefined) return { ...beginning, ...found({ ...NOTHING, result: "not-ready" }) };
+  const base = baseResponse(request, relativeTo(request.seen, seen), summary);
+  if (ours === undefined) return { ...base, ...found({ ...NOTHING, result: "not-ready" }) };
   if (isSlow) yield;
   const peeling = ours.subtract(theirs).decoding({ dotsMax: theirs.cells });
   let peeled = peeling.step(CELLS_SHARE * stepMax);
   for (; peeled === undefined; peeled = peeling.step(CELLS_SHARE * stepMax)) yield;
-  if (!peeled.ok) return { ...beginning, ...found({ ...NOTHING, result: "undecodable" }) };
+  if (!peeled.ok) return { ...base, ...found({ ...NOTHING, result: "undecodable" }) };
   const isLong = peeled.mine.length + peeled.theirs.length > 2 * stepMax;
   if (isLong) yield;
   const names = namesOf(seen);
@@ -66,11 +66,11 @@ export function* sketchAnswerSteps(
   const dots = dotsOfPairs(peeled.mine, names);
   const entries: WireEntry[] = [];
   const missing = yield* readEntries(store, dots, Math.min(request.bytesMax, STEP_BYTES), Math.max(1, ENTRIES_SHARE * stepMax), entries);
-  const hasChanged = !sameSummary(beginning.summary, store.summary());
-  return { ...beginning, ...found({ result: "decoded", missing, drops }, hasChanged), entries };
+  const hasChanged = !sameSummary(base.summary, store.summary());
+  return { ...base, ...found({ result: "decoded", missing, drops }, hasChanged), entries };
 }
 
-function beginningOf({ exchange }: RepairRequest, context: RelativeContext, summary: Summary) {
+function baseResponse({ exchange }: RepairRequest, context: RelativeContext, summary: Summary) {
   return { kind: "repair-answer" as const, exchange, entries: [], covered: new Context(), namesDeletions: false, context, summary };
 }
 
@@ -78,7 +78,7 @@ function found(sketch: SketchFound, hasChanged = false): { readonly more: boolea
   return { more: sketch.result !== "decoded" || !sketch.missing.isEmpty || hasChanged, found: sketch };
 }
 
-/** As many as fit; the others are named. */
+/** Reads as many entries as fit, and returns the remaining dots. */
 function* readEntries(store: Store, dots: readonly Dot[], bytesMax: number, stepMax: number, into: WireEntry[]): Steps<Context> {
   const keys = new Set<EntryKey>();
   let bytes = 0;

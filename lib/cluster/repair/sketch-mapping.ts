@@ -1,24 +1,26 @@
 /**
- * Where a dot goes in a sketch, and the checksum by which it is known again. sketch.ts says what a sketch is.
+ * The hash functions of the sketch (sketch.ts): they map a dot to its cells and to its checksum.
  *
- * The degrees. Peeling asks for few dots a cell, but also that no two dots share all their cells, and one number of cells for every
- * dot serves neither well: with 4 each, the best that peeling can do is 1.30 cells per difference. Mixing helps: most dots take 3
- * cells, so that many cells soon hold one dot, and a few dots take many, so that the last tangles are tied to cells that are
- * already solved (Rink 2013, "Mixed hypergraphs"; Luby's irregular codes are the same idea). Measured here, in cells
- * per difference at 100, 1,000 and 10,000 differences: four cells and one of every 32nd (GitHub's HRIBLT) 1.40, 1.36, 1.33; our
- * mixture 1.31, 1.18, 1.15, and a write touches about as many cells: 5.2. test/bench/sketch-cells.ts prints the whole table.
+ * A dot's degree is the number of cells it occupies. Peeling needs few dots per cell, but also needs that no two dots share all their
+ * cells. A uniform degree serves neither goal well: degree 4 needs at least 1.30 cells per difference. So degrees are mixed. Most dots
+ * occupy 3 cells, which quickly yields cells with a single dot. A few dots occupy many cells, which connects the last unsolved cells to
+ * solved ones (Rink 2013, "Mixed hypergraphs"; Luby's irregular codes use the same idea).
  *
- *   light dots, 6 in 7:  three cells, in three of the four residues modulo 4, so that they never coincide;
- *                        and one of the first 8 cells, whatever the size of the table.
- *   heavy dots, 1 in 7:  twelve cells, three in each residue modulo 4.
+ * Measured cells per difference at 100, 1,000 and 10,000 differences: 1.40, 1.36 and 1.33 for GitHub's HRIBLT (four cells, plus one of
+ * every 32nd), and 1.31, 1.18 and 1.15 for this mixture. A write touches about as many cells in both (5.2 here). test/bench/sketch-cells.ts
+ * prints the whole table.
  *
- * The first 8 cells are a sink. Two light dots that share their three cells stay stuck: without a sink, 1 % of tables of 96 cells fail
- * at only 30 differences. In 7 of 8 cases the two differ in the sink (0.1 % fail), which is solved last, when nearly all else is gone
- * from it. It costs at most 8 cells, where a fourth cell anywhere costs a tenth of the table. A sink of 16 fails half as often again, and
- * takes 1.34 cells at 100 differences.
+ *     light dots, 6 in 7:  three cells, in three of the four residues modulo 4, so that they never coincide;
+ *                          and one of the first 8 cells, whatever the size of the table.
+ *     heavy dots, 1 in 7:  twelve cells, three in each residue modulo 4.
  *
- * The hash is one block of Chaskey (core/chaskey.ts), keyed by the cluster, so that nobody outside can choose dots that collide.
- * One word is the checksum, three place the dot. No floating point: the same on every machine.
+ * The first 8 cells are the "sink". Two light dots that share their three cells cannot be peeled: without a sink, 1 % of 96-cell tables
+ * fail at only 30 differences. In 7 of 8 cases the two dots have different sink cells, which cuts failures to 0.1 %. The sink is solved
+ * last, when nearly all other dots are removed. It costs at most 8 cells, whereas an unrestricted fourth cell would cost a tenth of the
+ * table. A 16-cell sink would halve the failures again, but needs 1.34 cells per difference at 100 differences.
+ *
+ * The hash is one block of Chaskey, keyed per cluster, so that an outsider cannot choose colliding dots. One word of the output is the
+ * checksum and three select the cells. It uses no floating point, so all machines get the same result.
  */
 import { permute } from "../../core/data/chaskey.ts";
 import { assert } from "../../core/errors.ts";
@@ -32,27 +34,27 @@ export const SKETCH_CELLS_MAX = 65_536;
 /** The most cells that one dot touches. */
 export const DEGREE_MAX = 12;
 
-/** The first cells, in which every light dot has its fourth. */
+/** Size of the sink, which holds the fourth cell of every light dot. */
 const SINK_CELLS = 8;
 
-/** Of 256 dots, those that are heavy. At 10,000 differences 51 take 1.155 cells, 31 take 1.165, 26 take 1.18; at 100, 51 take 1.34. */
+/** Heavy dots per 256. Cells per difference at 10,000 differences: 1.155 for 51, 1.165 for 31, 1.18 for 26. At 100: 1.34 for 51. */
 const HEAVY_OF_256 = 38;
 
-/** Chaskey's permutation is applied this many times; eight is the authors' number. */
+/** Rounds of the Chaskey permutation. Its authors specify eight. */
 const ROUNDS = 8;
 
-/** An odd multiplier with well spread bits, to draw further positions of heavy dots from the same words. */
+/** An odd multiplier with well-mixed bits, used to derive more positions for heavy dots from the same words. */
 const SPREAD = 0x2c1b3c6d;
 
 /**
- * The mapping of one key. `place` leaves its answer in the fields, because it runs with every write and must not allocate:
- * read them before the next call.
+ * The mapping for one hash key. `place` runs on every write and must not allocate, so it returns its result in the fields. Read them before
+ * the next call.
  */
 export class SketchMapping {
-  /** The cells of the placed dot in a table of SKETCH_CELLS_MAX cells; the first `degree` count. Smaller tables fold them. */
+  /** The dot's cells in a table of SKETCH_CELLS_MAX cells. Only the first `degree` are valid. Smaller tables fold them. */
   readonly positions = new Uint16Array(DEGREE_MAX);
   degree = 0;
-  /** Odd, so that a sum of checksums is odd exactly when it has an odd number of terms. As a signed 32-bit integer. */
+  /** A signed 32-bit integer. Always odd, so that a sum of checksums is odd exactly when it has an odd number of terms. */
   checksum = 0;
   readonly #state = new Uint32Array(4);
   readonly #key0: number;
@@ -83,7 +85,7 @@ export class SketchMapping {
     else this.#placeLight(a, b, c);
   }
 
-  /** Positions take the 14 high bits of a word, the residue takes the two low bits of the position. */
+  /** A position is the 14 high bits of a word, followed by the two bits of the residue. */
   #placeLight(a: number, b: number, c: number): void {
     const { positions } = this;
     positions[0] = ((a >>> 18) << 2) | (a & 3);
@@ -108,8 +110,8 @@ export class SketchMapping {
 }
 
 /**
- * The folding of positions into a table of any number of cells. A table that is not a power of two is the next power of two
- * whose last cells are folded onto its middle: position 13 of 16 is cell 13 of 14, cell 5 of 13 and of 8.
+ * Folds positions into a table of any size. A size that is not a power of two is treated as the next power of two, with the excess cells
+ * folded onto the lower half. Position 13 of 16 is cell 13 in a table of 14 cells, and cell 5 in a table of 13 or 8.
  */
 export class Folding {
   readonly cells: number;

@@ -1,28 +1,29 @@
 /**
- * Peeling: from the difference of two tables back to the dots in which they differ. sketch.ts says why this works.
+ * The peeling decoder of the invertible Bloom lookup table: recovers the differing dots from the difference of two tables. sketch.ts
+ * explains the algorithm.
  *
- * The table may come from a peer, so nothing that it says is believed without a bound. Honest peeling empties one cell with each
- * dot and never needs that cell again, so a second peel of a cell, or a dot that appears twice, ends the attempt: at most one dot per
- * cell is decoded, each costs at most DEGREE_MAX cell updates, and all memory is allocated up front in proportion to the table.
+ * The table may come from a peer, so it is untrusted and all work is bounded. In a valid table, each peeled dot empties one cell for good.
+ * Decoding therefore fails if a cell is peeled twice or a dot appears twice. At most one dot per cell is decoded, each costs at most
+ * DEGREE_MAX cell updates, and all memory is allocated up front in proportion to the table.
  *
- * Fifty thousand dots take some twenty milliseconds, so whoever must not hold up others peels in steps.
+ * Peeling 50,000 dots takes about 20 ms, so callers that must not block use `Peeling` to work in steps.
  */
 import { Folding, type SketchMapping } from "./sketch-mapping.ts";
 
-/** Words of one cell: the exclusive-or of the low halves, that of the high halves, and the sum of the checksums. */
+/** Words per cell: the XOR of the dots' low halves, the XOR of their high halves, and the sum of their checksums. */
 export const CELL_WORDS = 3;
 
 export type Peeled =
   | {
       readonly ok: true;
-      /** Dots of the first table alone, as pairs (low, high). No dot is in a list twice or in both. */
+      /** Dots that are only in the first table, as pairs (low, high). No dot appears twice, within or across the lists. */
       readonly mine: Uint32Array;
-      /** Dots of the second table alone. */
+      /** Dots that are only in the second table. */
       readonly theirs: Uint32Array;
     }
   | {
       readonly ok: false;
-      /** `undecodable`: too few cells, other keys, or garbage. `too-many`: more than `dotsMax` dots. */
+      /** `undecodable`: too few cells, different hash keys, or invalid data. `too-many`: more than `dotsMax` dots. */
       readonly cause: "undecodable" | "too-many";
     };
 
@@ -31,10 +32,10 @@ export function peel(words: Int32Array, mapping: SketchMapping, dotsMax: number)
   return new Peeling(words, mapping, dotsMax).step(Infinity)!;
 }
 
-/** One attempt, step by step. */
+/** An incremental decode. */
 export class Peeling {
   readonly #peeler: Peeler;
-  /** The next cell to begin with. From the end: the last cells hold the fewest dots of all. */
+  /** The next cell to start from. The scan runs backwards, because the last cells hold the fewest dots. */
   #cell: number;
 
   /** Consumes `words`. */
@@ -44,14 +45,14 @@ export class Peeling {
     this.#cell = cells - 1;
   }
 
-  /** Looks at so many cells, a few more or less; undefined while there are more. */
+  /** Examines about `cells` cells. Returns undefined while there is more to do. */
   step(cells: number): Peeled | undefined {
     const peeler = this.#peeler;
-    peeler.looksLeft = cells;
-    while (peeler.looksLeft > 0) {
+    peeler.cellsLeft = cells;
+    while (peeler.cellsLeft > 0) {
       const cause = peeler.run();
       if (cause !== undefined) return { ok: false, cause };
-      if (peeler.looksLeft <= 0) return undefined;
+      if (peeler.cellsLeft <= 0) return undefined;
       if (this.#cell < 0) return peeler.finish();
       peeler.push(this.#cell--);
     }
@@ -63,14 +64,14 @@ class Peeler {
   readonly #words: Int32Array;
   readonly #mapping: SketchMapping;
   readonly #folding: Folding;
-  /** Cells to look at. A cell is in it at most once (WAITING), so it never outgrows the table. */
+  /** Cells to examine. The WAITING mark keeps each cell in it at most once, so it never outgrows the table. */
   readonly #stack: Int32Array;
   readonly #marks: Uint8Array;
   readonly #dots: Uint32Array;
   /** Signs of the dots: 1 is mine, -1 theirs. */
   readonly #signs: Int8Array;
-  /** Cells that may still be looked at in this step. */
-  looksLeft = 0;
+  /** The remaining budget of this step. */
+  cellsLeft = 0;
   #stacked = 0;
   #count = 0;
 
@@ -85,10 +86,10 @@ class Peeler {
     this.#signs = new Int8Array(dotsMax);
   }
 
-  /** Peels the cells that were pushed, and whatever that uncovers. */
+  /** Peels the cells on the stack, and any cells that become peelable as a result. */
   run(): "undecodable" | "too-many" | undefined {
-    while (this.#stacked > 0 && this.looksLeft > 0) {
-      this.looksLeft--;
+    while (this.#stacked > 0 && this.cellsLeft > 0) {
+      this.cellsLeft--;
       const cell = this.#stack[--this.#stacked]!;
       this.#marks[cell]! &= ~WAITING;
       const sign = this.#signOf(cell);
@@ -96,18 +97,18 @@ class Peeler {
       if ((this.#marks[cell]! & PEELED) !== 0) return "undecodable";
       if (this.#count === this.#signs.length) return this.#count === this.#marks.length ? "undecodable" : "too-many";
       this.#marks[cell]! |= PEELED;
-      this.#take(cell, sign);
+      this.#extract(cell, sign);
     }
     return undefined;
   }
 
   finish(): Peeled {
     for (const word of this.#words) if (word !== 0) return { ok: false, cause: "undecodable" };
-    if (hasTwins(this.#dots, this.#count)) return { ok: false, cause: "undecodable" };
+    if (hasDuplicates(this.#dots, this.#count)) return { ok: false, cause: "undecodable" };
     return { ok: true, mine: this.#collect(1), theirs: this.#collect(-1) };
   }
 
-  /** 1 or -1 when the cell holds exactly one dot, of the first or of the second table; otherwise 0. Leaves that dot placed. */
+  /** 1 or -1 if the cell holds exactly one dot (of the first or second table), otherwise 0. Leaves that dot's positions in the mapping. */
   #signOf(cell: number): number {
     const words = this.#words;
     const mapping = this.#mapping;
@@ -123,8 +124,8 @@ class Peeler {
     return sum === checksum ? 1 : -1;
   }
 
-  /** Notes the dot that is placed and takes it out of all its cells. */
-  #take(cell: number, sign: number): void {
+  /** Records the dot that `#signOf` found, and removes it from all its cells. */
+  #extract(cell: number, sign: number): void {
     const words = this.#words;
     const { positions, degree, checksum } = this.#mapping;
     const low = words[CELL_WORDS * cell]!;
@@ -164,10 +165,10 @@ const WAITING = 1;
 const PEELED = 2;
 
 /**
- * Whether a dot appears twice, found with an open-addressed table that is at most half full: 1.5 probes a dot on average. Dots made
- * to collide there are treated as twins before they cost more than a few honest decodes.
+ * Whether a dot appears twice. Uses an open-addressing hash table that is at most half full (1.5 probes per dot on average). A probe limit
+ * defeats hash flooding: too many collisions are reported as a duplicate.
  */
-function hasTwins(dots: Uint32Array, count: number): boolean {
+function hasDuplicates(dots: Uint32Array, count: number): boolean {
   const bits = 33 - Math.clz32(count);
   const slots = new Int32Array(2 ** bits);
   const mask = slots.length - 1;

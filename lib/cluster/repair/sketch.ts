@@ -1,36 +1,36 @@
 /**
- * Sketches: two nodes find the dots in which they differ by exchanging some 15 bytes per difference, however many they share.
+ * Set reconciliation: two nodes find the dots in which they differ by exchanging about 15 bytes per difference, regardless of how many dots
+ * they share.
  *
- * A sketch of a set is a table of cells (an invertible Bloom lookup table: Goodrich and Mitzenmacher 2011). Each dot is put into a few
- * cells, chosen by a hash. A cell keeps no list: it keeps the exclusive-or of the dots put into it and the sum of their checksums.
- * Both can be undone, so a table of six cells that has seen a million writes is still six cells; and when two nodes subtract their
- * tables, every dot that both have cancels out. An example with small numbers, A holding 5, 9, 12 and B holding 5, 9, 10:
+ * A sketch is an invertible Bloom lookup table (IBLT; Goodrich and Mitzenmacher 2011). A hash assigns each dot to a few cells. A cell
+ * stores only the XOR of its dots and the sum of their checksums. Both operations are reversible, so the table keeps its size however many
+ * writes it records. When two nodes subtract their tables, every shared dot cancels out. In this example, A holds 5, 9, 12 and B holds 5,
+ * 9, 10:
  *
- *     dot  into cells  checksum               cell 0     cell 1     cell 2     cell 3     cell 4     cell 5
- *       5   0, 2, 4       31         A         5, 31     5, 124     0, 155    12, 77      5, 31      9, 47
- *       9   1, 2, 5       47         B        15, 44     9, 47     12, 78     10, 13      5, 31      3, 60
- *      10   0, 3, 5       13         A − B    10, −13   12, 77     12, 77      6, 64      0, 0      10, −13
- *      12   1, 2, 3       77
+ *       dot  into cells  checksum               cell 0     cell 1     cell 2     cell 3     cell 4     cell 5
+ *         5   0, 2, 4       31         A         5, 31     5, 124     0, 155    12, 77      5, 31      9, 47
+ *         9   1, 2, 5       47         B        15, 44     9, 47     12, 78     10, 13      5, 31      3, 60
+ *        10   0, 3, 5       13         A − B    10, −13   12, 77     12, 77      6, 64      0, 0      10, −13
+ *        12   1, 2, 3       77
  *
- * 5 and 9 are gone without trace. To read what is left, look for a cell that holds ONE dot: its sum must be the checksum of its
- * exclusive-or. Cell 1 says 12, and 77 is 12's checksum: 12 is A's alone. Take it out of its cells 1, 2 and 3, and cell 3, which
- * held two dots, becomes 10, −13: the checksum of 10 with the sign of B. Take that out too and the table is empty, which says that
- * no difference was missed. That is called peeling. A table of n cells peels about n / 1.2 differences; with more, cells that are
- * not empty remain, none of which holds one dot, and the decode says that it failed.
+ * 5 and 9 have cancelled out. Decoding ("peeling") looks for a pure cell, which holds exactly one dot: its sum equals the checksum of its
+ * XOR. Cell 1 holds 12, and 77 is the checksum of 12, so only A has 12. Removing 12 from cells 1, 2 and 3 makes cell 3 pure: 10, −13 is the
+ * dot 10 with the sign of B. Removing 10 leaves the table empty, which shows that no difference was missed. A table of n cells decodes
+ * about n / 1.2 differences. With more, peeling runs out of pure cells and reports failure.
  *
- * - A cell takes 12 bytes: 64 bits of dots, 32 bits of checksums. Checksums are odd, so the lowest bit of the sum counts, and most cells
- *   that hold several dots are passed over without hashing. Sums have a sign, exclusive-ors do not; hence the pair.
- * - Tables FOLD. The last cell of a table can be added onto an earlier one (itself without its highest bit), and the result is
- *   exactly the table that would have been built with one cell less. So one table of 65,536 cells, kept up to date by each write, yields
- *   the table of any smaller size. We keep one of 4,096 as well, because folding 65,536 cells costs 0.4 ms, 4,096 cells 0.03 ms.
- * - Tables are RATELESS. A frame holds for each cell what it was when it was the last one, so that the frame of 96 cells is the
- *   beginning of the frame of 500 (of the same set: a set that changed in between needs a whole new frame). Whoever cannot
- *   decode asks for the cells from 96 on and appends them; nothing sent was wasted. GitHub's HRIBLT (2026) showed this hierarchy.
- * - Tables are LINEAR: the sketch of the union of disjoint sets, such as partitions, is the sum of theirs.
+ * - A cell takes 12 bytes: 64 bits for dots and 32 bits for checksums. Checksums are odd, so the lowest bit of the sum is the parity of the
+ *   dot count, and many impure cells are skipped without hashing. The sum also provides the sign, which an XOR lacks.
+ * - Tables fold. Adding the last cell onto its parent (the same index without the highest bit) gives exactly the table with one cell less.
+ *   So one table of 65,536 cells, updated on each write, yields every smaller table. A table of 4,096 cells is kept too, because folding it
+ *   takes 0.03 ms instead of 0.4 ms.
+ * - Tables are rateless. A frame stores each cell with the value it had when it was the last cell, so the frame of 96 cells is a prefix of
+ *   the frame of 500, provided that the set is unchanged. A receiver that cannot decode could request just the cells from 96 on and append
+ *   them. This hierarchy comes from GitHub's HRIBLT (2026).
+ * - Tables are linear: the sketch of a union of disjoint sets, such as partitions, is the sum of their sketches.
  *
- * A wrong decode takes a cell of several dots that looks like one dot: 30 checksum bits and the cell's own place must agree by
- * chance, and then the rest must come out empty; the caller still verifies every decode against dotRoot. Which cells a dot takes,
- * and how good that is in numbers, is sketch-mapping.ts; what a peer's garbage may cost is sketch-peel.ts.
+ * A wrong decode requires an impure cell that looks pure: 30 checksum bits and the cell's position must match by chance, and the table must
+ * still end up empty. The caller verifies every decode against dotRoot anyway. See sketch-mapping.ts for the hash functions and
+ * measurements, and sketch-peel.ts for the limits on untrusted input.
  */
 import { assert, ConcordError } from "../../core/errors.ts";
 import { Folding, SKETCH_CELLS_MAX, SketchMapping, type SketchKey } from "./sketch-mapping.ts";
@@ -41,7 +41,7 @@ export type { Peeled } from "./sketch-peel.ts";
 
 export const CELL_BYTES = 4 * CELL_WORDS;
 
-/** Most sizes that are asked for are below this, and folding it is ten times cheaper than folding the large one. */
+/** Most requested sizes are below this, and a table of this size folds ten times faster than the large one. */
 const SMALL_CELLS = 4096;
 
 export interface SketchOptions {
@@ -56,18 +56,18 @@ export function createSketch({ key, cells }: SketchOptions): Sketch {
   return new Sketch(new SketchMapping(key), new Int32Array(CELL_WORDS * cells));
 }
 
-/** Then a table is in memory what it is in a frame. */
+/** On a little-endian machine, a table has the same layout in memory and in a frame. */
 const IS_LITTLE_ENDIAN = new Uint8Array(Uint16Array.of(1).buffer)[0] === 1;
 
 /**
- * A sketch from a peer's frame: what `encode` gave, or such a beginning and the rest appended to it. Every string of whole cells
- * is a frame; whether it makes sense shows when it is subtracted and decoded. Throws `malformed`, allocating nothing.
+ * Parses a frame produced by `encode`, or several consecutive parts concatenated. Only the length is validated: bad contents show up when
+ * decoding fails. Throws `malformed` before allocating anything.
  */
 export function readSketch(frame: Uint8Array, { key, cellsMax }: { readonly key: SketchKey; readonly cellsMax: number }): Sketch {
   const cells = frame.length / CELL_BYTES;
   if (!Number.isInteger(cells) || cells === 0) throw new ConcordError("malformed", `a sketch of ${frame.length} bytes`);
   const most = Math.min(cellsMax, SKETCH_CELLS_MAX);
-  if (cells > most) throw new ConcordError("malformed", `a sketch of ${cells} cells where ${most} are the most`);
+  if (cells > most) throw new ConcordError("malformed", `a sketch of ${cells} cells exceeds the limit of ${most}`);
   const words = new Int32Array(CELL_WORDS * cells);
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   for (let i = 0; i < words.length; i++) words[i] = view.getInt32(4 * i, true);
@@ -76,8 +76,8 @@ export function readSketch(frame: Uint8Array, { key, cellsMax }: { readonly key:
 }
 
 /**
- * The cells to ask for when at most this many dots differ: at any size, about 1 decode in 100 fails or fewer (`npm run bench -- sketch`).
- * More than SKETCH_CELLS_MAX means that no sketch would do.
+ * The number of cells needed for up to `dots` differences, with a failure rate of about 1 % or less (`npm run bench -- sketch`). A result
+ * above SKETCH_CELLS_MAX means that no sketch is large enough.
  */
 export function cellsFor(dots: number): number {
   return Math.ceil(1.15 * dots + 3 * Math.sqrt(dots) + 16);
@@ -89,7 +89,7 @@ export class Sketch {
   readonly #folding: Folding;
   readonly #words: Int32Array;
 
-  /** Takes over `words`. Use createSketch or readSketch. */
+  /** Takes ownership of `words`. Use createSketch or readSketch instead. */
   constructor(mapping: SketchMapping, words: Int32Array) {
     this.cells = words.length / CELL_WORDS;
     this.#mapping = mapping;
@@ -97,19 +97,19 @@ export class Sketch {
     this.#words = words;
   }
 
-  /** Puts in a dot that is not in. Its halves are 32 bits, signed or not. */
+  /** Adds a dot, which must not be in the set. Each half is a signed or unsigned 32-bit integer. */
   add(low: number, high: number): void {
     this.#mapping.place(low, high);
     this.put(this.#mapping, low, high, 1);
   }
 
-  /** Takes out a dot that is in. */
+  /** Removes a dot, which must be in the set. */
   remove(low: number, high: number): void {
     this.#mapping.place(low, high);
     this.put(this.#mapping, low, high, -1);
   }
 
-  /** `add` and `remove` of a dot that `mapping` has just placed, for several tables at the price of one hash. */
+  /** Adds or removes the dot that `mapping` has just placed, so that several tables can share one hash computation. */
   put(mapping: SketchMapping, low: number, high: number, sign: 1 | -1): void {
     const words = this.#words;
     const folding = this.#folding;
@@ -123,7 +123,7 @@ export class Sketch {
     }
   }
 
-  /** The sketch of the same set with so many cells, at most as many as here. Always a copy. */
+  /** Returns the sketch of the same set with `cells` cells, which must not exceed the current size. Always a copy. */
   fold(cells: number): Sketch {
     assertCells(cells);
     assert(cells <= this.cells, "a sketch folds to fewer cells");
@@ -132,7 +132,7 @@ export class Sketch {
     return new Sketch(this.#mapping, words.slice(0, CELL_WORDS * cells));
   }
 
-  /** The sketch of the difference: dots of both cancel, dots of `other` alone count negative. Both have the same key and cells. */
+  /** The sketch of the difference: shared dots cancel, and dots only in `other` count as negative. Key and size must match. */
   subtract(other: Sketch): Sketch {
     return this.#combine(other, -1);
   }
@@ -143,21 +143,21 @@ export class Sketch {
   }
 
   /**
-   * The dots of a difference: of `a.subtract(b)`, `mine` are those of `a` alone and `theirs` those of `b` alone. All or nothing.
-   * At most `dotsMax` dots are looked for, and at most one a cell.
+   * Decodes `a.subtract(b)`, completely or not at all. `mine` are the dots only in `a`, and `theirs` the dots only in `b`. Finds at most
+   * `dotsMax` dots, and at most one per cell.
    */
   decode({ dotsMax }: { readonly dotsMax: number }): Peeled {
     return peel(this.#words.slice(), this.#mapping, dotsMax);
   }
 
-  /** The same in steps. */
+  /** Like `decode`, but incremental. */
   decoding({ dotsMax }: { readonly dotsMax: number }): Peeling {
     return new Peeling(this.#words.slice(), this.#mapping, dotsMax);
   }
 
   /**
-   * The cells from `from` on, as a frame: CELL_BYTES each, little-endian, cell after cell. `encode(0)` begins with the `encode(0)` of
-   * every fold, and is what `fold(n).encode(0)` and `encode(n)` are together.
+   * Serialises the cells from index `from` on, as CELL_BYTES little-endian bytes each. For every n, `encode(0)` equals `fold(n).encode(0)`
+   * followed by `encode(n)`.
    */
   encode(from = 0): Uint8Array {
     assert(from >= 0 && from < this.cells, "a sketch is encoded from one of its cells");
@@ -190,27 +190,27 @@ export const TABLE_CELLS = [SMALL_CELLS, SKETCH_CELLS_MAX] as const;
 export interface SketchTables {
   add(low: number, high: number): void;
   remove(low: number, high: number): void;
-  /** The sketch as it is now, folded to so many cells. A copy: later writes do not change it. */
+  /** A snapshot of the sketch, folded to `cells` cells. Later writes do not change it. */
   take(cells: number): Sketch;
 }
 
-/** So many dots are put in together, in a millisecond. Between two single writes the processor's cache loses the tables, and each cell is waited for. */
-const WAITING_DOTS = 4_096;
+/** Updates are buffered and applied in batches of this size (1 ms). Applied one by one, each cell would be a CPU cache miss. */
+const BUFFERED_DOTS = 4_096;
 
 export function createSketchTables({ key }: { readonly key: SketchKey }): SketchTables {
   const mapping = new SketchMapping(key);
-  const waiting = new Int32Array(3 * WAITING_DOTS);
+  const buffered = new Int32Array(3 * BUFFERED_DOTS);
   let end = 0;
-  /** Nearly a megabyte, made when it is first needed. */
+  /** Takes nearly a megabyte, so it is allocated lazily. */
   let large: Sketch | undefined;
-  /** Kept up to date until more is written between two questions than it costs to fold it anew. */
+  /** Dropped when the buffer fills between two reads, because folding it again is then cheaper than updating it. */
   let small: Sketch | undefined;
-  const putWaiting = (): Sketch => {
+  const flushBuffer = (): Sketch => {
     large ??= createSketch({ key, cells: SKETCH_CELLS_MAX });
     for (let at = 0; at < end; at += 3) {
-      const low = waiting[at]!;
-      const high = waiting[at + 1]!;
-      const sign = waiting[at + 2] as 1 | -1;
+      const low = buffered[at]!;
+      const high = buffered[at + 1]!;
+      const sign = buffered[at + 2] as 1 | -1;
       mapping.place(low, high);
       small?.put(mapping, low, high, sign);
       large.put(mapping, low, high, sign);
@@ -218,20 +218,20 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
     end = 0;
     return large;
   };
-  const note = (low: number, high: number, sign: 1 | -1): void => {
-    waiting[end] = low;
-    waiting[end + 1] = high;
-    waiting[end + 2] = sign;
-    if ((end += 3) < waiting.length) return;
+  const append = (low: number, high: number, sign: 1 | -1): void => {
+    buffered[end] = low;
+    buffered[end + 1] = high;
+    buffered[end + 2] = sign;
+    if ((end += 3) < buffered.length) return;
     small = undefined;
-    putWaiting();
+    flushBuffer();
   };
   return {
-    add: (low, high) => note(low, high, 1),
-    remove: (low, high) => note(low, high, -1),
+    add: (low, high) => append(low, high, 1),
+    remove: (low, high) => append(low, high, -1),
     take(cells) {
       if (large === undefined) small = createSketch({ key, cells: SMALL_CELLS });
-      const whole = putWaiting();
+      const whole = flushBuffer();
       return (cells <= SMALL_CELLS ? (small ??= whole.fold(SMALL_CELLS)) : whole).fold(cells);
     },
   };
@@ -242,8 +242,8 @@ function assertCells(cells: number): void {
 }
 
 /**
- * Folds in place: from the last cell down to `cells`, each is added onto its parent, which is the cell of its number without the
- * highest bit. Cells of one highest bit are a block, and the order within a block is free: no parent is in it.
+ * Folds in place: each cell from the last down to `cells` is added onto its parent, the same index without the highest bit. Cells with the
+ * same highest bit form a block. No parent lies within its child's block, so the order within a block does not matter.
  */
 function foldWords(words: Int32Array, cells: number): void {
   for (let end = words.length / CELL_WORDS; end > cells;) {
@@ -269,7 +269,7 @@ function combineCells(words: Int32Array, begin: number, end: number, half: numbe
   }
 }
 
-/** Of a number that is not 0. */
+/** `number` must not be 0. */
 function highestBit(number: number): number {
   return 1 << (31 - Math.clz32(number));
 }

@@ -1,8 +1,8 @@
 /**
- * Keeps the sketch of a store up to date: a table from which two nodes find out what differs between them (sketch.ts).
+ * Keeps the sketch of a store (sketch.ts) up to date. Each write changes a few cells.
  *
- * After that each write changes a few cells. A large store must open at once, though, so its table is built afterwards in short slices,
- * while the node already works. Until it is complete, repairs do without.
+ * A large store must open quickly, so its sketch is built in the background, in short slices. Repairs cannot use the sketch until it is
+ * complete.
  */
 import { wordsOf } from "../../core/data/chaskey.ts";
 import { dotKey, dotOfKey, incarnationLow32 } from "../../core/data/dot.ts";
@@ -11,23 +11,23 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createSketch, createSketchTables, TABLE_CELLS, type Sketch, type SketchKey, type SketchTables } from "./sketch.ts";
 
-/** Index rows of one slice: a millisecond. A million rows are walked in a second, in slices that follow one another at once. */
+/** Index rows per slice, about 1 ms. Slices run back to back, so a million rows take about a second. */
 const SLICE_ROWS = 1_024;
 
-/** Those of the first slice; each one is twice the one before. Code that has not run yet takes ten times as long. */
+/** Slices start at this size and double, because code is ten times slower before JIT warm-up. */
 const FIRST_SLICE_ROWS = 128;
 
-/** A store of up to this many siblings is walked when it is opened. */
+/** A store with up to this many siblings is scanned synchronously when it opens. */
 const AT_ONCE_MAX = 20_000;
 
 export class Sketches {
   readonly key: SketchKey;
   readonly #store: Store;
   #tables: SketchTables;
-  /** All index rows before this one are in; undefined when all are. */
+  /** The scan position: all index rows before it are in the sketch. Undefined when the scan is complete. */
   #next: string | undefined = INDEX;
   #sliceRows = FIRST_SLICE_ROWS;
-  /** The store is being filled. */
+  /** Updates are suspended while an empty store is being filled. */
   #isHeld = false;
   readonly #stopListening: () => void;
 
@@ -41,11 +41,11 @@ export class Sketches {
       if (live) this.#tables.add(incarnationLow32(dot.incarnation), dot.counter);
       else this.#tables.remove(incarnationLow32(dot.incarnation), dot.counter);
     });
-    if (store.count <= atOnceMax) this.#walkAll();
+    if (store.count <= atOnceMax) this.#scanAll();
   }
 
-  /** A damaged row must not keep the node from starting. The slices go on from there, and report it. */
-  #walkAll(): void {
+  /** A damaged row must not prevent startup. The background scan resumes at that row and reports it. */
+  #scanAll(): void {
     try {
       while (!this.isReady) this.step();
     } catch (error) {
@@ -57,26 +57,26 @@ export class Sketches {
     return this.#next === undefined;
   }
 
-  /** There is something to walk, and it is the time for it. */
+  /** The scan is incomplete and not suspended. */
   get isWanted(): boolean {
     return !this.isReady && !this.#isHeld;
   }
 
   /**
-   * The store is empty, and is about to be filled: what comes is walked afterwards. To put each dot into tables that are larger than the processor's
-   * caches would take a seventh of the time, and nobody needs them until then.
+   * Suspends updates while an empty store is filled, and scans the store afterwards. The tables are larger than the CPU caches, so updating
+   * them would take a seventh of the fill time, and they are not needed until then.
    */
   hold(): void {
     this.#isHeld = true;
     this.#next = INDEX;
   }
 
-  /** It is filled as far as it will be. */
+  /** Ends `hold`. */
   release(): void {
     this.#isHeld = false;
   }
 
-  /** Walks one slice of what is not in yet. */
+  /** Scans the next slice of the index. */
   step(): void {
     if (this.#next === undefined) return;
     const { rows, more } = this.#store.reader.range(this.#next, prefixEnd(INDEX), this.#sliceRows);
@@ -88,7 +88,7 @@ export class Sketches {
     this.#next = more ? rows[rows.length - 1]!.key + "\0" : undefined;
   }
 
-  /** Makes the tables once more, in slices. To be called when these are ready. */
+  /** Starts rebuilding the tables for comparison. Requires `isReady`. */
   check(): SketchCheck {
     const fresh = new Sketches(this.#store, -1);
     return {
@@ -96,28 +96,28 @@ export class Sketches {
         fresh.step();
         if (!fresh.isReady) return undefined;
         fresh.#stopListening();
-        return this.#agreeWith(fresh);
+        return this.#reconcileWith(fresh);
       },
       stop: () => fresh.#stopListening(),
     };
   }
 
-  /** Takes over the tables of the other if they differ. */
-  #agreeWith(fresh: Sketches): boolean {
-    // They are being made anew already.
+  /** Returns whether the tables match. If not, adopts the fresh ones. */
+  #reconcileWith(fresh: Sketches): boolean {
+    // The tables are already being rebuilt.
     if (!this.isReady) return true;
     const agree = TABLE_CELLS.every((cells) => Buffer.compare(this.take(cells).encode(), fresh.take(cells).encode()) === 0);
     if (!agree) this.#tables = fresh.#tables;
     return agree;
   }
 
-  /** Whether what `take` gives is the sketch of the index, built directly. Walks all of it at once: for checks of small stores. */
+  /** Whether `take` matches a sketch built directly from the index. Scans synchronously, so use it only to check small stores. */
   get isSound(): boolean {
-    // Sizes to which the small table folds, and the large one; neither is a power of two.
-    return [50, 5000].every((cells) => Buffer.from(this.take(cells).encode()).equals(this.#built(cells).encode()));
+    // One size is folded from the small table and one from the large table. Neither is a power of two.
+    return [50, 5000].every((cells) => Buffer.from(this.take(cells).encode()).equals(this.#buildFromIndex(cells).encode()));
   }
 
-  #built(cells: number): Sketch {
+  #buildFromIndex(cells: number): Sketch {
     const sketch = createSketch({ key: this.key, cells });
     for (let from = INDEX, more = true; more;) {
       const page = this.#store.reader.range(from, prefixEnd(INDEX), SLICE_ROWS);
@@ -131,19 +131,19 @@ export class Sketches {
     return sketch;
   }
 
-  /** The sketch as it is now. Only when `isReady`. */
+  /** A snapshot of the sketch. Requires `isReady`. */
   take(cells: number): Sketch {
     return this.#tables.take(cells);
   }
 }
 
 /**
- * Makes the tables once more, from the index alone and while writes go on, and compares: a table that has drifted from the store would
- * let no repair verify, or cost a full push each time.
+ * Rebuilds the tables from the index while writes continue, and compares them with the live ones. A table that has drifted from the store
+ * would make every repair that uses it fail verification or fall back to a full repair.
  */
 export interface SketchCheck {
-  /** One slice; at the end whether the tables were right. Those that were not have been replaced. Undefined while there is more to do. */
+  /** Runs one slice. Returns undefined while there is more to do, then whether the tables were correct. Wrong tables are replaced. */
   step(): boolean | undefined;
-  /** Ends it early. */
+  /** Cancels the check. */
   stop(): void;
 }

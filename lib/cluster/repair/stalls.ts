@@ -1,55 +1,53 @@
 /**
- * Notices repairs that make no progress: for minutes a peer has held something else, and nothing comes of it. The status and the log then
- * say since when, and why.
- *
- * A repair that is only slow counts as progress as long as something arrives.
+ * Detects stalled repairs: a peer has differed for minutes and no data has arrived from it. The status and the log report since when, and
+ * why. A slow repair is not stalled as long as data keeps arriving.
  */
 import type { Output, RepairReceipt, StalledRepair } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 
-/** Several pings, a session that is given up, and the pause behind it. */
+/** Long enough for several pings, one aborted session and its backoff. */
 const STALLED_AFTER_MS = 120_000;
 
-const TELL_EVERY_MS = 600_000;
+const REPORT_EVERY_MS = 600_000;
 
 interface Stall {
-  /** By this machine's clock, for people. */
+  /** Wall-clock time, for display. */
   sinceMs: number;
-  /** The same by the monotonic one. */
+  /** The same instant on the monotonic clock. */
   beganMs: number;
-  toldMs: number;
+  reportedMs: number;
   why: string;
 }
 
-const WHYS: Readonly<Record<Exclude<RepairReceipt["result"], "joined">, string>> = {
-  behind: "it lacks writes of this node, and does not repair from here",
-  differs: "what it sends does not explain the difference",
+const REASONS: Readonly<Record<Exclude<RepairReceipt["result"], "joined">, string>> = {
+  behind: "it lacks writes from this node and is not fetching them",
+  differs: "the data that it sends does not account for the difference",
   "too-many-drops": "the repair would remove too large a share of this store",
-  interrupted: "it does not answer what it is asked for",
+  interrupted: "it does not respond to repair requests",
 };
 
 export class Stalls {
   readonly #stalls = new Map<string, Stall>();
 
-  /** The peer holds something else. */
+  /** The peer's summary differs from this node's. */
   onDiffers(peer: string, now: Now): void {
-    if (!this.#stalls.has(peer)) this.#stalls.set(peer, { ...begun(now), toldMs: -Infinity, why: "its turn has not come" });
+    if (!this.#stalls.has(peer)) this.#stalls.set(peer, { ...startTimes(now), reportedMs: -Infinity, why: "the repair has not started yet" });
   }
 
-  /** Something has come of it, or is about to. */
+  /** Data has arrived from the peer, or is arriving. */
   onProgress(peer: string, now: Now): void {
     const stall = this.#stalls.get(peer);
-    if (stall !== undefined) Object.assign(stall, begun(now));
+    if (stall !== undefined) Object.assign(stall, startTimes(now));
   }
 
-  /** `refusal`: why something that it sent was not taken. */
-  onEnded(peer: string, result: RepairReceipt["result"], refusal: string | undefined): void {
+  /** `rejection`: why data from the peer was rejected, if any was. */
+  onEnded(peer: string, result: RepairReceipt["result"], rejection: string | undefined): void {
     const stall = this.#stalls.get(peer);
     if (result === "joined") this.#stalls.delete(peer);
-    else if (stall !== undefined) stall.why = refusal ?? WHYS[result];
+    else if (stall !== undefined) stall.why = rejection ?? REASONS[result];
   }
 
-  /** It holds the same now, or is not there. */
+  /** The peer is in sync, or is down. */
   forget(peer: string): void {
     this.#stalls.delete(peer);
   }
@@ -60,18 +58,18 @@ export class Stalls {
       .map(([peer, { sinceMs, why }]) => ({ peer, sinceMs, why }));
   }
 
-  /** What the log is to say. */
+  /** Returns the events to log. */
   onTick(now: Now): Output[] {
     return this.list(now).flatMap((stalled): Output[] => {
       const stall = this.#stalls.get(stalled.peer)!;
-      if (now.monotonicMs - stall.toldMs < TELL_EVERY_MS) return [];
-      stall.toldMs = now.monotonicMs;
+      if (now.monotonicMs - stall.reportedMs < REPORT_EVERY_MS) return [];
+      stall.reportedMs = now.monotonicMs;
       const forMs = now.monotonicMs - stall.beganMs;
       return [{ type: "event", event: { kind: "repair-stalled", peer: stalled.peer, forMs, why: stalled.why } }];
     });
   }
 }
 
-function begun({ wallMs, monotonicMs }: Now): Pick<Stall, "sinceMs" | "beganMs"> {
+function startTimes({ wallMs, monotonicMs }: Now): Pick<Stall, "sinceMs" | "beganMs"> {
   return { sinceMs: wallMs, beganMs: monotonicMs };
 }

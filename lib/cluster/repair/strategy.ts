@@ -1,13 +1,13 @@
 /**
- * Chooses among three ways to repair, by the bytes that each would cost:
+ * Chooses among three anti-entropy strategies, by the bytes that each would transfer:
  *
- *   delta    The peer sends what this node has not seen. Costs as much as the news, however large the stores are. The usual way.
- *   sketch   A table of a fixed size shows which writes differ (sketch.ts). Costs about 15 bytes for each difference. Also finds old
- *            deletions that nobody remembers, and entries that were lost.
- *   full     The peer sends everything. Always works.
+ *     delta    The peer sends what this node has not seen. The cost depends on the changes, not on the size of the store. The usual case.
+ *     sketch   Set reconciliation (sketch.ts) finds the differing dots, for about 15 bytes each. It also finds forgotten deletions and
+ *              lost entries.
+ *     full     The peer sends everything. Always works.
  *
- * A repair begins with the cheapest one that can work, and goes on to the next if the two nodes still differ afterwards. The reason for
- * the choice is put in words, for the log.
+ * A repair starts with the cheapest strategy that can work, and escalates if the nodes still differ afterwards. Each choice comes with a
+ * reason for the log.
  */
 import type { Context } from "../../core/data/context.ts";
 import { sameEntries, type Summary } from "../../core/wire/message.ts";
@@ -17,37 +17,37 @@ import { CELL_BYTES, cellsFor, SKETCH_CELLS_MAX } from "./sketch.ts";
 export type RepairKind = "delta" | "sketch" | "full";
 
 export interface LadderOptions {
-  /** What a full push is reckoned to cost for each entry; a sketch that costs more is not tried. */
+  /** Estimated bytes per entry of a full repair. A sketch that would cost more than a full repair is not tried. */
   readonly entryBytes: number;
-  /** The size of the first sketch, if nothing tells how much differs. */
+  /** The size of the first sketch when there is no estimate of the difference. */
   readonly firstCells: number;
 }
 
-/** How many differences a sketch of this size can show: the reverse of cellsFor. */
+/** How many differences a sketch of this size can decode: the inverse of cellsFor. */
 export function dotsShownBy(cells: number): number {
   const root = (Math.sqrt(9 + 4.6 * Math.max(0, cells - 16)) - 3) / 2.3;
   return Math.max(1, Math.floor(root * root));
 }
 
 /**
- * If a sketch was too small and nothing better is known, the next one is larger by one of these factors. Fourteen times a first sketch shows a
- * thousand differences, and both take 18 kB together.
+ * Growth factors after a sketch was too small, when there is no better estimate. 14 times the first sketch decodes 1,000 differences, and
+ * the two together take 18 kB.
  */
-const GROWTHS = [14, 4];
+const GROWTH_FACTORS = [14, 4];
 
-/** The largest sketch that goes with a question: ten thousand differences. The peer needs some ten milliseconds for it. */
+/** The largest sketch sent with a request. It decodes 10,000 differences, which takes the peer about 10 ms. */
 export const ASKED_CELLS_MAX = 12_288;
 
-/** After so many sketches without success, everything is sent. */
+/** After this many failed sketches, the repair falls back to `full`. */
 export const SKETCHES_MAX = 2;
 
-/** What is known of the peer before the first question. */
+/** What is known about the peer before the first request. */
 export interface PeerHint {
-  /** How many values it holds. */
+  /** The number of values that the peer holds. */
   readonly count?: number | undefined;
-  /** It has seen the same writes as this node, and still holds others. */
+  /** The peer has the same context as this node, but different entries. */
   readonly sameContext?: boolean;
-  /** The last repair from it could not be verified. */
+  /** The last repair from the peer could not be verified. */
   readonly doubted?: boolean;
 }
 
@@ -60,9 +60,9 @@ export function hintOf(theirs: Summary | undefined, mine: Summary, doubted: bool
 export interface FirstRung {
   readonly kind: RepairKind;
   readonly why: string;
-  /** The size of the sketch that goes with the first question. */
+  /** The size of the sketch to send with the first request. */
   readonly ownCells: number;
-  /** The size of the sketch that the peer is to send. */
+  /** The size of the sketch to request from the peer. */
   readonly theirCells: number;
 }
 
@@ -74,40 +74,38 @@ export interface Holding {
 /** `options`: undefined if there are no sketches. */
 export function firstRung(mine: Holding, hint: PeerHint, options: LadderOptions | undefined): FirstRung {
   if (mine.context.isEmpty) return { kind: "full", why: "this node holds nothing yet", ...NO_CELLS };
-  const plain: FirstRung = { kind: "delta", why: "the contexts tell what is missing", ...NO_CELLS };
-  if (options === undefined) return plain;
-  const apart = hint.count === undefined ? 0 : Math.abs(mine.count - hint.count);
-  const cells = apart > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(apart)) : options.firstCells;
-  if (cells > SKETCH_CELLS_MAX || !sketchPays(cells, Math.max(mine.count, hint.count ?? 0), options)) return plain;
+  const delta: FirstRung = { kind: "delta", why: "the contexts show what is missing", ...NO_CELLS };
+  if (options === undefined) return delta;
+  const countDifference = hint.count === undefined ? 0 : Math.abs(mine.count - hint.count);
+  const cells = countDifference > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(countDifference)) : options.firstCells;
+  if (cells > SKETCH_CELLS_MAX || !sketchPays(cells, Math.max(mine.count, hint.count ?? 0), options)) return delta;
   if (contextBytes(mine.context) > cells * CELL_BYTES && cells <= ASKED_CELLS_MAX)
     return { kind: "sketch", why: "this node's context takes more bytes than a sketch", ownCells: cells, theirCells: 0 };
-  if (hint.sameContext === true) return { ...plain, why: "both have seen the same writes and hold others", theirCells: cells };
-  if (hint.doubted === true) return { ...plain, why: "the last repair from it could not be verified", theirCells: cells };
-  return plain;
+  if (hint.sameContext === true) return { ...delta, why: "both nodes have seen the same writes but hold different values", theirCells: cells };
+  if (hint.doubted === true) return { ...delta, why: "the last repair from it could not be verified", theirCells: cells };
+  return delta;
 }
 
 const NO_CELLS = { ownCells: 0, theirCells: 0 };
 
-/** An upper limit for the number of writes that differ, from what both have seen. It does not hold if one side has lost entries. */
+/** Upper bound on the differing dots, derived from contexts and counts. It does not hold if one side has lost entries. */
 export function differencesAtMost(mine: Holding, theirs: Holding): number {
-  const apart = Math.abs(mine.count - theirs.count);
-  return Math.max(apart, 2 * (newDots(mine.context, theirs.context) + newDots(theirs.context, mine.context)) - apart);
+  const countDifference = Math.abs(mine.count - theirs.count);
+  return Math.max(countDifference, 2 * (newDots(mine.context, theirs.context) + newDots(theirs.context, mine.context)) - countDifference);
 }
 
-/** How many writes `some` has seen that are newer than all that `others` has. */
+/** Counts the dots of `some` above the highest counter that `others` has for the same incarnation. */
 function newDots(some: Context, others: Context): number {
   let dots = 0;
   for (const incarnation of some.incarnations()) dots += Math.max(0, some.highest(incarnation) - others.highest(incarnation));
   return dots;
 }
 
-/**
- * The size of the next sketch for so many differences. `cellsBefore`: the size of the last one, which did not suffice. 0 if no sketch is worth it.
- */
+/** The size of the next sketch, or 0 if no sketch is worth its cost. `cellsBefore`: the size of the sketch that failed, or 0. */
 export function nextCells(differences: number, cellsBefore: number, count: number, options: LadderOptions): number {
   const fitting = Math.max(options.firstCells, cellsFor(differences));
-  const grown = cellsBefore === 0 ? [] : GROWTHS.map((growth) => growth * cellsBefore);
-  // If there are more differences than the last sketch could show, that is why it failed.
+  const grown = cellsBefore === 0 ? [] : GROWTH_FACTORS.map((growth) => growth * cellsBefore);
+  // If the estimate exceeds the capacity of the last sketch, it explains the failure and is tried first.
   const choices = fitting > cellsBefore ? [fitting, ...grown] : grown;
   return choices.find((cells) => cells <= SKETCH_CELLS_MAX && sketchPays(cells, count, options)) ?? 0;
 }

@@ -1,16 +1,16 @@
 /**
  * The check at the end of a repair: does this node now hold everything that the peer held?
  *
- * Each store has a hash that is the sum of the hashes of its writes (data/digest.ts). So it can be computed what the hash of the peer must
- * be:
+ * A store's digest is the sum of the hashes of its live dots (lib/core/data/digest.ts), so this node can compute the digest that the peer
+ * must have:
  *
- *   hash of my writes − writes that only I hold + writes that only the peer holds = hash of the peer's writes
+ *     my digest − dots that only I hold + dots that only the peer holds = the peer's digest
  *
- * If the two sides are equal, nothing is missing. Writes that only this node holds are found by going through its recent ones, in slices
- * while clients go on writing. Writes that only the peer holds are those that were replaced here and of which the peer has not heard yet.
+ * If the equation holds, nothing is missing. The dots that only this node holds are found by scanning its recent writes, in slices, while
+ * clients keep writing. The dots that only the peer holds were replaced here by writes that the peer has not received yet.
  *
- * Some of these may have been replaced so long ago that nobody remembers. Then the sums differ although nothing is missing. The result
- * says whether that is possible (`peerBehind`).
+ * This node may have forgotten some of those replacements. The digests then differ although nothing is missing. `peerBehind` in the result
+ * reports whether that is possible.
  */
 import { Context } from "../../core/data/context.ts";
 import { DotHasher, type Digest } from "../../core/data/digest.ts";
@@ -26,31 +26,31 @@ import { dotsOf } from "../../core/data/entry.ts";
 const SLICE_ROWS = 2048;
 const PAGE_ROWS = 512;
 
-/** Finding a range of writes in the storage takes as long as reading so many rows. */
+/** One seek in the storage costs as much as reading this many rows. */
 const SEEK_ROWS = 8;
 
 export type CheckResult =
   | {
       readonly verified: true;
       readonly drops: readonly Dot[];
-      /** How many writes only one of the two held. */
+      /** The number of dots that only one of the two nodes held. */
       readonly differences: number;
-      /** How many of them only this node holds, and the peer has not seen. */
+      /** How many of those are new to the peer. */
       readonly peerLacks: number;
     }
   | {
       readonly verified: false;
-      /** This node has seen writes that the peer has not. So the difference may be something that the peer has to repair. */
+      /** This node has seen writes that the peer has not, so the difference may disappear once the peer repairs itself. */
       readonly peerBehind: boolean;
-      /** About how many writes differ, as far as the counts tell. */
+      /** An estimate of the number of differing dots, from the counts. */
       readonly differences: number;
     };
 
-/** What a sketch has shown. It is used instead of the entries that the peer has sent. */
+/** The result of decoding a sketch. It takes precedence over what the received entries imply. */
 export interface SketchShows {
   /** Only we hold these, and they have seen them. */
   readonly drops: Context;
-  /** Only they hold these; undefined when they named them. */
+  /** Only they hold these. Undefined if the peer sent their entries instead. */
   readonly onlyTheirs?: readonly Dot[] | undefined;
 }
 
@@ -58,45 +58,44 @@ export class Verification {
   readonly #store: Store;
   readonly #theirs: Context;
   readonly #summary: Summary;
-  /** Writes of this node that are to be looked at, and those that were. */
-  readonly #toWalk: Context;
-  readonly #walked = new Context();
+  /** This node's dots to scan, and the dots scanned so far. */
+  readonly #toScan: Context;
+  readonly #scanned = new Context();
   readonly #segments: { readonly incarnation: string; from: number; readonly to: number }[] = [];
-  readonly #rest: Digest;
+  readonly #expectedDigest: Digest;
   readonly #hasher: DotHasher;
-  /** Writes that only the peer holds, and how many of them are in the sum so far. */
+  /** Dots that only the peer holds, and how many of them have been added to the digest. */
   readonly #onlyTheirs: readonly Dot[];
   #added = 0;
-  #restCount: number;
+  #expectedCount: number;
   readonly #drops: Dot[] = [];
   readonly #root: string;
   #onlyOurs = 0;
   readonly #stopListening: () => void;
 
   /** `full`: the peer has sent everything that it holds. */
-  constructor(store: Store, theirs: Context, summary: Summary, named: NamedByPeer, full: boolean, shown?: SketchShows) {
+  constructor(store: Store, theirs: Context, summary: Summary, received: NamedByPeer, full: boolean, shown?: SketchShows) {
     this.#store = store;
     this.#theirs = theirs;
     this.#summary = summary;
-    this.#rest = store.dotRoot.clone();
+    this.#expectedDigest = store.dotRoot.clone();
     this.#hasher = new DotHasher(store.options.digestKey);
     this.#root = store.root.toHash();
-    // If the peer has sent everything, there is nothing that it did not mention.
-    this.#onlyTheirs = shown?.onlyTheirs ?? [...named.superseded(), ...(full ? [] : named.unheard(theirs))];
-    this.#restCount = store.count + this.#onlyTheirs.length;
-    this.#toWalk = store.context.minus(full ? named.dots : theirs);
-    if (shown !== undefined) this.#toWalk.join(shown.drops.minus(shown.drops.minus(theirs)));
-    for (const incarnation of this.#toWalk.incarnations()) {
-      const ranges = this.#toWalk.rangesOf(incarnation);
+    // In a full repair the peer has sent every key, so there are no unsent keys to account for.
+    this.#onlyTheirs = shown?.onlyTheirs ?? [...received.superseded(), ...(full ? [] : received.supersededUnsent(theirs))];
+    this.#expectedCount = store.count + this.#onlyTheirs.length;
+    this.#toScan = store.context.minus(full ? received.dots : theirs);
+    if (shown !== undefined) this.#toScan.join(shown.drops.minus(shown.drops.minus(theirs)));
+    for (const incarnation of this.#toScan.incarnations()) {
+      const ranges = this.#toScan.rangesOf(incarnation);
       for (let i = 0; i < ranges.length; i += 2) this.#segments.push({ incarnation, from: ranges[i]!, to: ranges[i + 1]! });
     }
     this.#segments.reverse();
     this.#stopListening = store.listen((dot, live) => {
-      if (!live && this.#toWalk.has(dot) && !this.#walked.has(dot)) this.#count(dot, false);
+      if (!live && this.#toScan.has(dot) && !this.#scanned.has(dot)) this.#count(dot, false);
     });
   }
 
-  /** How many writes are to be looked at. */
   get dotsToWalk(): number {
     return this.#segments.reduce((sum, { from, to }) => sum + to - from + 1, 0);
   }
@@ -105,28 +104,28 @@ export class Verification {
     this.#stopListening();
   }
 
-  /** Looks at the next ones. Returns the result when all were looked at. */
+  /** Scans the next slice. Returns the result when the scan is complete. */
   step(): CheckResult | undefined {
     let rowsLeft = SLICE_ROWS;
     for (; rowsLeft > 0 && this.#added < this.#onlyTheirs.length; rowsLeft--) {
       const { incarnation, counter } = this.#onlyTheirs[this.#added++]!;
       this.#hasher.hash(incarnation, counter);
-      this.#rest.addDot(this.#hasher);
+      this.#expectedDigest.addDot(this.#hasher);
     }
     while (rowsLeft > 0) {
       const segment = this.#segments[this.#segments.length - 1];
       if (segment === undefined) return this.#conclude();
-      rowsLeft -= SEEK_ROWS + this.#walk(segment);
+      rowsLeft -= SEEK_ROWS + this.#scan(segment);
     }
     return undefined;
   }
 
-  #walk(segment: { readonly incarnation: string; from: number; readonly to: number }): number {
+  #scan(segment: { readonly incarnation: string; from: number; readonly to: number }): number {
     const { incarnation, from, to } = segment;
     const { rows, more } = this.#store.reader.range(indexAt(incarnation, from), indexAt(incarnation, to) + "\0", PAGE_ROWS);
     for (const row of rows) this.#count(dotOfKey(dotAtEnd(row.key)), true);
     const reached = more ? dotOfKey(dotAtEnd(rows[rows.length - 1]!.key)).counter : to;
-    this.#walked.addRange(incarnation, from, reached);
+    this.#scanned.addRange(incarnation, from, reached);
     segment.from = reached + 1;
     if (reached >= to) this.#segments.pop();
     return rows.length;
@@ -134,8 +133,8 @@ export class Verification {
 
   #count(dot: Dot, live: boolean): void {
     this.#hasher.hash(dot.incarnation, dot.counter);
-    this.#rest.subtractDot(this.#hasher);
-    this.#restCount--;
+    this.#expectedDigest.subtractDot(this.#hasher);
+    this.#expectedCount--;
     this.#onlyOurs++;
     if (live && this.#theirs.has(dot)) this.#drops.push(dot);
   }
@@ -143,30 +142,30 @@ export class Verification {
   #conclude(): CheckResult {
     this.stop();
     const differences = this.#onlyTheirs.length + this.#onlyOurs;
-    const apart = Math.abs(this.#restCount - this.#summary.count);
-    if (apart > 0 || this.#rest.toHash() !== this.#summary.dotRoot) {
-      return { verified: false, peerBehind: !this.#theirs.covers(this.#toWalk), differences: differences + apart };
+    const countDifference = Math.abs(this.#expectedCount - this.#summary.count);
+    if (countDifference > 0 || this.#expectedDigest.toHash() !== this.#summary.dotRoot) {
+      return { verified: false, peerBehind: !this.#theirs.covers(this.#toScan), differences: differences + countDifference };
     }
-    // The two hold the same writes with different contents. Nothing is missing, but one of the stores is broken.
+    // The nodes hold the same dots with different contents. Nothing is missing, but one of the stores is corrupt.
     if (differences === 0 && this.#root !== this.#summary.root) return { verified: false, peerBehind: false, differences };
     return { verified: true, drops: this.#drops, differences, peerLacks: this.#onlyOurs - this.#drops.length };
   }
 }
 
 /**
- * What the peer has sent during one repair, and which of it this node has replaced or deleted since. The peer still holds those, so the
- * check above has to add them.
+ * Tracks the dots that the peer sent during one repair, and which of them this node has replaced or deleted. The peer still holds those, so
+ * verification has to add them to the digest.
  */
 export class NamedByPeer {
-  /** All writes whose values the peer has sent. */
+  /** The dots of all values that the peer has sent. */
   readonly dots = new Context();
   readonly #store: Store;
-  /** For each key the writes that the peer holds and this node does not. */
+  /** Per key, the dots that the peer holds and this node does not. */
   readonly #superseded = new Map<EntryKey, Dot[]>();
   readonly #stopListening: () => void;
-  /** Keys of which something was lately replaced or deleted here. */
+  /** Keys with a value that was recently replaced or deleted here. */
   readonly #removedFrom: Set<EntryKey>;
-  /** Those of them that the peer has sent. */
+  /** The keys in `#removedFrom` that the peer has sent. */
   readonly #keys = new Set<EntryKey>();
   #merging = false;
 
@@ -183,13 +182,13 @@ export class NamedByPeer {
     this.#stopListening();
   }
 
-  /** This node has replaced or deleted something that the peer had sent. */
+  /** This node has replaced or deleted a value that the peer had sent. */
   #supersede(key: EntryKey, dot: Dot): void {
     this.#superseded.set(key, [...(this.#superseded.get(key) ?? []), dot]);
     this.#keys.add(key);
   }
 
-  /** Merges an entry of the peer. It has all values of its key, so it replaces what the peer said of that key before. */
+  /** Merges an entry from the peer. An entry has all values of its key, so it overrides what was recorded for that key earlier. */
   merge(entry: WireEntry, theirContext: Context, nowMs: number): MergeOutcome {
     checkDiskRoom(this.#store.reader, entry);
     this.#merging = true;
@@ -211,13 +210,13 @@ export class NamedByPeer {
     }
   }
 
-  /** Writes that the peer holds and this node does not, of the keys that the peer has sent. */
+  /** The dots that the peer holds and this node does not, among the keys that the peer has sent. */
   superseded(): Dot[] {
     return [...this.#superseded.values()].flat();
   }
 
-  /** The same of keys that the peer did not send: what was replaced here by writes of which the peer, with this context, has not heard. */
-  unheard(theirs: Context): Dot[] {
+  /** Like `superseded`, for keys that the peer did not send: dots replaced here by writes that are not in `theirs`. */
+  supersededUnsent(theirs: Context): Dot[] {
     return this.#store.recentRemovals.unheardBy(theirs, this.#keys);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Long work that is done in short slices, so that clients never wait for more than a few milliseconds: the removal of expired values, and
- * the building of the table that repairs use to compare stores.
+ * Background work that runs in short slices, so that clients wait at most a few milliseconds: removing expired values, and building the
+ * sketch that repairs use.
  */
 import { isDueAtTick } from "../../core/data/ticks.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -14,11 +14,11 @@ import type { Sketches } from "../repair/sketches.ts";
 
 export interface SweepOptions {
   readonly sweepEveryMs: number;
-  /** How many expired values one slice removes. If clients write more than that, as many are removed as are written. */
+  /** Expired values removed per slice. The limit rises to match the write rate if clients write more than this. */
   readonly sweepMax: number;
 }
 
-/** The largest slice. */
+/** Upper bound for that raised limit. */
 const WRITTEN_MAX = 5_000;
 
 const TICKS_MISSED_MAX = 2;
@@ -28,11 +28,11 @@ export class Sweeping {
   readonly #pusher: Pusher;
   readonly #options: SweepOptions;
   #sweptMs = -Infinity;
-  /** The last slice was full, so there are probably more. */
+  /** The last slice was full, so more values have probably expired. */
   #isBehind = false;
-  /** The last slice of background work was one of these. */
-  #hadTurn = false;
-  /** How many writes this node had made after the last slice. */
+  /** The last background slice was a sweep. */
+  #ranLast = false;
+  /** This node's write counter after the last slice. */
   #counter = 0;
 
   constructor(store: Store, pusher: Pusher, options: SweepOptions) {
@@ -51,12 +51,12 @@ export class Sweeping {
     return this.#slice(now, this.#options.sweepMax);
   }
 
-  /** Does one slice if it is its turn; otherwise returns undefined, and other background work may go on. */
+  /** Runs one slice, alternating with other background work. Returns undefined if the other work should run instead. */
   step(now: Now, isOtherWork: boolean): Output[] | undefined {
-    // While this node is not sure of the time, ticks remove nothing, and then this must not go on either.
+    // Ticks do not sweep while the cluster time is uncertain, and in that case catching up must stop too.
     if (now.monotonicMs - this.#sweptMs > TICKS_MISSED_MAX * this.#options.sweepEveryMs) this.#isBehind = false;
-    this.#hadTurn = this.isWanted && !(isOtherWork && this.#hadTurn);
-    if (!this.#hadTurn) return undefined;
+    this.#ranLast = this.isWanted && !(isOtherWork && this.#ranLast);
+    if (!this.#ranLast) return undefined;
     try {
       return [...this.#slice(now, this.#limit), { type: "continue" }];
     } catch (error) {
@@ -71,11 +71,11 @@ export class Sweeping {
   }
 
   #slice(now: Now, limit: number): Output[] {
-    // If a damaged record ends this, it goes on with the next tick.
+    // If a damaged record aborts this slice, sweeping resumes with the next tick.
     this.#isBehind = false;
     if (!hasIdentityRoom(this.#store)) return [];
     const changes = this.#store.sweep(now.wallMs, limit, now.wallMs);
-    // Fewer than `limit` may have been removed, since some were replaced meanwhile.
+    // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     this.#isBehind = 2 * changes.length >= limit;
     this.#counter = this.#store.counter;
     if (changes.length === 0) return [];
@@ -85,38 +85,35 @@ export class Sweeping {
   }
 }
 
-/**
- * Builds the table for comparing stores (repair/sketches.ts) after a large store was opened. If a repair runs at the same time, the two
- * take turns.
- */
+/** Builds the sketch (lib/cluster/repair/sketches.ts) after a large store was opened. Alternates with a running repair. */
 export class TableBuilding {
   readonly #sketches: Sketches;
-  /** It has met a damaged row, and waits until the next tick: a scrub is about to repair that row. */
-  #waits = false;
-  /** The last slice of background work was one of these. */
-  #hadTurn = false;
+  /** Set after a damaged row. Building pauses until the next tick, so that a scrub can fix the row. */
+  #isPaused = false;
+  /** The last background slice built the sketch. */
+  #ranLast = false;
 
   constructor(sketches: Sketches) {
     this.#sketches = sketches;
   }
 
   get isWanted(): boolean {
-    return this.#sketches.isWanted && !this.#waits;
+    return this.#sketches.isWanted && !this.#isPaused;
   }
 
   onTick(): void {
-    this.#waits = false;
+    this.#isPaused = false;
   }
 
-  /** Does one slice if it is its turn; otherwise returns undefined, and the repair may go on. */
+  /** Runs one slice. Returns undefined if the repair should run instead. */
   step(isRepairing: boolean): Output[] | undefined {
-    this.#hadTurn = this.isWanted && !(isRepairing && this.#hadTurn);
-    if (!this.#hadTurn) return undefined;
+    this.#ranLast = this.isWanted && !(isRepairing && this.#ranLast);
+    if (!this.#ranLast) return undefined;
     try {
       this.#sketches.step();
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;
-      this.#waits = true;
+      this.#isPaused = true;
       return [damageFound(error), { type: "continue" }];
     }
     return [{ type: "continue" }];

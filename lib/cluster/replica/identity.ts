@@ -1,8 +1,8 @@
 /**
- * Who this node is to the others: a lasting id, kept in its data folder, and a number that it draws at each start.
+ * This node's identity: a persistent id, stored in the data folder, and a random instance id that changes with each start.
  *
- * If somebody copies a data folder and starts both copies, two nodes have the same id, and each would pass for the other. When they meet,
- * the one with the lower number takes a new id. Both compare the same two numbers, so they need not talk about it.
+ * If a data folder is copied and both copies are started, two nodes share an id. When they meet, the node with the lower instance id
+ * generates a new id. Both compare the same two values, so no coordination is needed.
  */
 import { newIncarnation } from "../../core/data/dot.ts";
 import type { Ping } from "../../core/wire/message.ts";
@@ -15,7 +15,7 @@ import type { Self } from "../membership/pinger.ts";
 export interface IdentityOptions {
   readonly name: string;
   readonly address: string;
-  /** Eight characters from the data folder. Without it one is drawn at the start. */
+  /** Eight characters, read from the data folder. Generated randomly if absent. */
   readonly id?: string | undefined;
 }
 
@@ -25,7 +25,7 @@ export class Identity implements Self {
   readonly instance: string;
   readonly #store: Pick<Store, "renounceIncarnation">;
   readonly #random: Random;
-  /** Limits how often this can happen, since anybody who reaches this node could claim to have its id. */
+  /** Rate-limits id changes, because any process that can reach this node could claim its id. */
   readonly #guard = new RenounceGuard();
   #id: string;
 
@@ -42,7 +42,7 @@ export class Identity implements Self {
     return this.#id;
   }
 
-  /** Another node has told its id. If it is this node's own, and the other one has the higher number, this node takes a new one. */
+  /** Generates a new id if the peer reports this node's id with a higher instance id. */
   onPeerIds({ instance, extras, address }: Pick<Ping, "instance" | "extras" | "address">, now: Now): Output[] {
     if (extras?.id !== this.#id || instance <= this.instance) return [];
     this.#guard.setTime(now.monotonicMs);

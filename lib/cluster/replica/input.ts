@@ -1,4 +1,4 @@
-/** What can happen to a replica: clients write and read, peers say something, time passes. */
+/** The inputs of the replica state machine: client requests, peer messages, transport events and timers. */
 import type { Condition } from "../../core/data/condition.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -10,18 +10,16 @@ export interface Operation {
   readonly key: EntryKey;
   /** Undefined for a deletion. */
   readonly write: LocalWrite | undefined;
-  /** For a deletion: the writes that the client has seen, which are then deleted. Without it everything that the key holds here is. */
+  /** For a deletion: the dots that the client has seen, which are the ones to delete. If absent, all local values are deleted. */
   readonly observed?: readonly Dot[] | undefined;
-  /** If it is not met, no operation of the request is carried out. */
+  /** If the condition fails, no operation of the request is applied. */
   readonly condition?: Condition | undefined;
-  /** Instead of a write or a deletion: the values stay and get this time at which they expire; 0 for never. */
+  /** Keeps the values and only changes their expiry time (0 means never). Used instead of a write or a deletion. */
   readonly touch?: { readonly expiresAtMs: number } | undefined;
 }
 
 export type Input =
-  /**
-   * A client writes. All its operations are stored together. It is answered when `copies` nodes hold them. `local`: not sent to the peers.
-   */
+  /** A client write. Its operations are stored together, and the reply waits until `copies` nodes hold them. `local`: do not push. */
   | {
       readonly type: "write";
       readonly ticket: number;
@@ -29,29 +27,29 @@ export type Input =
       readonly copies: number;
       readonly local?: boolean;
     }
-  /** A client wants to read what `copies` nodes hold, this one included, and at least all writes in `seen`. */
+  /** A quorum read of `copies` nodes, including this one. The result must reflect at least the writes in `seen`. */
   | { readonly type: "read"; readonly ticket: number; readonly key: EntryKey; readonly copies: number; readonly seen: readonly Dot[] }
-  /** Somebody wants to know which peers hold which values of the key. Changes nothing. */
+  /** Queries which peers hold which values of the key. Changes nothing. */
   | { readonly type: "holders"; readonly ticket: number; readonly key: EntryKey }
   | { readonly type: "message"; readonly from: string; readonly message: Message }
-  /** A node can be reached at this address, says somebody else: a broker at which both are. */
+  /** A node was discovered at this address through a third party, such as a shared broker. */
   | { readonly type: "sighted"; readonly address: string; readonly name: string; readonly id: string; readonly instance: string }
   /** The transport could not reach a peer. */
   | { readonly type: "unreachable"; readonly to: string; readonly why: string }
-  /** A slow message, or its answer, is still making progress. `heard`: part of the answer has come. */
+  /** A slow request or its response is still making progress. `isReceiving`: part of the response has arrived. */
   | { readonly type: "moving"; readonly to: string; readonly exchange: number; readonly heard: boolean }
-  /** The peer has closed a connection, as a process does that ends. */
+  /** The peer closed a connection, which may mean that its process has exited. */
   | { readonly type: "hung-up"; readonly to: string }
-  /** A peer that speaks only the base protocol answered a ping: it is there, and has no summary. */
+  /** A peer that only supports the base protocol answered a ping. It is up, but provides no summary. */
   | { readonly type: "base-pong"; readonly from: string }
   /**
-   * A person wants a repair from this peer now. `acceptsRemovals`: what the peer has seen and no longer holds is deleted here too, even if the peer cannot
-   * show that it was deleted and not lost.
+   * An operator requests a repair from this peer. `acceptsRemovals`: drop the values that the peer has seen and no longer holds, even
+   * without evidence that they were deleted rather than lost.
    */
   | { readonly type: "repair"; readonly peer: string; readonly acceptsRemovals?: boolean }
-  /** A person wants to know what a repair would do. The answer is an event with this ticket. */
+  /** An operator requests a dry run of a repair. The result is an event with this ticket. */
   | { readonly type: "compare"; readonly peer: string; readonly ticket: number }
-  /** A person says that the member with this id, or at this address, will not come back. */
+  /** An operator declares that the member with this id, or at this address, will not return. */
   | { readonly type: "forget"; readonly id: string; readonly address: string }
   /**
    * Leave the cluster once another member has sent a receipt for the data (leave.ts). `withoutProof`: only say goodbye, as version 0.2.0
@@ -59,10 +57,10 @@ export type Input =
    */
   | { readonly type: "leave"; readonly timeoutMs?: number; readonly withoutProof?: boolean }
   | { readonly type: "tick" }
-  /** Everything that is stored is to be checked. */
+  /** Starts a scrub of all stored data. */
   | { readonly type: "scrub"; readonly reason: ScrubReason }
-  /** Time for the next slice of that. */
+  /** Runs the next slice of the scrub. */
   | { readonly type: "scrub-slice" }
   | { readonly type: "continue" }
-  /** The time is over that an output `wake` has asked for. */
+  /** The timer requested by a `wake` output has fired. */
   | { readonly type: "wake" };

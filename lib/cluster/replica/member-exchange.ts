@@ -21,21 +21,21 @@ import { Refusals, type Refusal } from "../membership/refusals.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
-  /** The name that people have given to the cluster. */
+  /** The cluster name, as configured by the operator. */
   readonly cluster?: string | undefined;
-  /** This node was told to join a cluster: it stays on the list of members also when it is away for long. */
+  /** This node was started with `--join`. It stays on the member list even during a long absence. */
   readonly joins?: boolean | undefined;
-  /** Others are to be met in a way that `peers` does not tell, such as at a broker. */
+  /** Other nodes are expected from a source other than `peers`, such as a broker. */
   readonly expectsOthers?: boolean | undefined;
-  /** How many others it pings in a cluster that is too large to ping all (peers/neighbours.ts). */
+  /** How many peers to ping when the cluster is too large to ping all (lib/cluster/membership/neighbours.ts). */
   readonly gossipPeers?: number | undefined;
-  /** What it knew of the others when it last ran. */
+  /** The membership state saved by the previous run. */
   readonly remembered?: Remembered | undefined;
 }
 
-/** What follows from what a peer has told. */
+/** The result of processing a peer's ping or pong. */
 export interface Told {
-  /** Why there is nothing to exchange: it belongs to another cluster. */
+  /** Set to the reason if the peer is rejected as a node of another cluster. */
   readonly isForeign: string | undefined;
   /** Members that this node has not met. */
   readonly sighted: readonly Sighting[];
@@ -50,18 +50,18 @@ interface Deps {
   readonly isNew: () => boolean;
 }
 
-interface ToldLast {
+interface PeerReport {
   readonly cluster: ToldCluster | undefined;
   readonly hash: string | undefined;
-  /** Who does not answer, as the peer has heard. */
+  /** The ids of the members that the peer reports as unresponsive, concatenated. */
   readonly missed: string;
 }
 
-/** News of a member that this node does not ping itself goes through so many pings at most, in a cluster of some hundred. */
-const STEPS_MAX = 5;
+/** The most gossip hops that news about a member needs in a cluster of a few hundred nodes. */
+const GOSSIP_HOPS_MAX = 5;
 
-/** Who was heard a moment ago is there, whatever the list says. */
-const JUST_HEARD_MS = 5_000;
+/** A member that sent a message this recently counts as present, whatever the member list says. */
+const RECENT_CONTACT_MS = 5_000;
 
 /** A refused node is reported for at least this long after its last ping. */
 const REFUSAL_MS_MIN = 30_000;
@@ -74,12 +74,12 @@ export class MemberExchange implements Outlook {
   readonly #expectsOthers: boolean;
   readonly #gossipPeers: number | undefined;
   readonly #identity: ClusterIdentity;
-  readonly #roll: Roll;
-  /** What each peer has last told, by its id. */
-  readonly #told = new Map<string, ToldLast>();
-  readonly #hearsay = new Hearsay();
+  readonly #memberList: Roll;
+  /** The latest report from each peer, by id. */
+  readonly #reports = new Map<string, PeerReport>();
+  readonly #liveness = new Hearsay();
   readonly #silentMsMax: number;
-  /** Of the list of members with this hash. */
+  /** Cached for the member list with this hash. */
   #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
   readonly #refusals: Refusals;
   readonly #joins: boolean;
@@ -87,20 +87,20 @@ export class MemberExchange implements Outlook {
   #aloneAtMs: number | undefined;
   #isAloneReported = false;
   /** The ping that is being answered. */
-  #asker: Ping | undefined;
-  /** For each peer by its id: what both had told when it was last pinged out of turn. */
+  #currentPing: Ping | undefined;
+  /** Per peer id: the state of both sides when the peer was last sent an extra ping. */
   readonly #pinged = new Map<string, string>();
-  /** For each peer by its id: the list that went with the last message to it, by its hash. */
+  /** Per peer id: the hash of the member list sent with the last message. */
   readonly #sent = new Map<string, string>();
-  /** What the event said that was last given. */
-  #said = "";
+  /** The state at the last `members-changed` event. */
+  #lastAnnounced = "";
 
   constructor(
     deps: Deps,
     { cluster = "", joins = false, expectsOthers = joins, gossipPeers, remembered, ...pings }: MemberExchangeOptions & PingerOptions,
     now: Now,
   ) {
-    this.#silentMsMax = pings.timeoutMs + STEPS_MAX * pings.pingEveryMs;
+    this.#silentMsMax = pings.timeoutMs + GOSSIP_HOPS_MAX * pings.pingEveryMs;
     this.#deps = deps;
     this.#expectsOthers = expectsOthers;
     this.#gossipPeers = gossipPeers;
@@ -108,10 +108,11 @@ export class MemberExchange implements Outlook {
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
     this.#refusals = new Refusals(Math.max(REFUSAL_MS_MIN, 3 * pings.pingEveryMs));
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
-    // A folder under a new name and without peers may be a copy, so it must not call the original's members. A real member is called by them.
+    // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
+    // they will contact it.
     const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
-    this.#roll = new Roll(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
-    this.#begin(now);
+    this.#memberList = new Roll(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
+    this.#restoreMembers(now);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
@@ -130,7 +131,7 @@ export class MemberExchange implements Outlook {
     return listed.map(({ address, whyDown = "no answer yet" }) => ({ address, why: whyDown }));
   }
 
-  /** Whether to drop a message that carries or requests data. Its sender may not apply the identity rule, or not have heard the verdict yet. */
+  /** Whether to drop a message that carries or requests data. Its sender may not apply the identity rule, or not know the verdict yet. */
   blocks({ kind, extras }: Message): boolean {
     if (kind === "ping" || kind === "pong") return false;
     if (this.#isJoining) return true;
@@ -140,96 +141,96 @@ export class MemberExchange implements Outlook {
   }
 
   get rows(): readonly ToldMember[] {
-    return this.#roll.list();
+    return this.#memberList.list();
   }
 
   get hasLeft(): boolean {
-    return this.#roll.hasLeft;
+    return this.#memberList.hasLeft;
   }
 
-  /** What a next start should know: whoever counts as a peer now, who has joined, and who has gone. */
+  /** The state to save for the next start: current peers, joined members and departed members. */
   get remembered(): Remembered {
     const { membership } = this.#deps;
-    const isWorthIt = ({ id, belongs, hasJoined }: KeptMember) =>
+    const shouldSave = ({ id, belongs, hasJoined }: KeptMember) =>
       belongs !== "here" || hasJoined || membership.findNode({ id, instance: "" }) !== undefined;
-    return { cluster: this.#identity.kept, members: this.#roll.kept.filter(isWorthIt) };
+    return { cluster: this.#identity.kept, members: this.#memberList.kept.filter(shouldSave) };
   }
 
-  /** A peer pings this node. */
   onPing(ping: Ping, now: Now): Told {
-    this.#asker = ping;
-    return this.#hear(ping, ping.address, now);
+    this.#currentPing = ping;
+    return this.#receive(ping, ping.address, now);
   }
 
-  /** A peer has answered at that address. */
+  /** `from`: the address that was pinged. */
   onPong(from: string, pong: Ping, now: Now): Told {
     const before = this.#deps.membership.find(from)?.id ?? "";
     const id = pong.extras?.id ?? "";
-    const told = this.#hear(pong, from, now);
-    if (told.isForeign !== undefined || id === "") return told;
-    // Another node answers at a member's address: its folder was emptied, or it has none. If the member has only moved, it will object.
-    for (const { id: old, belongs, hasJoined, addresses } of this.#roll.kept) {
+    const result = this.#receive(pong, from, now);
+    if (result.isForeign !== undefined || id === "") return result;
+    // A different node answers at a member's address, so the member's folder was wiped or it has none. A member that has only moved will
+    // refute this.
+    for (const { id: old, belongs, hasJoined, addresses } of this.#memberList.kept) {
       // Behind a load balancer different members answer at one address, so a joined member is only replaced at its own.
       const isReplaced = addresses[0] === from || (old === before && (!hasJoined || addresses[0] === pong.address));
-      if (old !== id && belongs === "here" && isReplaced) this.#roll.forget(old, "replaced", now.wallMs);
+      if (old !== id && belongs === "here" && isReplaced) this.#memberList.forget(old, "replaced", now.wallMs);
     }
-    return told;
+    return result;
   }
 
-  /** The node has gone in order, and only says goodbye. */
+  /** Whether the sender has left the cluster and this ping only announces that. */
   isLeaving({ instance, extras }: Ping): boolean {
-    const row = this.#roll.find(extras?.id ?? "");
+    const row = this.#memberList.find(extras?.id ?? "");
     return row?.belongs === "left" && row.instance === instance;
   }
 
   onTick(now: Now): Output[] {
-    this.#roll.onTick(now.wallMs);
+    this.#memberList.onTick(now.wallMs);
     this.#refusals.onTick(now.monotonicMs);
-    this.#forgetStrangers();
-    // The others would never hear of an id that is drawn after the goodbye, and would refuse this node when it returns.
+    this.#pruneNonMembers();
+    // The other nodes would never learn a cluster id generated after leaving, and would reject this node when it returns.
     if (!this.hasLeft) this.#formCluster();
-    return [...this.#removeGone(now), ...this.#sayWhenChanged(), ...this.#reportAlone(now)];
+    return [...this.#removeGone(now), ...this.#announceIfChanged(), ...this.#reportAlone(now)];
   }
 
-  /** Whether this node pings the member itself. Who is on no list yet has to be asked who it is. */
+  /** Whether this node pings the member directly. A peer that is not on the member list yet is always pinged, to identify it. */
   isPinged(id: string): boolean {
-    const near = this.#near;
-    return near === undefined || near.pinged.has(id) || !this.#isOnRoll(id);
+    const neighbours = this.#currentNeighbours;
+    return neighbours === undefined || neighbours.pinged.has(id) || !this.#isCurrentMember(id);
   }
 
   isUp(id: string, { monotonicMs }: Now): boolean | undefined {
-    return this.#hearsay.isUp(id, this.#silentMsMax, monotonicMs);
+    return this.#liveness.isUp(id, this.#silentMsMax, monotonicMs);
   }
 
   isHeardElsewhere({ id, lastHeardMs }: Member): boolean {
-    return this.#hearsay.heardMs(id) > lastHeardMs;
+    return this.#liveness.heardMs(id) > lastHeardMs;
   }
 
-  /** Those that get new writes from this node. The others get them from those. */
+  /** The peers that receive pushes from this node. They forward the writes to the remaining members. */
   members(): readonly Member[] {
     const all = this.#deps.membership.members();
-    const near = this.#near;
-    return near === undefined ? all : all.filter(({ id }) => near.all.has(id) || !this.#isOnRoll(id));
+    const neighbours = this.#currentNeighbours;
+    return neighbours === undefined ? all : all.filter(({ id }) => neighbours.all.has(id) || !this.#isCurrentMember(id));
   }
 
-  /** What a peer has sent is to be passed on. */
+  /** True if the cluster is not a full mesh, so that received writes must be forwarded. */
   get isSparse(): boolean {
-    return this.#near !== undefined;
+    return this.#currentNeighbours !== undefined;
   }
 
   /**
-   * Peers that have last told another list, or another cluster: they are pinged with the next tick, so that news of members need not wait for the next
-   * round of pings. Once for each difference, in case the two can never be equal.
+   * Returns the peers whose last report differs from this node's member list or cluster id. They get an extra ping on the next tick, so
+   * that membership changes spread quickly. Each difference triggers only one ping, in case the two sides never agree.
    */
   takeBehind(): Member[] {
     const [ownIds, missed] = [this.cluster.ids.join(""), this.#missed];
     return this.#deps.membership.members().filter(({ id, isUp, ping }) => {
       if (!this.isPinged(id)) return false;
-      // Somebody says that it does not answer, which this node can find out.
-      if (isUp && ping === undefined && this.#hearsay.isMissed(id)) return true;
-      const told = isUp && ping === undefined ? this.#told.get(id) : undefined;
-      if (told?.hash === undefined || told.cluster === undefined) return false;
-      const [here, there] = [this.#roll.hash + ownIds + missed, told.hash + told.cluster.ids.join("") + told.missed];
+      // Gossip reports the member as unresponsive, so check it directly.
+      if (isUp && ping === undefined && this.#liveness.isMissed(id)) return true;
+      const report = isUp && ping === undefined ? this.#reports.get(id) : undefined;
+      if (report?.hash === undefined || report.cluster === undefined) return false;
+      const [here, there] = [this.#memberList.hash + ownIds + missed, report.hash + report.cluster.ids.join("") + report.missed];
       const difference = `${here},${there}`;
       if (here === there || this.#pinged.get(id) === difference) return false;
       this.#pinged.set(id, difference);
@@ -238,78 +239,78 @@ export class MemberExchange implements Outlook {
   }
 
   /**
-   * The member answers. While the cluster has no id, only the list tells who belongs together, so it is kept at once and not with the next tick.
-   * Who is configured is known after a crash anyway.
+   * The member is up. Until the cluster has an id, only the member list records which nodes belong together, so it is saved immediately
+   * instead of on the next tick. Configured peers are known after a crash anyway.
    */
   onUp({ listed }: Member): Output[] {
     this.#aloneAtMs = undefined;
-    return listed || this.#identity.hasId ? [] : this.#sayWhenChanged();
+    return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
   }
 
-  /** The member does not answer this node any more. */
+  /** The member has stopped responding to this node. */
   onDown({ id }: Member, why: string, { monotonicMs }: Now): void {
-    if (id !== "" && this.isPinged(id)) this.#hearsay.miss(id, why === "connection refused", monotonicMs);
+    if (id !== "" && this.isPinged(id)) this.#liveness.miss(id, why === "connection refused", monotonicMs);
   }
 
-  /** An operator says that this member will not come back. An address that no member has answered at has no row, and is only removed. */
+  /** An operator declares that this member will not return. An address that never responded has no row, and is simply removed. */
   forget(id: string, address: string, now: Now): Output[] {
-    this.#roll.forget(id, "forgotten", now.wallMs);
-    const unmet = this.#roll.find(id) === undefined ? this.#deps.membership.find(address) : undefined;
+    this.#memberList.forget(id, "forgotten", now.wallMs);
+    const unmet = this.#memberList.find(id) === undefined ? this.#deps.membership.find(address) : undefined;
     if (unmet !== undefined) this.#deps.membership.remove(unmet);
     const gone = unmet === undefined ? [] : [eventOf({ kind: "peer-gone", peer: unmet.address, name: unmet.name, how: "forgotten" })];
-    return [...gone, ...this.#removeGone(now), ...this.#sayWhenChanged()];
+    return [...gone, ...this.#removeGone(now), ...this.#announceIfChanged()];
   }
 
   /** This node has a new id (identity.ts). */
   onRenewed(): void {
-    this.#roll.renew();
+    this.#memberList.renew();
   }
 
   leave(): Output[] {
-    this.#roll.leave();
-    return this.#sayWhenChanged();
+    this.#memberList.leave();
+    return this.#announceIfChanged();
   }
 
-  /** Adds to pings and pongs what there is to tell. */
+  /** Adds the cluster identity and the member list (or its hash) to outgoing pings and pongs. */
   withMembers(outputs: Output[], now: Now): Output[] {
-    const told = withPingExtras(outputs, (output) => this.#extrasOf(output, now));
-    this.#asker = undefined;
-    return told;
+    const extended = withPingExtras(outputs, (output) => this.#extrasOf(output, now));
+    this.#currentPing = undefined;
+    return extended;
   }
 
   #extrasOf(output: PingOutput, now: Now): Pick<Extras, "cluster" | "members"> {
     const { membership } = this.#deps;
-    const asker = output.type === "reply" ? this.#asker : undefined;
-    const address = output.type === "send" ? output.to : (asker?.address ?? "");
-    const peer = asker === undefined ? membership.find(address) : (this.#memberOf(asker) ?? membership.find(address));
-    const known = asker?.extras?.members?.hash ?? this.#told.get(peer?.id ?? "")?.hash;
-    const instance = asker?.instance ?? peer?.instance ?? "";
-    const isStranger = this.#refusals.hasInstance(instance);
-    const id = asker?.extras?.id ?? peer?.id ?? "";
+    const incoming = output.type === "reply" ? this.#currentPing : undefined;
+    const address = output.type === "send" ? output.to : (incoming?.address ?? "");
+    const peer = incoming === undefined ? membership.find(address) : (this.#memberOf(incoming) ?? membership.find(address));
+    const known = incoming?.extras?.members?.hash ?? this.#reports.get(peer?.id ?? "")?.hash;
+    const instance = incoming?.instance ?? peer?.instance ?? "";
+    const isRejected = this.#refusals.hasInstance(instance);
+    const id = incoming?.extras?.id ?? peer?.id ?? "";
     return {
-      cluster: this.#tellCluster(address, peer, { id, instance }),
-      members: isStranger ? { hash: this.#roll.hash } : this.#tellMembers(id, known, now),
+      cluster: this.#clusterInfoFor(address, peer, { id, instance }),
+      members: isRejected ? { hash: this.#memberList.hash } : this.#memberInfoFor(id, known, now),
     };
   }
 
-  #forgetStrangers(): void {
+  #pruneNonMembers(): void {
     const ids = new Set(this.#deps.membership.members().map(({ id }) => id));
-    for (const map of [this.#told, this.#pinged, this.#sent]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
-    this.#hearsay.keep(ids);
+    for (const map of [this.#reports, this.#pinged, this.#sent]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
+    this.#liveness.keep(ids);
   }
 
-  /** Undefined where everybody is one. */
-  get #near(): Neighbours | undefined {
-    const { hash, ids } = this.#roll;
+  /** Undefined in a full mesh, where every member is a neighbour. */
+  get #currentNeighbours(): Neighbours | undefined {
+    const { hash, ids } = this.#memberList;
     if (this.#neighbours?.hash !== hash) this.#neighbours = { hash, are: neighboursOf(this.#deps.self.id, ids, this.#gossipPeers) };
     return this.#neighbours.are;
   }
 
   get #missed(): string {
-    return this.#roll.ids.filter((id) => this.#hearsay.isMissed(id)).join("");
+    return this.#memberList.ids.filter((id) => this.#liveness.isMissed(id)).join("");
   }
 
-  #tellCluster(address: string, peer: Member | undefined, { id, instance }: NodeIds): ToldCluster {
+  #clusterInfoFor(address: string, peer: Member | undefined, { id, instance }: NodeIds): ToldCluster {
     const { membership } = this.#deps;
     const { name, kept } = this.#identity;
     return {
@@ -318,37 +319,38 @@ export class MemberExchange implements Outlook {
       isWaiting: this.#isWaiting,
       isAlone: kept.isAlone,
       isNew: this.#deps.isNew(),
-      // Not by the lasting id, which a copy of a listed peer's folder has too.
+      // Matched by instance, because a copy of a listed peer's folder has the same persistent id.
       listsYou: membership.find(address)?.listed === true || membership.findNode({ id: "", instance })?.listed === true,
       // A named folder may be a renamed copy, whose member list is that of another cluster.
-      knowsYou: this.#isOnRoll(id) && (kept.name === "" || this.#told.has(id)),
+      knowsYou: this.#isCurrentMember(id) && (kept.name === "" || this.#reports.has(id)),
       knowsYourAddress: this.#knowsAddress(address, peer),
       isJoining: this.#isJoining,
     };
   }
 
-  /** `known`: the hash that the receiver has told; undefined if it has not. */
-  #tellMembers(receiver: string, known: string | undefined, now: Now): ToldMembers {
-    const { hash, ids } = this.#roll;
-    if (known === hash) return { hash, hearsay: this.#hearsay.tell(ids, this.#deps.self.id, now.monotonicMs) };
-    // Two that meet ping each other at once. If the message with the list is lost, the one after this has it again.
-    // Who does not know this node yet gets it with each: by whichever comes first it takes this node for up, and has to remember it.
-    if (this.#sent.get(receiver) === hash && this.#told.get(receiver)?.cluster?.knowsYou !== false) {
+  /** `known`: the hash that the receiver last reported, if any. */
+  #memberInfoFor(receiver: string, known: string | undefined, now: Now): ToldMembers {
+    const { hash, ids } = this.#memberList;
+    if (known === hash) return { hash, hearsay: this.#liveness.tell(ids, this.#deps.self.id, now.monotonicMs) };
+    // Two nodes that meet ping each other at the same time, so the list is sent only with every second message, which also covers a loss. A
+    // receiver that does not know this node yet gets it with every message: the first to arrive marks this node as up, and the receiver
+    // must be able to save it then.
+    if (this.#sent.get(receiver) === hash && this.#reports.get(receiver)?.cluster?.knowsYou !== false) {
       this.#sent.delete(receiver);
       return { hash };
     }
     if (receiver !== "") this.#sent.set(receiver, hash);
-    return { hash, list: this.#roll.list((id) => this.#routeTo(id)) };
+    return { hash, list: this.#memberList.list((id) => this.#routeTo(id)) };
   }
 
-  /** Names that only this node has for its visitors lead nobody else anywhere. */
+  /** Omits reverse-poll routes (those with "#"), which only work from this node. */
   #routeTo(id: string): string | undefined {
     const member = this.#deps.membership.findNode({ id, instance: "" });
     return member?.isUp === true && !member.route.includes("#") ? member.route : undefined;
   }
 
-  #isOnRoll(id: string): boolean {
-    return this.#roll.find(id)?.belongs === "here";
+  #isCurrentMember(id: string): boolean {
+    return this.#memberList.find(id)?.belongs === "here";
   }
 
   #memberOf({ instance, extras }: Ping): Member | undefined {
@@ -357,35 +359,35 @@ export class MemberExchange implements Outlook {
 
   #knowsAddress(address: string, peer: Member | undefined): boolean {
     if (peer?.wasMet === true || peer?.isUp === true) return true;
-    return this.#roll.kept.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
+    return this.#memberList.kept.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }
 
-  #hear(ping: Ping, address: string, now: Now): Told {
+  #receive(ping: Ping, address: string, now: Now): Told {
     const { instance, extras, name } = ping;
     if (instance === this.#deps.self.instance) return { isForeign: undefined, sighted: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
     const refusal = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (refusal !== undefined) return refusal;
-    if (ping.kind === "pong" && members === undefined && id !== "") this.#roll.enter({ id, name, instance, address }, now.wallMs);
+    if (ping.kind === "pong" && members === undefined && id !== "") this.#memberList.enter({ id, name, instance, address }, now.wallMs);
     const list = members?.list ?? [];
-    const { version } = this.#roll;
-    this.#roll.merge(list, now.wallMs);
-    if (id !== "") this.#hearOfOthers(id, cluster, members, now);
+    const { version } = this.#memberList;
+    this.#memberList.merge(list, now.wallMs);
+    if (id !== "") this.#recordReport(id, cluster, members, now);
     return { isForeign: undefined, sighted: this.#unmet(list, version), outputs: this.#removeGone(now) };
   }
 
-  #hearOfOthers(id: string, cluster: ToldCluster | undefined, members: ToldMembers | undefined, { monotonicMs }: Now): void {
-    const { hash, ids } = this.#roll;
+  #recordReport(id: string, cluster: ToldCluster | undefined, members: ToldMembers | undefined, { monotonicMs }: Now): void {
+    const { hash, ids } = this.#memberList;
     const hearsay = members?.hash === hash ? members.hearsay : undefined;
-    if (hearsay !== undefined) this.#hearsay.take(ids, hearsay, monotonicMs);
-    this.#hearsay.hear(id, monotonicMs);
-    this.#told.set(id, { cluster, hash: members?.hash, missed: hearsay?.missed.map(({ at }) => ids[at]).join("") ?? "" });
+    if (hearsay !== undefined) this.#liveness.take(ids, hearsay, monotonicMs);
+    this.#liveness.hear(id, monotonicMs);
+    this.#reports.set(id, { cluster, hash: members?.hash, missed: hearsay?.missed.map(({ at }) => ids[at]).join("") ?? "" });
   }
 
   /** Applies the identity rule. Returns undefined if the two nodes belong together. */
   #admit(ping: Ping, theirs: ToldCluster, peer: string, now: Now): Told | undefined {
     const id = ping.extras?.id ?? "";
-    const ours = this.#tellCluster(peer, this.#memberOf(ping) ?? this.#deps.membership.find(peer), { id, instance: ping.instance });
+    const ours = this.#clusterInfoFor(peer, this.#memberOf(ping) ?? this.#deps.membership.find(peer), { id, instance: ping.instance });
     const verdict = judge(ours, theirs);
     if (verdict === "together") {
       this.#identity.adopt(theirs);
@@ -404,26 +406,29 @@ export class MemberExchange implements Outlook {
     return unreached.length === 0 ? [] : [eventOf({ kind: "alone", unreached })];
   }
 
-  /** Of those on the list of a peer the ones that this node does not know, or lost sight of. `ownVersion`: of its own row, before it heard the list. */
+  /**
+   * The members on a peer's list that this node does not know or has lost contact with. `ownVersion`: the version of this node's own row
+   * before the list was merged.
+   */
   #unmet(list: readonly ToldMember[], ownVersion: number): Sighting[] {
     const { membership, self } = this.#deps;
     return list.flatMap(({ id, instance, name, version, belongs, addresses }) => {
       const known = membership.findNode({ id, instance });
-      // With this node's own id: an earlier life of it, or another node that was started later on a copy of its folder.
+      // A row with this node's id is either from an earlier run, or from a node started later on a copy of its folder.
       const isSelf = instance === self.instance || (id === self.id && version <= ownVersion);
       const isMet = isSelf || (known !== undefined && (known.isUp || known.instance === instance));
-      if (belongs !== "here" || isMet || (id !== self.id && this.#roll.find(id)?.belongs !== "here")) return [];
-      // The last one is where the peer reaches it.
+      if (belongs !== "here" || isMet || (id !== self.id && this.#memberList.find(id)?.belongs !== "here")) return [];
+      // The last address is the route that the reporting peer uses.
       return addresses.filter((address) => !address.includes("#")).map((address) => ({ address, name, id, instance, isTold: true }));
     });
   }
 
-  /** Members are met again as they were known, and whoever is forgotten is not looked for, also when it is on the list of peers. */
-  #begin(now: Now): void {
+  /** Restores the saved members. A forgotten member is not contacted, even if it is a configured peer. */
+  #restoreMembers(now: Now): void {
     const { membership } = this.#deps;
-    const here = this.#roll.kept.filter(({ belongs }) => belongs === "here");
+    const here = this.#memberList.kept.filter(({ belongs }) => belongs === "here");
     const used = new Set(here.flatMap(({ addresses }) => addresses));
-    for (const { belongs, addresses } of this.#roll.kept) {
+    for (const { belongs, addresses } of this.#memberList.kept) {
       for (const address of belongs === "forgotten" ? addresses : []) {
         const member = membership.find(address);
         if (member !== undefined && !used.has(address)) membership.remove(member);
@@ -439,7 +444,7 @@ export class MemberExchange implements Outlook {
     }
   }
 
-  /** A target that leads to this node itself does not count: then it is this node that others join. */
+  /** A join target that resolves to this node is ignored: in that case the other nodes are joining this one. */
   get #isJoining(): boolean {
     if (!this.#joins || this.#identity.hasId) return false;
     const targets = this.#deps.membership.members().filter(({ listed, leadsToSelf }) => listed && !leadsToSelf);
@@ -453,25 +458,25 @@ export class MemberExchange implements Outlook {
   }
 
   /**
-   * The first nodes agree on an id when all of them have met those that they were told of, and have the same list of members: then the one with the
-   * lowest id of its own draws it. So no two draw one, unless a cut parts them right then.
+   * Cluster bootstrap. Once the first nodes have all met their configured peers and agree on the member list, the node with the lowest id
+   * generates the cluster id. Two ids can only arise if the network partitions at that moment.
    */
   #formCluster(): void {
     if (this.#identity.hasId || this.#isWaiting) return;
     const { membership, self, random } = this.#deps;
-    // A 0.1.0 peer passes no id on, so the nodes behind it would draw different ones.
+    // A 0.1.0 peer does not forward the id, so the nodes behind it would generate different ones.
     if (membership.members().some(({ id, instance }) => id === "" && instance !== "")) return;
-    // Its peers have gone before there was an id. They may draw one with others, and would not know this node by an id that it draws alone.
+    // All peers went down before there was an id. They may form a cluster with others, and would reject an id generated here alone.
     if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;
-    const { hash } = this.#roll;
+    const { hash } = this.#memberList;
     const agrees = (id: string): boolean => {
       const member = membership.findNode({ id, instance: "" });
       if (member === undefined || member.status === "dead") return true;
-      const told = this.#told.get(id);
-      if (told !== undefined && told.cluster === undefined) return true;
-      return told?.cluster?.ids.length === 0 && !told.cluster.isWaiting && told.hash === hash && self.id < id;
+      const report = this.#reports.get(id);
+      if (report !== undefined && report.cluster === undefined) return true;
+      return report?.cluster?.ids.length === 0 && !report.cluster.isWaiting && report.hash === hash && self.id < id;
     };
-    const listed = this.#roll.kept.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
+    const listed = this.#memberList.kept.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
     const met = membership.members().flatMap(({ id, isUp }) => (isUp && id !== "" ? id : []));
     if ([...listed, ...met].every(agrees)) this.#identity.form(newIncarnation(random));
   }
@@ -480,12 +485,12 @@ export class MemberExchange implements Outlook {
     const { membership } = this.#deps;
     const outputs: Output[] = [];
     for (const member of membership.members()) {
-      const row = member.id === "" ? undefined : this.#roll.find(member.id);
+      const row = member.id === "" ? undefined : this.#memberList.find(member.id);
       if (row === undefined) continue;
       member.hasJoined = row.hasJoined;
-      // At the address of one that was replaced lives another node. If the address is configured, that node is to be met there.
+      // Another node now runs at a replaced member's address. If the address is configured, keep it in order to meet that node.
       if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
-      const isThere = member.isUp || now.monotonicMs - member.lastHeardMs < JUST_HEARD_MS;
+      const isThere = member.isUp || now.monotonicMs - member.lastHeardMs < RECENT_CONTACT_MS;
       if (isThere && !(row.belongs === "left" && row.instance === member.instance)) continue;
       membership.remove(member);
       outputs.push(eventOf({ kind: "peer-gone", peer: member.address, name: row.name, how: row.belongs }));
@@ -493,15 +498,15 @@ export class MemberExchange implements Outlook {
     return outputs;
   }
 
-  #sayWhenChanged(): Output[] {
+  #announceIfChanged(): Output[] {
     const { cluster, members } = this.remembered;
-    const said = [
+    const state = [
       ...cluster.ids,
       String(cluster.isAlone),
       ...members.map(({ id, version, belongs }) => `${id},${version},${belongs}`),
     ].join();
-    if (said === this.#said) return [];
-    this.#said = said;
+    if (state === this.#lastAnnounced) return [];
+    this.#lastAnnounced = state;
     return [eventOf({ kind: "members-changed" })];
   }
 }

@@ -1,8 +1,8 @@
 /**
- * A client's write request: all its operations are checked first, then carried out one after the other, in the same step.
+ * Executes a client's write request: validates all its operations, then applies them in order within the same step.
  *
- * Since nothing can come in between, a condition such as "only if the key does not exist" is still true when the operation is carried out.
- * In a request with several operations, all conditions are checked against what the node held before the first of them.
+ * Nothing can run in between, so a condition such as "only if the key does not exist" still holds when the operation is applied. All
+ * conditions of a request are evaluated against the state before its first operation.
  */
 import type { Change } from "../../core/store/change.ts";
 import { isMet, unmetText } from "../../core/data/condition.ts";
@@ -29,41 +29,41 @@ export interface Applied {
   readonly after: Siblings;
   /** The writes that it replaced or deleted, for the peers. */
   readonly gone: readonly Dot[];
-  /** The name of the new write. A touch makes one for each value. */
+  /** The dot of the new write. A touch creates one per value. */
   readonly dots: Dot | readonly Dot[];
 }
 
-/** What the key held before the operation; undefined if an earlier one of the same request may change that. */
+/** The key's values before the operation. Undefined if an earlier operation of the same request may change them. */
 type HeldBefore = Siblings | undefined;
 
-/** Returns why the request is refused, or what its keys hold, so that this need not be read twice. */
+/** Returns the error that rejects the request, or else the current values of its keys, so that they are not read twice. */
 export function checkOperations(store: Store, operations: readonly Operation[], nowMs: number): ConcordError | readonly HeldBefore[] {
-  const met: HeldBefore[] = [];
+  const heldBefore: HeldBefore[] = [];
   const keys = operations.length > 1 ? new Set<EntryKey>() : undefined;
   let added: Map<EntryKey, Uint8Array[]> | undefined;
   for (let at = 0; at < operations.length; at++) {
     const { key, write } = operations[at]!;
     try {
-      met.push(undefined);
+      heldBefore.push(undefined);
       const planned = checkOperation(store, operations[at]!, at, nowMs);
       const isFirst = keys?.has(key) !== true;
       keys?.add(key);
       if (planned === undefined) continue;
-      if (isFirst) met[at] = planned.before;
-      const isPiled = addsToKey(planned);
-      const alongside = isPiled ? (added?.get(key) ?? []) : [];
+      if (isFirst) heldBefore[at] = planned.before;
+      const addsSibling = addsToKey(planned);
+      const alongside = addsSibling ? (added?.get(key) ?? []) : [];
       checkWrite(planned, alongside);
-      if (isIncrement(write!)) checkAlone(operations, at);
-      if (isPiled) (added ??= new Map<EntryKey, Uint8Array[]>()).set(key, [...alongside, write!.value]);
+      if (isIncrement(write!)) checkSoleOperationOnKey(operations, at);
+      if (addsSibling) (added ??= new Map<EntryKey, Uint8Array[]>()).set(key, [...alongside, write!.value]);
     } catch (error) {
       if (error instanceof ConcordError) return error;
       throw error;
     }
   }
-  return met;
+  return heldBefore;
 }
 
-/** Throws why it is refused, but for what `checkWrite` says. Returns the write with what its key holds; undefined if it writes no value. */
+/** Throws if the operation is invalid. The caller must still run `checkWrite`. Returns undefined if the operation writes no value. */
 function checkOperation(store: Store, operation: Operation, at: number, nowMs: number): PlannedWrite | undefined {
   const { key, write, observed, condition, touch } = operation;
   checkIdentityRoom(store);
@@ -77,8 +77,8 @@ function checkOperation(store: Store, operation: Operation, at: number, nowMs: n
 }
 
 /**
- * Whether a client repeats a write because it was not told in time that enough nodes hold it. Its condition was met the first time, and everything that the
- * key holds now comes from that write.
+ * Whether the client is retrying a write whose quorum timed out. Its condition held the first time, and all current values of the key come
+ * from that write.
  */
 function isRepeated(store: Store, { key, write, observed = write?.observed }: Operation, nowMs: number): boolean {
   if (observed === undefined || !isRepeat(observed)) return false;
@@ -87,12 +87,12 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
   return values.length === 0 ? write === undefined : values.every(({ dot }) => includesDot(own, dot));
 }
 
-/** Checks and carries out an operation that is a request of its own. Returns why it is refused, or undefined if there was nothing to delete or to touch. */
+/** Validates and applies a request with a single operation. Returns undefined if there was nothing to delete or touch. */
 export function carryOutAlone(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
   let planned: PlannedWrite | undefined;
   try {
-    const plain = carryOutPlain(store, operation, nowMs);
-    if (plain !== undefined) return plain;
+    const applied = tryFastPath(store, operation, nowMs);
+    if (applied !== undefined) return applied;
     planned = checkOperation(store, operation, 0, nowMs);
     if (planned !== undefined) checkWrite(planned);
   } catch (error) {
@@ -107,8 +107,8 @@ export function carryOutAlone(store: Store, operation: Operation, nowMs: number)
   }
 }
 
-/** A write that nothing can be wrong with goes the quick way. Returns undefined for any other operation, and has done nothing then. */
-function carryOutPlain(store: Store, { key, write, condition, touch }: Operation, nowMs: number): Applied | undefined {
+/** The fast path for writes that need no validation. Returns undefined, without side effects, for any other operation. */
+function tryFastPath(store: Store, { key, write, condition, touch }: Operation, nowMs: number): Applied | undefined {
   if (write === undefined || condition !== undefined || touch !== undefined || !hasIdentityRoom(store)) return undefined;
   return store.putPlain(key, write, nowMs);
 }
@@ -118,24 +118,24 @@ export function carryOutOperation(
   store: Store,
   { key, write, observed, touch }: Operation,
   nowMs: number,
-  met: HeldBefore,
+  heldBefore: HeldBefore,
 ): Applied | undefined {
   if (touch !== undefined) return applyTouch(store, key, touch.expiresAtMs, nowMs);
-  // What the key holds is decoded already, unless it is nothing.
-  const plain = write !== undefined && met?.length === 0 ? store.putPlain(key, write, nowMs) : undefined;
-  if (plain !== undefined) return plain;
+  // The fast path avoids decoding. Here the values are already decoded, so it only helps for an empty key.
+  const applied = write !== undefined && heldBefore?.length === 0 ? store.putPlain(key, write, nowMs) : undefined;
+  if (applied !== undefined) return applied;
   const change =
     write !== undefined
-      ? store.put(key, write, nowMs, met)
+      ? store.put(key, write, nowMs, heldBefore)
       : store.remove(key, observed && withCopies(store.read(key), allSeenDots(observed)), nowMs);
   if (change === undefined) return undefined;
-  // Member by member: a spread of the change would cost as much as the rest of the step.
+  // Copied field by field, because an object spread would cost as much as the rest of the step.
   return { key, before: change.before, after: change.after, gone: change.entry.gone, dots: seenAfter(change, write?.observed) };
 }
 
 /**
- * What the client has seen after its write. A value that is merged part by part may hold parts of others that the client has not seen, so the name of the
- * write alone would say too much.
+ * The dots that the client has seen after its write. A value that is merged by parts may include parts from other writers that the client
+ * has not seen, so the write's dot alone would claim too much.
  */
 function seenAfter({ dot, after }: Change, observed: readonly Dot[] | undefined): Dot | readonly Dot[] {
   if (after.every(({ contentType }) => contentType === "")) return dot;
@@ -146,11 +146,11 @@ function seenAfter({ dot, after }: Change, observed: readonly Dot[] | undefined)
 }
 
 /**
- * Every value that has not expired gets a copy with the new time, as the successor of itself alone: touching a key settles no conflict, and
- * which value is shown stays as it is, because a copy keeps the time of its write.
+ * Replaces each unexpired value with a copy that has the new expiry time and supersedes only that value. A touch therefore resolves no
+ * conflict. It does not change which value is shown either, because a copy keeps the original write time.
  *
- * A plain value that would begin to count as another one by its new dot (a number that two nodes touch would be added twice) is stored
- * as the policy of its key stores it.
+ * A plain value whose new dot would make it count twice (such as a number that two nodes touch) is converted to the format of the key's
+ * merge policy.
  */
 function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: number): Applied | undefined {
   const before = store.read(key);
@@ -165,16 +165,16 @@ function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: num
   return { key, before, after: last.after, gone: changes.flatMap(({ entry }) => entry.gone), dots };
 }
 
-/** An increment was checked against what the key held before the request. No other operation may change that. */
-function checkAlone(operations: readonly Operation[], at: number): void {
+/** An increment is validated against the state before the request, so no other operation may change its key. */
+function checkSoleOperationOnKey(operations: readonly Operation[], at: number): void {
   if (operations.every(({ key }, i) => i === at || key !== operations[at]!.key)) return;
-  const message = "a key that is incremented can have only this one operation in a batch; add the increments up";
+  const message = "a key that is incremented can have only this one operation in a batch; combine the increments into one";
   throw new ConcordError("invalid", message, { operation: at });
 }
 
 function checkTouch(values: Siblings): void {
   if (values.length <= SIBLINGS_WRITE_MAX) return;
-  throw new ConcordError("too-large", `the key holds ${values.length} concurrent values; read it and write with the token of that answer`);
+  throw new ConcordError("too-large", `the key holds ${values.length} concurrent values; read the key, then write with the token from that response`);
 }
 
 function valuesOf(siblings: Siblings, nowMs: number): Siblings[number][] {
@@ -185,13 +185,10 @@ export function isDamageFound(output: Output): boolean {
   return output.type === "event" && output.event.kind === "damage-found";
 }
 
-/**
- * How a client's request is refused. The answer to a client's write that cannot be carried out. Damage: so many operations of the request
- * came before it and are stored.
- */
+/** The error reply to a client. `before`: the number of operations that were already stored when a damaged record was found. */
 export function refuseClient(ticket: number, error: ConcordError, before = 0): Output[] {
-  const answerWith = (told: ConcordError): Output => ({ type: "answer-client", ticket, result: { ok: false, error: told, copies: 0 } });
-  if (!(error instanceof DamagedRecordError)) return [answerWith(error)];
-  const stored = before === 0 ? "" : " (what came before it in the request is stored)";
-  return [damageFound(error), answerWith(damagedNow(error, stored))];
+  const replyWith = (cause: ConcordError): Output => ({ type: "answer-client", ticket, result: { ok: false, error: cause, copies: 0 } });
+  if (!(error instanceof DamagedRecordError)) return [replyWith(error)];
+  const stored = before === 0 ? "" : " (the earlier operations of the request are stored)";
+  return [damageFound(error), replyWith(damagedNow(error, stored))];
 }

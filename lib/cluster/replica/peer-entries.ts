@@ -1,8 +1,7 @@
 /**
- * What happens to the keys and values that peers send: what they claim is checked, they are merged, and what changed is told to whoever
- * watches.
+ * Handles entries received from peers: validates the peer's claims, merges the entries, and reports the changes to watchers.
  *
- * Each key is merged on its own. If this node's own record of one key is damaged, the others are taken all the same.
+ * Each key is merged independently. A damaged local record of one key does not block the others.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -42,7 +41,7 @@ export function takePush({ store, ownDots, reports }: PushDeps, from: string, pu
       if (!(error instanceof ConcordError)) throw error;
       if (accepted || error instanceof DamagedRecordError) outputs.push(refusedOf(from, error));
       accepted = false;
-      // If one entry has no room, others may still have.
+      // Other entries may still fit when one exceeds a size limit.
       if (!(error instanceof DamagedRecordError) && faultOf(error) !== "no-room") break;
     }
   }
@@ -51,17 +50,14 @@ export function takePush({ store, ownDots, reports }: PushDeps, from: string, pu
   return outputs;
 }
 
-/** So many peers are remembered whose clock was reported. */
-const TOLD_MAX = 1024;
+/** Limit on the peers remembered as already reported for clock skew. */
+const REPORTED_PEERS_MAX = 1024;
 
-/**
- * Tells what a merge changed: which keys hold something else now, which hold several values now, and once for each peer that its clock is
- * far ahead.
- */
+/** Turns merge outcomes into outputs: changed keys, new conflicts, and peers whose clock is far ahead. */
 export class MergeReports {
-  readonly #toldFarAhead = new Set<string>();
+  readonly #reportedFarAhead = new Set<string>();
 
-  /** `isRepair`: there may be thousands. Then only the names are told of keys that are new here. */
+  /** `isRepair`: there may be thousands of outcomes, so keys that are new to this node are reported by name only. */
   describe(from: string, merged: readonly MergeOutcome[], isRepair = false): Output[] {
     const outputs: Output[] = [];
     const changes: MergeOutcome[] = [];
@@ -79,19 +75,19 @@ export class MergeReports {
       if (after.length > 1 && after.length > before.length) outputs.push({ type: "event", event: { kind: "sibling-created", key } });
     }
     if (farAhead === 0) return outputs;
-    const isFirst = !this.#toldFarAhead.has(from) && this.#toldFarAhead.size < TOLD_MAX;
-    if (isFirst) this.#toldFarAhead.add(from);
+    const isFirst = !this.#reportedFarAhead.has(from) && this.#reportedFarAhead.size < REPORTED_PEERS_MAX;
+    if (isFirst) this.#reportedFarAhead.add(from);
     outputs.push({ type: "event", event: { kind: "clock-far-ahead", peer: from, siblings: farAhead, isFirst } });
     return outputs;
   }
 }
 
 /**
- * Notices when a peer knows more writes of this node than this node has made.
+ * Detects a peer that claims to have seen more of this node's writes than this node has made.
  *
- * Each write has a name that no other write may have: the writer's identity and a number (data/dot.ts). If a peer knows higher numbers,
- * either this node runs on an old copy of its data, while the original went on, or the peer is lying. In both cases this node takes a new
- * identity, so that no name is used twice, and ignores that message. An honest peer will say it again.
+ * A dot (incarnation and counter) must be unique. If a peer knows higher counters, either this node runs on an old copy of its data or the
+ * peer is faulty. In both cases this node rotates its incarnation, so that no dot is reused, and ignores the message. A correct peer will
+ * retry.
  */
 export class OwnDotsCheck {
   readonly #store: Store;
@@ -100,22 +96,22 @@ export class OwnDotsCheck {
     this.#store = store;
   }
 
-  /** Returns undefined if the peer's context can be believed. */
+  /** Returns undefined if the peer's context is plausible. */
   refuse(from: string, context: Context): Output[] | undefined {
     const { incarnation, counter, renouncing } = this.#store;
     if (incarnation === undefined || context.highest(incarnation) <= counter) return undefined;
     if (!renouncing.allows()) {
-      return [refusedOf(from, new PeerFault("context", "it claims to have seen more writes of this node than there are"))];
+      return [refusedOf(from, new PeerFault("context", "it claims to have seen writes that this node never made"))];
     }
     this.#store.renounceIncarnation();
     return [];
   }
 
-  /** Adds an event for each new identity that was taken in this step. */
+  /** Adds an event for each incarnation rotation in this step. */
   withRenounced(peer: string, outputs: Output[]): Output[] {
-    const untold = this.#store.renouncing.takeCount();
-    if (untold === 0) return outputs;
-    const told = Array.from({ length: untold }, (): Output => ({ type: "event", event: { kind: "incarnation-renounced", peer } }));
-    return [...told, ...outputs];
+    const rotations = this.#store.renouncing.takeCount();
+    if (rotations === 0) return outputs;
+    const events = Array.from({ length: rotations }, (): Output => ({ type: "event", event: { kind: "incarnation-renounced", peer } }));
+    return [...events, ...outputs];
   }
 }

@@ -1,9 +1,9 @@
 /**
- * Pings and their consequences: a peer that is found to hold something else is repaired from; of one that is down, nothing more is
- * expected.
+ * Handles pings and their consequences. A peer with a different summary is scheduled for repair. When a peer goes down, all work that waits
+ * for it is cancelled.
  *
- * This is also where addresses end. A peer may be reachable at several; the rest of the replica knows it by one name. Names are put in for
- * addresses when a message comes in, and addresses for names when one goes out.
+ * This module also translates addresses. A peer may have several, but the rest of the replica knows it by one name. Incoming messages are
+ * mapped from address to name, and outgoing ones from name to address.
  */
 import { sameSummary, type Message, type Ping } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
@@ -45,7 +45,7 @@ export class PeerPings {
     this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.placement, deps.members);
   }
 
-  /** The name of the peer that has sent this. Nodes of the first release tell only their address, which may not be the one that is known here. */
+  /** The name of the message's sender. Nodes of version 0.1.0 only send their address, which may differ from the one known here. */
   nameOf(from: string, { extras }: Message): string {
     const { membership } = this.#deps;
     const known = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
@@ -55,7 +55,7 @@ export class PeerPings {
 
   /** Replaces names by the addresses in use, and adds this node's id. */
   addressed(outputs: Output[]): Output[] {
-    // Most steps are writes of clients, and send nothing yet.
+    // Most steps are client writes, which send nothing yet.
     if (!outputs.some(({ type }) => type === "send")) return outputs;
     return outputs.map((output) => {
       if (output.type !== "send" || output.message.kind === "ping") return output;
@@ -74,7 +74,7 @@ export class PeerPings {
     return this.#withConsequences(outputs, now);
   }
 
-  /** This node leaves the cluster, and tells everybody who is there. */
+  /** Leaves the cluster and notifies the members. */
   leave(now: Now): Output[] {
     return [...this.#deps.members.leave(), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)];
   }
@@ -96,16 +96,16 @@ export class PeerPings {
     const renewed = this.#deps.self.onPeerIds(ping, now);
     const { members } = this.#deps;
     if (renewed.length > 0) members.onRenewed();
-    const told = members.onPing(ping, now);
+    const gossip = members.onPing(ping, now);
     const mine = this.#summary();
-    const before = this.#withConsequences([...renewed, ...told.outputs], now);
-    if (told.isForeign !== undefined || members.isLeaving(ping)) return [...before, this.#pinger.answer(ping, mine)];
+    const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
+    if (gossip.isForeign !== undefined || members.isLeaving(ping)) return [...before, this.#pinger.answer(ping, mine)];
     const isFirst = ping.extras?.hasJustMet === true && !sameSummary(ping.summary, mine);
     const member = isFirst ? this.#deps.membership.findNode({ id: "", instance: ping.instance }) : undefined;
-    // Otherwise the difference would be taken for a write that is on its way, and the next ping would decide.
+    // Otherwise the difference would be attributed to a write in flight, and the repair would wait for the next ping.
     if (member !== undefined) member.differed = Math.max(1, member.differed);
-    const outputs = this.#onHeard({ ...this.#pinger.onPing(ping, mine, now), isFirst }, ping, now);
-    return [...before, ...outputs, ...told.sighted.flatMap((sighted) => this.onSighted(sighted, now))];
+    const outputs = this.#onPingResult({ ...this.#pinger.onPing(ping, mine, now), isFirst }, ping, now);
+    return [...before, ...outputs, ...gossip.sighted.flatMap((node) => this.onSighted(node, now))];
   }
 
   /** `from`: the address that was pinged. */
@@ -113,25 +113,25 @@ export class PeerPings {
     const renewed = this.#deps.self.onPeerIds(pong, now);
     const { members } = this.#deps;
     if (renewed.length > 0) members.onRenewed();
-    const told = members.onPong(from, pong, now);
-    const before = this.#withConsequences([...renewed, ...told.outputs], now);
-    if (told.isForeign !== undefined)
-      return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, told.isForeign, now), now)];
-    const heard = this.#pinger.onPong(from, pong, this.#summary(), now);
-    const outputs = heard.isFirst === true ? heard.outputs.map((output) => withHasJustMet(output, from)) : heard.outputs;
-    const more = this.#onHeard({ ...heard, outputs }, pong, now);
-    return [...before, ...more, ...told.sighted.flatMap((sighted) => this.onSighted(sighted, now))];
+    const gossip = members.onPong(from, pong, now);
+    const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
+    if (gossip.isForeign !== undefined)
+      return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, gossip.isForeign, now), now)];
+    const result = this.#pinger.onPong(from, pong, this.#summary(), now);
+    const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;
+    const more = this.#onPingResult({ ...result, outputs }, pong, now);
+    return [...before, ...more, ...gossip.sighted.flatMap((node) => this.onSighted(node, now))];
   }
 
   onBasePong(from: string, now: Now): Output[] {
     return this.#withConsequences(this.#pinger.onBasePong(from, now), now);
   }
 
-  onSighted(sighted: Sighting, now: Now): Output[] {
-    const { address, instance, id, isTold } = sighted;
-    // What another member tells may be of an earlier life of this node.
+  onSighted(discovered: Sighting, now: Now): Output[] {
+    const { address, instance, id, isTold } = discovered;
+    // A report from another member may describe an earlier run of this node.
     const renewed = isTold === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
-    return [...renewed, ...this.#withConsequences(this.#pinger.onSighted(sighted, this.#summary, now), now)];
+    return [...renewed, ...this.#withConsequences(this.#pinger.onSighted(discovered, this.#summary, now), now)];
   }
 
   onHungUp(to: string, now: Now): Output[] {
@@ -144,7 +144,7 @@ export class PeerPings {
     return this.#withConsequences([...this.#deps.reads.onPeerFailed(name), ...outputs], now);
   }
 
-  /** A slow message is not lost, and a peer that sends part of an answer is up. */
+  /** A slow message is not lost, and a peer that sends part of a response is up. */
   onMoving({ to, exchange, heard }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
     const { membership, puller, comparer, pusher } = this.#deps;
     for (const each of [puller, comparer, pusher]) each.onMoving(exchange, now);
@@ -152,8 +152,8 @@ export class PeerPings {
     return [];
   }
 
-  /** If the peer was away, it probably lacks more than this node. So it is given the time of the random delay to ask first. */
-  #onHeard({ outputs, pullFrom, isFirst = false }: PingResult, { summary }: Ping, now: Now): Output[] {
+  /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
+  #onPingResult({ outputs, pullFrom, isFirst = false }: PingResult, { summary }: Ping, now: Now): Output[] {
     const { puller } = this.#deps;
     if (pullFrom !== undefined) puller.schedule(pullFrom.address, isFirst && !pullFrom.wasMet, now, summary);
     const all = this.#withConsequences(outputs, now);
@@ -171,7 +171,7 @@ export class PeerPings {
       if (up !== undefined) more.push(...members.onUp(up));
       const down = event.kind === "peer-down" ? membership.find(event.peer) : undefined;
       if (event.kind === "peer-down" && down !== undefined) members.onDown(down, event.why, now);
-      // A peer that turned out to be the same as another one is treated as if it were down.
+      // A peer that turned out to be a duplicate of another is treated as down.
       if (event.kind !== "peer-down" && event.kind !== "peer-merged" && event.kind !== "peer-gone") continue;
       more.push(...puller.onPeerDown(event.peer, now), ...comparer.onPeerDown(event.peer, now));
       pusher.onPeerDown(event.peer);
@@ -181,9 +181,7 @@ export class PeerPings {
   }
 }
 
-/**
- * Adds to the ping after a first meeting that the two have just met. So the other node does not take the difference for a write that is on its way.
- */
+/** Flags the ping after a first contact, so that the peer does not attribute a difference to a write in flight. */
 function withHasJustMet(output: Output, to: string): Output {
   if (output.type !== "send" || output.to !== to || output.message.kind !== "ping") return output;
   return { ...output, message: { ...output.message, extras: { ...output.message.extras, hasJustMet: true } } };

@@ -1,9 +1,9 @@
 /**
- * Reads for which the client wants more than this node's own data: what several nodes hold, or what another node has already shown to it.
+ * Quorum reads with read repair. Used when a client wants the values of several nodes, or has a token with writes that this node has not
+ * seen.
  *
- * The other nodes are asked, the nearest first. Their answers are merged here as any data from peers is, and then the client is answered.
- * If a peer fails or is silent for a second, the next one is asked. A peer that turns out to lack something is sent it. So such a read
- * also repairs the key that it is about.
+ * Peers are queried nearest first. Their responses are merged like any other peer data before the client gets its reply. If a peer fails or
+ * is silent for a second, the next one is queried. A peer whose response is out of date is sent the current entry.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { Context } from "../../core/data/context.ts";
@@ -27,28 +27,28 @@ import type { Input } from "./input.ts";
 import { decodeSiblings } from "../../core/data/codec.ts";
 
 export interface ReadsOptions {
-  /** How long a client waits for the answers of other nodes. */
+  /** How long a read waits for responses from other nodes. */
   readonly copiesTimeoutMs: number;
   /** How many reads may wait at once; the same limit holds for writes. */
   readonly waitingWritesMax: number;
 }
 
-/** How long a person waits who wants to know which nodes hold a key. */
+/** Timeout of a query for the holders of a key. */
 const HOLDERS_MS = 2_000;
 
 type ReadInput = Extract<Input, { readonly type: "read" }>;
 type HoldersInput = Extract<Input, { readonly type: "holders" }>;
 
 interface WaitingRead extends ReadInput {
-  /** Peers that may still be asked, the nearest last. */
+  /** Peers not queried yet, the nearest last. */
   readonly others: string[];
-  /** Peers that have neither answered nor failed yet, and the number of the exchange with each. */
-  readonly asked: Map<string, number>;
+  /** Peers with a pending request, each with its exchange number. */
+  readonly pending: Map<string, number>;
   answered: number;
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
-/** What follows from a peer's answer. */
+/** The result of processing a peer's response. */
 export interface ReadStep {
   readonly outputs: Output[];
   readonly merged: readonly MergeOutcome[];
@@ -62,7 +62,7 @@ export class Reads {
   readonly #placement: Placement;
   readonly #nextExchange: () => number;
   readonly #waiting = new Map<number, WaitingRead>();
-  /** For each exchange the ticket of its read. */
+  /** Maps each exchange number to the ticket of its read. */
   readonly #tickets = new Map<number, number>();
   readonly #holderQueries: HolderQueries;
 
@@ -87,10 +87,10 @@ export class Reads {
     return this.#waiting.size + this.#holderQueries.waitingCount;
   }
 
-  /** If this node's own record is damaged, the client is told so. */
+  /** Replies with an error if the local record is damaged. */
   begin(input: ReadInput | HoldersInput, now: Now): Output[] {
     try {
-      return input.type === "holders" ? this.#askHolders(input, now) : this.#read(input, now);
+      return input.type === "holders" ? this.#queryHolders(input, now) : this.#read(input, now);
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;
       return refuseClient(input.ticket, error);
@@ -100,27 +100,27 @@ export class Reads {
   #read(input: ReadInput, now: Now): Output[] {
     const nodes = 1 + this.#holdersOf(input.key).length;
     if (input.copies > nodes)
-      return [this.#refuse(input, "invalid", `${input.copies} nodes were to be read, and this node knows of ${nodes}`)];
-    if (this.#isFull) return [this.#refuse(input, "overloaded", "too many reads wait for other nodes")];
+      return [this.#errorReply(input, "invalid", `the read needs ${input.copies} nodes, but this node knows of ${nodes}`)];
+    if (this.#isFull) return [this.#errorReply(input, "overloaded", "too many reads are waiting for other nodes")];
     const others = this.#readable(input.key);
     const read = {
       ...input,
       seen: heldDots(input.seen),
       others,
-      asked: new Map<string, number>(),
+      pending: new Map<string, number>(),
       answered: 0,
-      untilMs: now.monotonicMs + this.#options.copiesTimeoutMs,
+      deadlineMs: now.monotonicMs + this.#options.copiesTimeoutMs,
     };
-    // Who holds what the client has seen is not known: everybody is asked.
+    // Any peer may hold the writes in the client's token, so all are queried if this node lacks some.
     const outputs: Output[] = [];
     const wanted = this.#hasSeen(read) ? read.copies - 1 : others.length;
-    for (let i = 0; i < wanted; i++) this.#askNext(read, outputs);
+    for (let i = 0; i < wanted; i++) this.#queryNext(read, outputs);
     this.#waiting.set(input.ticket, read);
-    return [...outputs, ...this.#answerIfDone(read)];
+    return [...outputs, ...this.#replyIfDone(read)];
   }
 
-  #askHolders(input: HoldersInput, now: Now): Output[] {
-    if (this.#isFull) return [this.#refuse(input, "overloaded", "too many reads wait for other nodes")];
+  #queryHolders(input: HoldersInput, now: Now): Output[] {
+    if (this.#isFull) return [this.#errorReply(input, "overloaded", "too many reads are waiting for other nodes")];
     return this.#holderQueries.begin(input, dotsOf(this.#store.read(input.key)), this.#readable(input.key), now.monotonicMs + HOLDERS_MS);
   }
 
@@ -132,7 +132,7 @@ export class Reads {
     return this.#placement.holdersOf(this.#placement.partitionOf(key), this.#membership.members());
   }
 
-  /** The peers that can be asked, the nearest last. Those that know only the base protocol cannot. */
+  /** The peers that can be queried, the nearest last. Excludes peers that only support the base protocol. */
   #readable(key: EntryKey): string[] {
     return this.#holdersOf(key)
       .filter((member) => member.isUp && member.summary !== undefined)
@@ -140,7 +140,7 @@ export class Reads {
       .map(({ address }) => address);
   }
 
-  /** A peer asks. It gets no answer while the value is missing here because of a damaged disk, so that it asks somebody else. */
+  /** Handles a peer's read request. Sends no response while the value is lost to disk damage, so that the peer tries another node. */
   answer({ exchange, key, held }: ReadRequest): Output[] {
     if (this.#store.quarantine.isWaiting(key)) return [];
     const live = dotsOf(this.#store.read(key));
@@ -149,7 +149,7 @@ export class Reads {
     return [{ type: "reply", message: { kind: "read-answer", exchange, entry } }];
   }
 
-  /** Adds the writes by which these were replaced or deleted, if they are remembered. Without a reason no node gives up a value (claims.ts). */
+  /** Adds the dots of the writes that replaced or deleted `gone`, if still known. A node drops no value without that evidence. */
   #withReasons(key: EntryKey, gone: readonly Dot[], live: readonly Dot[]): Dot[] {
     const all = [...gone];
     if (gone.length === 0) return all;
@@ -159,7 +159,7 @@ export class Reads {
     return all;
   }
 
-  /** `isFrozen`: nothing may be merged, so the answer counts as a failure. */
+  /** `isFrozen`: nothing may be merged, so the response counts as a failure. */
   onAnswer(from: string, answer: ReadAnswer, now: Now, isFrozen = false): ReadStep {
     const { exchange, entry } = answer;
     const outputs: Output[] = [];
@@ -167,16 +167,16 @@ export class Reads {
       const held = this.#holderQueries.onAnswer(from, answer);
       if (held !== undefined) return { outputs: held, merged: [] };
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
-      if (read?.asked.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
+      if (read?.pending.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
       if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");
-      this.#pushWhatLacks(from, outcome, outputs);
-      // What the breaker (guards.ts) keeps, the peer does not hold: this node does not show what both know.
-      const isTaken = !dotsOf(outcome.after).some((dot) => includesDot(entry.gone, dot));
-      if (!isTaken) return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [outcome] };
+      this.#readRepair(from, outcome, outputs);
+      // If the removal guard kept a value that the peer has removed, the local result does not reflect both nodes.
+      const isFullyMerged = !dotsOf(outcome.after).some((dot) => includesDot(entry.gone, dot));
+      if (!isFullyMerged) return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [outcome] };
       this.#close(read, from);
       read.answered++;
-      outputs.push(...this.#answerIfDone(read));
+      outputs.push(...this.#replyIfDone(read));
       return { outputs, merged: [outcome] };
     } catch (error) {
       if (!(error instanceof ConcordError) || error instanceof DamagedRecordError) throw error;
@@ -185,14 +185,14 @@ export class Reads {
     }
   }
 
-  /** A peer cannot be reached, so the next one is asked. */
+  /** Moves the reads that wait for this peer on to the next one. */
   onPeerFailed(peer: string): Output[] {
     const outputs = this.#holderQueries.onPeerFailed(peer);
     for (const read of this.#waiting.values()) {
-      if (!read.asked.has(peer)) continue;
+      if (!read.pending.has(peer)) continue;
       this.#close(read, peer);
-      this.#askNext(read, outputs);
-      outputs.push(...this.#answerIfDone(read));
+      this.#queryNext(read, outputs);
+      outputs.push(...this.#replyIfDone(read));
     }
     return outputs;
   }
@@ -200,45 +200,45 @@ export class Reads {
   onTick(now: Now): Output[] {
     const outputs = this.#holderQueries.onTick(now);
     for (const read of this.#waiting.values()) {
-      if (read.untilMs <= now.monotonicMs) outputs.push(this.#giveUp(read));
-      else this.#askNext(read, outputs);
+      if (read.deadlineMs <= now.monotonicMs) outputs.push(this.#fail(read));
+      else this.#queryNext(read, outputs);
     }
     return outputs;
   }
 
-  #askNext(read: WaitingRead, outputs: Output[]): void {
+  #queryNext(read: WaitingRead, outputs: Output[]): void {
     if (read.others.length === 0) return;
     const held = [...dotsOf(this.#store.read(read.key)), ...read.seen];
     const peer = read.others.pop()!;
     const exchange = this.#nextExchange();
-    read.asked.set(peer, exchange);
+    read.pending.set(peer, exchange);
     this.#tickets.set(exchange, read.ticket);
     outputs.push({ type: "send", to: peer, message: { kind: "read-request", exchange, key: read.key, held } });
   }
 
-  #pushWhatLacks(peer: string, { key, theirs, after }: MergeOutcome, outputs: Output[]): void {
+  #readRepair(peer: string, { key, theirs, after }: MergeOutcome, outputs: Output[]): void {
     if (sameSiblings(theirs, after)) return;
     const live = dotsOf(after);
     const gone = dotsOf(theirs).filter((dot) => !includesDot(live, dot));
     this.#pusher.addFor(peer, key, this.#withReasons(key, gone, live), outputs);
   }
 
-  #answerIfDone(read: WaitingRead): Output[] {
+  #replyIfDone(read: WaitingRead): Output[] {
     if (1 + read.answered >= read.copies && this.#hasSeen(read)) {
       this.#forget(read);
       return [{ type: "answer-client", ticket: read.ticket, result: { ok: true, dots: [], copies: 1 + read.answered } }];
     }
-    return read.asked.size === 0 && read.others.length === 0 ? [this.#giveUp(read)] : [];
+    return read.pending.size === 0 && read.others.length === 0 ? [this.#fail(read)] : [];
   }
 
-  #giveUp(read: WaitingRead): Output {
+  #fail(read: WaitingRead): Output {
     this.#forget(read);
     const copies = 1 + read.answered;
-    if (copies < read.copies) return this.#refuse(read, "too-few-copies", `${copies} of ${read.copies} nodes answered the read`);
-    return this.#refuse(read, "behind", "no node that answers has seen yet what the token names");
+    if (copies < read.copies) return this.#errorReply(read, "too-few-copies", `${copies} of ${read.copies} nodes answered the read`);
+    return this.#errorReply(read, "behind", "no reachable node has seen the writes in the token yet");
   }
 
-  #refuse({ ticket }: { readonly ticket: number }, code: ConcordError["code"], message: string): Output {
+  #errorReply({ ticket }: { readonly ticket: number }, code: ConcordError["code"], message: string): Output {
     return { type: "answer-client", ticket, result: { ok: false, error: new ConcordError(code, message), copies: 0 } };
   }
 
@@ -247,26 +247,26 @@ export class Reads {
   }
 
   #close(read: WaitingRead, peer: string): void {
-    this.#tickets.delete(read.asked.get(peer) ?? -1);
-    read.asked.delete(peer);
+    this.#tickets.delete(read.pending.get(peer) ?? -1);
+    read.pending.delete(peer);
   }
 
   #forget(read: WaitingRead): void {
     this.#waiting.delete(read.ticket);
-    for (const exchange of read.asked.values()) this.#tickets.delete(exchange);
+    for (const exchange of read.pending.values()) this.#tickets.delete(exchange);
   }
 }
 
 interface WaitingQuery extends HoldersInput {
-  /** As in a read. */
-  readonly asked: Map<string, number>;
+  /** Peers with a pending request, each with its exchange number. */
+  readonly pending: Map<string, number>;
   readonly held: Held[];
-  readonly untilMs: number;
+  readonly deadlineMs: number;
 }
 
 /**
- * Asks all peers which values of a key they hold, for a person who wants to know. Other than a read it merges nothing: a question must not
- * change the answer.
+ * Queries all peers for the values of a key, for diagnosis. Unlike a read it merges nothing, so it does not change the state that it
+ * reports.
  */
 export class HolderQueries {
   readonly #waiting = new Map<number, WaitingQuery>();
@@ -280,43 +280,43 @@ export class HolderQueries {
     return this.#waiting.size;
   }
 
-  /** `own`: what this node holds of the key. */
-  begin(input: HoldersInput, own: readonly Dot[], peers: readonly string[], untilMs: number): Output[] {
-    const asked = new Map(peers.map((peer) => [peer, this.#nextExchange()]));
-    this.#waiting.set(input.ticket, { ...input, asked, held: [], untilMs });
-    const outputs = [...asked].map(([to, exchange]): Output => {
+  /** `own`: the dots that this node holds for the key. */
+  begin(input: HoldersInput, own: readonly Dot[], peers: readonly string[], deadlineMs: number): Output[] {
+    const pending = new Map(peers.map((peer) => [peer, this.#nextExchange()]));
+    this.#waiting.set(input.ticket, { ...input, pending, held: [], deadlineMs });
+    const outputs = [...pending].map(([to, exchange]): Output => {
       return { type: "send", to, message: { kind: "read-request", exchange, key: input.key, held: own } };
     });
-    return [...outputs, ...this.#answerIfDone(input.ticket)];
+    return [...outputs, ...this.#replyIfDone(input.ticket)];
   }
 
-  /** Returns undefined if the answer belongs to something else. Throws `malformed`. */
+  /** Returns undefined if the response does not belong to a holder query. Throws `malformed`. */
   onAnswer(from: string, { exchange, entry }: ReadAnswer): Output[] | undefined {
-    for (const { ticket, key, asked, held } of this.#waiting.values()) {
-      if (asked.get(from) !== exchange || entry.key !== key) continue;
-      asked.delete(from);
+    for (const { ticket, key, pending, held } of this.#waiting.values()) {
+      if (pending.get(from) !== exchange || entry.key !== key) continue;
+      pending.delete(from);
       held.push({ peer: from, dots: dotsOf(entry.record.length === 0 ? NO_SIBLINGS : decodeSiblings(entry.record)) });
-      return this.#answerIfDone(ticket);
+      return this.#replyIfDone(ticket);
     }
     return undefined;
   }
 
   onPeerFailed(peer: string): Output[] {
-    return [...this.#waiting.values()].flatMap(({ ticket, asked }) => (asked.delete(peer) ? this.#answerIfDone(ticket) : []));
+    return [...this.#waiting.values()].flatMap(({ ticket, pending }) => (pending.delete(peer) ? this.#replyIfDone(ticket) : []));
   }
 
   /** Peers that have not answered in time are left out. */
   onTick(now: Now): Output[] {
-    return [...this.#waiting.values()].flatMap(({ ticket, asked, untilMs }) => {
-      if (untilMs > now.monotonicMs) return [];
-      asked.clear();
-      return this.#answerIfDone(ticket);
+    return [...this.#waiting.values()].flatMap(({ ticket, pending, deadlineMs }) => {
+      if (deadlineMs > now.monotonicMs) return [];
+      pending.clear();
+      return this.#replyIfDone(ticket);
     });
   }
 
-  #answerIfDone(ticket: number): Output[] {
-    const { asked, held } = this.#waiting.get(ticket)!;
-    if (asked.size > 0) return [];
+  #replyIfDone(ticket: number): Output[] {
+    const { pending, held } = this.#waiting.get(ticket)!;
+    if (pending.size > 0) return [];
     this.#waiting.delete(ticket);
     return [{ type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 + held.length, held } }];
   }

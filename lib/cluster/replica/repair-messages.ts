@@ -1,6 +1,6 @@
 /**
- * Messages of repairs. A peer's question is answered; a peer's answer goes to the repair or comparison that asked for it. Either may show
- * that this node lacks something and should ask next.
+ * Routes repair messages. Requests go to the responder, and responses to the repair or comparison that is waiting for them. A request may
+ * also reveal that this node lacks data, which schedules a repair in the other direction.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
@@ -30,13 +30,13 @@ export interface RepairMessagesDeps {
   readonly options: AnswerOptions;
 }
 
-/** A peer may have to wait so long for an answer because this node is going to repair from it first. */
-const SILENT_MAX_MS = 15_000;
+/** The longest time that a peer's requests are ignored because this node plans to repair from it first. */
+const DEFER_MAX_MS = 15_000;
 
 export class RepairMessages {
   readonly #deps: RepairMessagesDeps;
-  /** Peers that have to wait for that, and since when. */
-  readonly #silentSinceMs = new Map<string, number>();
+  /** The peers whose requests are being ignored, and since when. */
+  readonly #deferredSinceMs = new Map<string, number>();
   readonly #answers: RepairAnswers;
 
   constructor(deps: RepairMessagesDeps) {
@@ -44,7 +44,7 @@ export class RepairMessages {
     this.#answers = new RepairAnswers(deps.store, deps.sketches, deps.options);
   }
 
-  /** This node has lost writes to a damaged disk. Everything that relies on them is broken off. */
+  /** Aborts all repair work after this node has lost writes to disk damage. */
   abandon(now: Now): Output[] {
     this.#answers.abandon();
     return this.#deps.puller.abandon(now);
@@ -55,7 +55,7 @@ export class RepairMessages {
     if (!this.#answers.hasBegun(request)) {
       const refused = this.#deps.ownDots.refuse(from, request.seen);
       if (refused !== undefined) return refused;
-      if (this.#isToWait(from, request, now)) return [];
+      if (this.#shouldDefer(from, request, now)) return [];
     }
     const answer = this.#answers.step(request);
     if (answer === undefined) return [{ type: "again" }];
@@ -67,40 +67,40 @@ export class RepairMessages {
       outputs.push({ type: "event", event: { kind: "repair-answered", peer: from, entries: answer.entries.length, bytes } });
     }
     if (membership.find(from) !== undefined) puller.onAnswered(from, answer.more, now);
-    // With its question the peer tells what it has seen. If that is more than this node has seen, this node should ask next. If it is not, the peer
-    // will probably hold the same as soon as it has merged the last page.
+    // The request carries the peer's context. If it has dots that this node lacks, schedule a repair from the peer. Otherwise the peer will
+    // probably be in sync once it has merged the last page.
     if (membership.find(from)?.isUp === true && !store.context.covers(request.seen)) puller.schedule(from, false, now);
     else if (!answer.more && request.bytesMax > 0) puller.postpone(from, now);
     return outputs;
   }
 
-  /** Whether the peer has to wait until this node has repaired from it. Not if it only compares, is not reachable, or has waited long enough. */
-  #isToWait(from: string, request: RepairRequest, { monotonicMs }: Now): boolean {
+  /** Whether the peer must wait until this node has repaired from it. Not if it only compares, is down, or has waited long enough. */
+  #shouldDefer(from: string, request: RepairRequest, { monotonicMs }: Now): boolean {
     const { store, membership, puller } = this.#deps;
     if (request.bytesMax === 0) return false;
     if (!isBetterAnsweredLater(store, request)) {
-      this.#silentSinceMs.delete(from);
+      this.#deferredSinceMs.delete(from);
       return false;
     }
     if (membership.find(from)?.isUp !== true || !puller.willRepairFrom(from)) return false;
     if (puller.activePeer === from) return true;
-    const sinceMs = this.#silentSinceMs.get(from) ?? monotonicMs;
-    this.#silentSinceMs.set(from, sinceMs);
-    return monotonicMs - sinceMs < SILENT_MAX_MS;
+    const sinceMs = this.#deferredSinceMs.get(from) ?? monotonicMs;
+    this.#deferredSinceMs.set(from, sinceMs);
+    return monotonicMs - sinceMs < DEFER_MAX_MS;
   }
 
-  /** A comparison changes nothing, so its answer need not be checked. */
+  /** A comparison changes nothing, so its response needs no validation. */
   onAnswer(from: string, answer: RepairAnswer, now: Now): Output[] {
     const { puller, comparer, ownDots } = this.#deps;
     const compared = comparer.onAnswer(answer, now);
     if (compared !== undefined) return compared;
-    // The answer repeats what this node has said. Only what is new in it can claim too much.
+    // The response's context is relative to the one that this node sent, so only the added dots need checking.
     const refused = ownDots.refuse(from, answer.context.gained) ?? ownDots.refuse(from, answer.covered);
     if (refused !== undefined) return [...refused, ...puller.onPeerDown(from, now)];
     return this.afterPull(from, puller.onAnswer(answer, now), now);
   }
 
-  /** When a repair has ended, the next one can begin. */
+  /** Reports a step's changes, and starts the next repair if this one has ended. */
   afterPull(from: string, step: PullerStep, now: Now): Output[] {
     const { puller, reports } = this.#deps;
     const outputs = [...reports.describe(from, step.merged, true), ...step.outputs];

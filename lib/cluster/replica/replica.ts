@@ -1,11 +1,11 @@
 /**
- * A replica: everything that a node decides, as one function: step(input, now) → outputs.
+ * The replica: all decisions of a node as one deterministic state machine, step(input, now) → outputs.
  *
- * Inputs are values (a client writes, a peer says something, a second has passed), and so are outputs (send this message, answer that
- * client). The function never waits, and uses no clock, network or disk of its own. The node around it (node/node.ts) makes the changes
- * durable and then carries out the outputs.
+ * Inputs (a client write, a peer message, a tick) and outputs (send a message, reply to a client) are plain values. A step never waits and
+ * has no clock, network or disk of its own. The surrounding node (lib/cluster/node/node.ts) makes the changes durable and then executes the
+ * outputs.
  *
- * So the simulator can run thousands of replicas through any order of events, and repeat each run exactly.
+ * This lets the simulator run thousands of replicas through any order of events, and reproduce each run exactly.
  */
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -40,21 +40,21 @@ export interface ReplicaOptions
   extends IdentityOptions, MemberExchangeOptions, PingerOptions, PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {
   /** Addresses of the peers; the node's own may be among them. */
   readonly peers: readonly string[];
-  /** A peer that leaves a ping unanswered for so long counts as dead. */
+  /** A peer that leaves a ping unanswered for this long counts as dead. */
   readonly timeoutMs: number;
-  /** Makes the list of the other nodes; by default one that begins with `peers` and learns who pings this node. */
+  /** Creates the membership. The default starts with `peers` and adds the nodes that ping this one. */
   readonly createMembership?: CreateMembership;
   /** Which nodes hold which keys; by default all hold everything. */
   readonly placement?: Placement;
 }
 
-/** Who sent a message: the peer's name, and the address from which the message came. */
+/** The sender of a message: the peer's name, and the address that the message came from. */
 interface Sender {
   readonly name: string;
   readonly address: string;
 }
 
-/** One for each row of the table in core/wire/message.ts. */
+/** One handler per message kind in lib/core/wire/message.ts. */
 type MessageHandlers = { readonly [Name in MessageName]: (message: MessageOf<Name>, from: Sender, now: Now) => Output[] };
 
 export type { Member } from "../membership/member.ts";
@@ -66,16 +66,15 @@ export class Replica {
   readonly time: TimeExchange;
   readonly members: MemberExchange;
   readonly #options: ReplicaOptions;
-  /** Who this node is to its peers. */
   readonly self: Identity;
   readonly #peers: PeerPings;
   readonly #freeze: Freeze;
   readonly #leave: Leave;
   readonly #sketches: Sketches;
-  readonly #table: TableBuilding;
+  readonly #sketchBuilder: TableBuilding;
   readonly #puller: Puller;
   readonly #pusher: Pusher;
-  readonly #sweeping: Sweeping;
+  readonly #sweeper: Sweeping;
   readonly #reads: Reads;
   readonly #comparer: Comparer;
   readonly #ownDots: OwnDotsCheck;
@@ -95,21 +94,21 @@ export class Replica {
       const { outputs, merged } = this.#reads.onAnswer(name, message, now, this.#leave.isFrozen);
       return [...this.#reports.describe(name, merged), ...outputs];
     },
-    // The node tells them on (node/node.ts).
+    // Handled by the node (lib/cluster/node/node.ts).
     publish: () => [],
     "publish-ack": () => [],
   };
   #exchange = 0;
-  /** An output `continue` has been given, and has not come back as an input yet. */
-  #continues = false;
+  /** A `continue` output is outstanding: it has not come back as an input yet. */
+  #isContinuePending = false;
 
-  /** `time`: the time that all nodes share, if they do. Then each `now` is by it. */
+  /** `time`: the shared cluster time, if enabled. Every `now` is then based on it. */
   constructor(store: Store, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
     this.store = store;
     this.#options = options;
     store.removals.limit(options);
     const nextExchange = () => (this.#exchange = (this.#exchange + 1) >>> 0);
-    // It begins at random, so that a late answer to this node as it was before a restart is not taken for one to a new question.
+    // Starts at a random value, so that a late response from before a restart does not match a new request.
     this.#exchange = random.uint32();
     this.self = new Identity(store, options, random);
     const { address, instance } = this.self;
@@ -120,13 +119,13 @@ export class Replica {
     this.members = new MemberExchange({ self: this.self, membership: this.membership, random, isNew }, options, now);
     this.time = new TimeExchange(time, this.membership, instance);
     this.#sketches = new Sketches(store);
-    this.#table = new TableBuilding(this.#sketches);
+    this.#sketchBuilder = new TableBuilding(this.#sketches);
     this.scrubber = new Scrubber(store, this.#sketches, now);
     this.#puller = new Puller(store, options, random, nextExchange, this.#sketches);
     this.#comparer = new Comparer(store, this.#sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.#pusher = new Pusher(store, this.members, options, nextExchange, placement);
-    this.#sweeping = new Sweeping(store, this.#pusher, options);
+    this.#sweeper = new Sweeping(store, this.#pusher, options);
     this.#reads = new Reads(store, this.membership, this.#pusher, options, nextExchange, placement);
     this.#freeze = new Freeze(random);
     this.#repairs = this.#createRepairMessages();
@@ -161,7 +160,7 @@ export class Replica {
     });
   }
 
-  /** How much waits in the queues that have a limit. */
+  /** The current sizes of the bounded queues. */
   get load(): { readonly pushKeys: number; readonly waitingWrites: number; readonly waitingReads: number; readonly wantedPulls: number } {
     const { queuedKeys: pushKeys, waitingWrites } = this.#pusher;
     return { pushKeys, waitingWrites, waitingReads: this.#reads.waitingCount, wantedPulls: this.#puller.scheduledCount };
@@ -172,7 +171,7 @@ export class Replica {
     return this.#freeze.mark;
   }
 
-  /** The peer that a repair session runs with. */
+  /** The peer of the running repair, if any. */
   get repairingWith(): string | undefined {
     return this.#puller.activePeer;
   }
@@ -185,12 +184,12 @@ export class Replica {
     return this.#puller.stalls.list(now);
   }
 
-  /** Repairs that have ended so far: the number of the last receipt. */
+  /** The number of repairs that have ended, which is also the number of the last receipt. */
   get repairsEnded(): number {
     return this.#puller.endedCount;
   }
 
-  /** For checks: the sketch is that of the entries. */
+  /** For invariant checks: whether the sketch matches the stored entries. */
   get isSketchSound(): boolean {
     return !this.#sketches.isReady || this.#sketches.isSound;
   }
@@ -202,30 +201,30 @@ export class Replica {
   step(input: Input, now: Now): Output[] {
     this.store.removals.setTime(now.monotonicMs);
     this.store.renouncing.setTime(now.monotonicMs);
-    if (input.type === "continue") this.#continues = false;
+    if (input.type === "continue") this.#isContinuePending = false;
     const peer = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : (this.#puller.activePeer ?? "");
-    const outputs = this.#catchDamage(now, () => this.#decide(input, peer, now));
-    const told = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))), now);
-    return this.time.withTime(this.#leave.withHandoff(told), now);
+    const outputs = this.#catchDamage(now, () => this.#dispatch(input, peer, now));
+    const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))), now);
+    return this.time.withTime(this.#leave.withHandoff(withMembers), now);
   }
 
-  /** Several long works may want to go on at once. There is one `continue` for all of them, and they take turns. */
+  /** Keeps at most one `continue` outstanding. All background tasks share it and run in alternation. */
   #withOneContinue(outputs: Output[]): Output[] {
-    const isWanted = this.#table.isWanted || (this.#sweeping.isWanted && !this.#leave.isFrozen);
+    const isWanted = this.#sketchBuilder.isWanted || (this.#sweeper.isWanted && !this.#leave.isFrozen);
     if (!isWanted && !outputs.some(({ type }) => type === "continue")) return outputs;
     const others = outputs.filter(({ type }) => type !== "continue");
-    if (this.#continues) return others;
-    this.#continues = true;
+    if (this.#isContinuePending) return others;
+    this.#isContinuePending = true;
     return [...others, { type: "continue" }];
   }
 
-  /** `peer`: who sent the message, if it is one. */
-  #decide(input: Input, peer: string, now: Now): Output[] {
+  /** `peer`: the sender, if the input is a message. */
+  #dispatch(input: Input, peer: string, now: Now): Output[] {
     switch (input.type) {
       case "write":
-        return this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#onWrite(input, now);
+        return this.#leave.isFrozen ? rejectWhileLeaving(input.ticket) : this.#onWrite(input, now);
       case "read":
-        return this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#reads.begin(input, now);
+        return this.#leave.isFrozen ? rejectWhileLeaving(input.ticket) : this.#reads.begin(input, now);
       case "holders":
         return this.#reads.begin(input, now);
       case "message":
@@ -256,18 +255,18 @@ export class Replica {
       case "scrub":
         return this.scrubber.begin(input.reason, now);
       case "scrub-slice":
-        return this.#scrubSome(now);
+        return this.#scrubSlice(now);
       case "wake":
         return [];
     }
   }
 
-  /** To be called after the last input of a turn. Sends the new writes to the peers, in one message each. */
+  /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */
   endTurn(now: Now): Output[] {
     return this.#peers.addressed(this.#catchDamage(now, () => this.#pusher.flush(now)));
   }
 
-  /** A damaged record ends only the work that needed it. Then everything is checked, and the record is taken out. */
+  /** A damaged record aborts only the work that read it. It then triggers a scrub, which quarantines the record. */
   #catchDamage(now: Now, work: () => Output[]): Output[] {
     let outputs: Output[];
     try {
@@ -283,15 +282,15 @@ export class Replica {
   #onContinue(now: Now): Output[] {
     const { activePeer } = this.#puller;
     const isRepairing = activePeer !== undefined;
-    const sweep = () => this.#sweeping.step(this.time.forRemoving(now), isRepairing || this.#table.isWanted);
+    const sweep = () => this.#sweeper.step(this.time.forRemoving(now), isRepairing || this.#sketchBuilder.isWanted);
     const swept = this.#comparer.step(now) ?? (this.#leave.isFrozen ? undefined : sweep());
-    const other = swept ?? this.#table.step(isRepairing);
+    const other = swept ?? this.#sketchBuilder.step(isRepairing);
     if (other !== undefined) return other;
     const outputs = this.#repairs.afterPull(activePeer ?? "", this.#puller.onContinue(now), now);
     return [...outputs, ...this.#leave.announceReceipt(outputs, now)];
   }
 
-  #scrubSome(now: Now): Output[] {
+  #scrubSlice(now: Now): Output[] {
     return this.scrubber.step(now, () => {
       const outputs = this.#repairs.abandon(now);
       for (const { address, isUp } of this.#placement.holdersOf(WHOLE, this.membership.members()))
@@ -302,7 +301,7 @@ export class Replica {
 
   #onTick(now: Now): Output[] {
     this.time.onTick(now);
-    this.#table.onTick();
+    this.#sketchBuilder.onTick();
     const outputs = this.#peers.onTick(now);
     outputs.push(
       ...this.#leave.onTick(now),
@@ -311,16 +310,16 @@ export class Replica {
       ...this.#puller.stalls.onTick(now),
       ...this.#comparer.onTick(now),
     );
-    outputs.push(...this.#scrubSome(now), ...this.scrubber.onTick());
-    const sweep = () => (!this.#leave.isFrozen && this.time.mayRemove(now) ? this.#sweeping.onTick(this.time.forRemoving(now)) : []);
-    // If one of these meets a damaged record, the pings above must go out all the same.
+    outputs.push(...this.#scrubSlice(now), ...this.scrubber.onTick());
+    const sweep = () => (!this.#leave.isFrozen && this.time.mayRemove(now) ? this.#sweeper.onTick(this.time.forRemoving(now)) : []);
+    // The pings above must be sent even if one of these finds a damaged record.
     for (const work of [() => this.#reads.onTick(now), sweep]) outputs.push(...this.#catchDamage(now, work));
     return outputs;
   }
 
   #onWrite({ ticket, operations, copies, local = false }: Extract<Input, { type: "write" }>, now: Now): Output[] {
-    const judged = this.#judge(operations, copies, now);
-    if (judged instanceof ConcordError) return refuseClient(ticket, judged);
+    const validated = this.#validate(operations, copies, now);
+    if (validated instanceof ConcordError) return refuseClient(ticket, validated);
     const dots: (Applied["dots"] | undefined)[] = [];
     const changes: Applied[] = [];
     const outputs: Output[] = [];
@@ -329,7 +328,7 @@ export class Replica {
         const applied =
           operations.length === 1
             ? carryOutAlone(this.store, operation, now.wallMs)
-            : carryOutOperation(this.store, operation, now.wallMs, judged[dots.length]);
+            : carryOutOperation(this.store, operation, now.wallMs, validated[dots.length]);
         if (applied instanceof ConcordError) return refuseClient(ticket, applied);
         dots.push(applied?.dots);
         if (applied === undefined) continue;
@@ -340,11 +339,11 @@ export class Replica {
       if (!(error instanceof DamagedRecordError)) throw error;
       return [...outputs, ...refuseClient(ticket, error, dots.length)];
     }
-    const clientAnswer = this.#pusher.answerOrWait(ticket, dots, copies, now);
-    return clientAnswer === undefined ? outputs : [...outputs, clientAnswer];
+    const reply = this.#pusher.answerOrWait(ticket, dots, copies, now);
+    return reply === undefined ? outputs : [...outputs, reply];
   }
 
-  /** In a large cluster the writer does not send to all: who gets something new passes it on. */
+  /** In a large cluster the writer pushes only to its neighbours, and each receiver forwards what was new to it. */
   #onPush(from: string, push: MessageOf<"push">, now: Now): Output[] {
     if (this.#leave.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
     const outputs = takePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
@@ -361,17 +360,17 @@ export class Replica {
     return handle(message, from, now);
   }
 
-  /** Returns why the request is refused. That is decided before its first operation changes anything. */
-  #judge(operations: readonly Operation[], copies: number, now: Now): ReturnType<typeof checkOperations> {
+  /** Validates the request before any operation is applied. Returns an error to reject it. */
+  #validate(operations: readonly Operation[], copies: number, now: Now): ReturnType<typeof checkOperations> {
     for (const { key } of copies > 1 ? operations : []) {
       const nodes = 1 + this.#placement.holdersOf(this.#placement.partitionOf(key), this.membership.members()).length;
-      if (copies > nodes) return new ConcordError("invalid", `${copies} copies were asked for, and this node knows of ${nodes} nodes`);
+      if (copies > nodes) return new ConcordError("invalid", `${copies} copies were requested, but this node knows of ${nodes} nodes`);
     }
-    // A single one is checked as it is carried out.
+    // A single operation is validated when it is applied.
     return operations.length === 1 ? [] : checkOperations(this.store, operations, now.wallMs);
   }
 }
 
-function refuseWhileLeaving(ticket: number): Output[] {
-  return refuseClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; ask another one"));
+function rejectWhileLeaving(ticket: number): Output[] {
+  return refuseClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; use another node"));
 }

@@ -1,8 +1,8 @@
 /**
- * Runs scrubs. A scrub reads everything that is stored, finds what the disk has damaged, and puts right what can be put right
- * (core/store/scrub.ts). It is done in short slices, one scrub at a time.
+ * Runs scrubs, one at a time and in short slices. A scrub reads all stored data, detects disk corruption, and fixes what it can
+ * (lib/core/store/scrub.ts).
  *
- * A large store is scrubbed once after each start, since checking it before the start would take too long.
+ * A large store is scrubbed in the background after each start, because checking it during startup would take too long.
  */
 import { Scrub } from "../../core/store/scrub.ts";
 import type { ScrubFinding } from "../../core/store/scrub-findings.ts";
@@ -14,7 +14,7 @@ import { SCRUB_AT_OPEN_MAX } from "../../core/store/store-open.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { SketchCheck, Sketches } from "../repair/sketches.ts";
 
-/** If a scrub has found nothing, a further report of damage does not start the next one at once. */
+/** After a clean scrub, reports of damage do not start another one for this long. */
 const DAMAGE_EVERY_MS = 10_000;
 
 interface Running {
@@ -22,8 +22,8 @@ interface Running {
   readonly reason: ScrubReason;
   readonly began: Now;
   scrub: Scrub;
-  /** The result was doubtful, and everything is read a second time. */
-  looksAgain: boolean;
+  /** The first result was inconclusive, so the store is being read again. */
+  isSecondPass: boolean;
   readonly healedBefore: number;
   /** The result, once everything was read. */
   counts: ScrubCounts | undefined;
@@ -31,7 +31,7 @@ interface Running {
 }
 
 export class Scrubber {
-  /** How many slices were done. Whoever calls for them sees by it whether one was. */
+  /** The number of slices run so far. The caller uses it to detect whether a slice ran. */
   slices = 0;
   readonly #store: Store;
   readonly #sketches: Sketches;
@@ -40,7 +40,7 @@ export class Scrubber {
   #last: ScrubReport | undefined;
   #lastEndedMs = -Infinity;
   #healedBefore = 0;
-  #healedTold = 0;
+  #healedReported = 0;
 
   constructor(store: Store, sketches: Sketches, now: Now) {
     this.#store = store;
@@ -63,7 +63,7 @@ export class Scrubber {
     return { running: this.#running?.number, last, waiting: quarantine.size, waitingKeys: quarantine.someKeys() };
   }
 
-  /** Begins a scrub unless one is running. The slow one after a start is given up for it. */
+  /** Starts a scrub unless one is running. The slow scrub after startup is cancelled in favour of the new one. */
   begin(reason: ScrubReason, now: Now): Output[] {
     const isFresh = now.monotonicMs - this.#lastEndedMs < DAMAGE_EVERY_MS;
     if (reason === "damage" && isFresh && this.#last?.damaged === 0) return [];
@@ -72,7 +72,7 @@ export class Scrubber {
     return [{ type: "event", event: { kind: "scrub-started", number: this.#begin(reason, now), reason } }];
   }
 
-  /** Does one slice. `onWritesLost`: called when writes were lost, which now count as not seen. */
+  /** Runs one slice. `onWritesLost` is called after lost writes were removed from the context. */
   step(now: Now, onWritesLost: () => Output[]): Output[] {
     const running = this.#running;
     if (running === undefined) return [];
@@ -80,9 +80,9 @@ export class Scrubber {
     if (running.counts !== undefined) return this.#checkTables(running, running.counts, now);
     const step = running.scrub.step();
     if (!step.done) return [];
-    // Only once. A disk that loses records while they are read is to be given up.
-    if (step.finding.kind !== "sound" && step.finding.isDoubtful && !running.looksAgain) {
-      running.looksAgain = true;
+    // Retry only once. A disk that keeps losing records during a scrub has failed.
+    if (step.finding.kind !== "sound" && step.finding.isDoubtful && !running.isSecondPass) {
+      running.isSecondPass = true;
       running.scrub = new Scrub(this.#store);
       return [];
     }
@@ -106,8 +106,8 @@ export class Scrubber {
     quarantine.reviewSome();
     const outputs = quarantine.takeDeleted().map((key): Output => ({ type: "event", event: { kind: "lost-deleted", key } }));
     const { size, healed } = quarantine;
-    if (size > 0 || healed === this.#healedTold) return outputs;
-    this.#healedTold = healed;
+    if (size > 0 || healed === this.#healedReported) return outputs;
+    this.#healedReported = healed;
     return [...outputs, { type: "event", event: { kind: "all-refilled" } }];
   }
 
@@ -120,7 +120,7 @@ export class Scrubber {
       reason,
       began: now,
       scrub,
-      looksAgain: false,
+      isSecondPass: false,
       healedBefore,
       counts: undefined,
       check: undefined,
@@ -154,7 +154,7 @@ function countsOf({ records, bytes }: Scrub, finding: ScrubFinding): ScrubCounts
   return { records, bytes, damaged: finding.damaged, remade, lost: marks.size };
 }
 
-/** If a row was damaged only now, the next scrub finds it. */
+/** Ignores a row that was damaged after the scrub read it. The next scrub will find it. */
 function stepOf(check: SketchCheck): boolean | undefined {
   try {
     return check.step();

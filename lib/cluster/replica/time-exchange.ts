@@ -1,6 +1,6 @@
 /**
- * The nodes agree on a common time, by which values expire (core/shared-time). This sends the node's own time with each ping, and collects
- * the times of the others from their answers.
+ * Clock synchronisation. Values expire by a time that all nodes share (lib/core/shared-time). This module adds the node's time to each ping
+ * and pong, and collects the peers' times from their pongs.
  */
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Message } from "../../core/wire/message.ts";
@@ -23,12 +23,12 @@ export class TimeExchange {
   }
 
   /**
-   * To be called before the message is handled, because that ends the ping. Only the answer to a ping counts: it is known how old it can be. An
-   * address may lead to this node itself, which does not count.
+   * Call before the message is handled, because handling clears the pending ping. Only a pong gives a sample, because its age is bounded by
+   * the round trip. Pongs from this node itself are ignored.
    */
   hear(from: string, message: Message, now: Now): void {
     const { extras } = message;
-    // Where only the peer can connect, its values come before any answer to a ping.
+    // If only the peer can open connections, its data arrives before any pong.
     if (message.kind !== "ping" && message.kind !== "pong") this.#time?.take();
     if (message.kind !== "pong" || extras?.time === undefined || message.instance === this.#instance) return;
     const ping = this.#membership.find(from)?.ping;
@@ -47,25 +47,25 @@ export class TimeExchange {
   }
 
   /**
-   * The time by which values are removed. `now` was read when the turn began; since then a peer's answer may have shown that it was ahead,
-   * and by that same answer removing is allowed.
+   * The time to use for removing expired values. `now` was read at the start of the write batch. A pong in the same batch may have both
+   * enabled removal and shown that `now` was ahead.
    */
   forRemoving(now: Now): Now {
     const wallMs = Math.floor(this.#time?.tell(now.monotonicMs).ms ?? now.wallMs);
     return wallMs < now.wallMs ? { ...now, wallMs } : now;
   }
 
-  /** By how much this machine's clock is ahead of the time that all share. */
+  /** How far this machine's clock is ahead of the cluster time. */
   get ownClockAheadMs(): number | undefined {
     return this.#time?.clockAheadMs;
   }
 
-  /** The same for a peer; undefined if it does not tell. */
+  /** How far a peer's clock is ahead of the cluster time. Undefined if the peer does not report it. */
   clockAheadMs({ id, instance }: Member): number | undefined {
     return this.#time?.peerClockAheadMs(id === "" ? instance : id);
   }
 
-  /** Adds the time to pings and their answers. */
+  /** Adds the time to outgoing pings and pongs. */
   withTime(outputs: Output[], now: Now): Output[] {
     const time = this.#time;
     return time === undefined ? outputs : withPingExtras(outputs, () => ({ time: time.tell(now.monotonicMs) }));

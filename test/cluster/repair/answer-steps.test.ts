@@ -1,6 +1,6 @@
 /**
- * Answers that are made in several turns: between them anything may be written, and what the page says must hold all the same. With random
- * histories test/cluster/repair/pull.laws.test.ts does the same; what is here shows each rule alone.
+ * Repair responses built in several steps stay correct when clients write between the steps. Each test shows one rule. pull.laws.test.ts
+ * covers the same with random histories.
  */
 import test from "ava";
 import { decodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -17,7 +17,7 @@ import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 const NOW = START_MS;
 const KEYS = 100;
 
-/** A page of all hundred keys takes ten turns or so. */
+/** A page of all 100 keys takes about ten steps. */
 const OPTIONS: AnswerOptions = { ...PULL_OPTIONS, answerStepMax: 10 };
 
 const request = (seen = new Context(), bytesMax = 1_000_000): RepairRequest => ({
@@ -35,28 +35,28 @@ async function createFilled() {
   return store;
 }
 
-/** `meanwhile` happens after so many turns. */
-function answered(answering: EntriesAnswer, meanwhile: (turns: number) => void = () => undefined): { answer: RepairAnswer; turns: number } {
-  for (let turns = 1; ; turns++) {
-    const answer = answering.step();
-    if (answer !== undefined) return { answer, turns };
-    meanwhile(turns);
+/** `meanwhile` runs after the given number of steps. */
+function buildResponse(builder: EntriesAnswer, meanwhile: (steps: number) => void = () => undefined): { answer: RepairAnswer; steps: number } {
+  for (let steps = 1; ; steps++) {
+    const answer = builder.step();
+    if (answer !== undefined) return { answer, steps };
+    meanwhile(steps);
   }
 }
 
-test("when nothing is written meanwhile, the page is the one that a single turn makes", async (t) => {
+test("without concurrent writes, the page equals one built in a single step", async (t) => {
   const store = await createFilled();
-  const { answer, turns } = answered(new EntriesAnswer(store, request(), undefined, OPTIONS));
-  t.true(turns >= 10 && turns <= 12, `${turns} turns`);
+  const { answer, steps } = buildResponse(new EntriesAnswer(store, request(), undefined, OPTIONS));
+  t.true(steps >= 10 && steps <= 12, `${steps} steps`);
   t.deepEqual(encodeFrame(answer), encodeFrame(answerRequest(store, request())));
   t.false(answer.more);
 });
 
-test("what is written meanwhile is not claimed to be seen, and the page is not the last", async (t) => {
+test("a concurrent write is not in the page's context, and the page is not the last", async (t) => {
   const store = await createFilled();
   const before = store.context.clone();
-  const { answer } = answered(new EntriesAnswer(store, request(), undefined, OPTIONS), (turns) => {
-    if (turns === 3) store.put("k0", json("newer"), NOW);
+  const { answer } = buildResponse(new EntriesAnswer(store, request(), undefined, OPTIONS), (steps) => {
+    if (steps === 3) store.put("k0", json("newer"), NOW);
   });
   t.true(answer.more);
   t.is(answer.summary, undefined);
@@ -66,12 +66,12 @@ test("what is written meanwhile is not claimed to be seen, and the page is not t
   t.deepEqual([rest.more, rest.entries.map(({ key }) => key)], [false, ["k0"]]);
 });
 
-test("the asker keeps what it was pushed of a key that the page shows as it was before", async (t) => {
+test("the initiator keeps a pushed value when the page has an older state of its key", async (t) => {
   const [mine, theirs] = [(await openTestStore("a")).store, await createFilled()];
   const pull = new Pull(mine, "delta", PULL_OPTIONS, true);
-  const answering = new EntriesAnswer(theirs, read<RepairRequest>(encodeFrame(pull.request(1))), undefined, OPTIONS);
-  const { answer } = answered(answering, (turns) => {
-    if (turns !== 3) return;
+  const builder = new EntriesAnswer(theirs, read<RepairRequest>(encodeFrame(pull.request(1))), undefined, OPTIONS);
+  const { answer } = buildResponse(builder, (steps) => {
+    if (steps !== 3) return;
     const { entry } = theirs.put("k0", json("newer"), NOW);
     mine.merge(theirs.wireEntry("k0", entry.gone), theirs.context, NOW);
   });
@@ -84,14 +84,14 @@ test("the asker keeps what it was pushed of a key that the page shows as it was 
   t.deepEqual(stateOf(mine), stateOf(theirs));
 });
 
-test("a value that was read in an earlier turn, and then removed by a repair, does not look alive and gone", async (t) => {
+test("a value read in one step and dropped before the next is not listed as both live and gone", async (t) => {
   const store = await createFilled();
   const [seen, first] = [store.context.clone(), { observed: [] }];
   store.put("twice", json("1", first), NOW);
   for (let n = 0; n < 30; n++) store.put(`l${n}`, json("1"), NOW);
   const { dot } = store.put("twice", json("2", first), NOW);
-  const { answer } = answered(new EntriesAnswer(store, request(seen), undefined, OPTIONS), (turns) => {
-    if (turns === 1) store.drop(dot);
+  const { answer } = buildResponse(new EntriesAnswer(store, request(seen), undefined, OPTIONS), (steps) => {
+    if (steps === 1) store.drop(dot);
   });
   const { record, gone } = answer.entries.find(({ key }) => key === "twice")!;
   t.deepEqual(gone, [dot]);
@@ -101,9 +101,9 @@ test("a value that was read in an earlier turn, and then removed by a repair, do
   );
 });
 
-test("an answer that has to do with one turn is as small, and the rest is asked for", async (t) => {
+test("a response limited to one step is small, and the rest is requested later", async (t) => {
   const store = await createFilled();
-  const { answer, turns } = answered(new EntriesAnswer(store, request(), undefined, OPTIONS, false));
-  t.deepEqual([turns, answer.more], [1, true]);
+  const { answer, steps } = buildResponse(new EntriesAnswer(store, request(), undefined, OPTIONS, false));
+  t.deepEqual([steps, answer.more], [1, true]);
   t.true(answer.entries.length >= 8 && answer.entries.length <= 10, `${answer.entries.length} entries`);
 });

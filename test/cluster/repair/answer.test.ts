@@ -1,6 +1,6 @@
 /**
- * Answers: what the asker has not seen, page by page, without a session. Whatever the size of the pages, together they name every live
- * dot that is new to the asker with its key's whole live set, and cover all that the answerer has seen.
+ * Repair responses, page by page and without a session. For any page size, the pages together contain every live dot that is new to the
+ * initiator, with all values of its key, and cover the responder's whole context.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -26,11 +26,11 @@ const ask = (store: Store, seen: Context, bytesMax = ANSWER_BYTES): RepairAnswer
   answerRequest(store, { kind: "repair-request", exchange: 7, seen, bytesMax, count: 0, cells: 0 });
 
 interface PageOf extends RepairAnswer {
-  /** Its context, as the asker reads it. */
+  /** The response's context, as the initiator decodes it. */
   readonly theirs: Context;
 }
 
-/** Every page of a repair, as an asker asks for them. */
+/** Requests all pages of a repair, as an initiator would. */
 function pagesOf(store: Store, seen: Context, bytesMax: number): PageOf[] {
   const pages: PageOf[] = [];
   const known = seen.clone();
@@ -48,7 +48,7 @@ const bytesOf = ({ key, record, gone }: WireEntry): number => key.length + recor
 const named = (entries: readonly WireEntry[]): Dot[] =>
   entries.flatMap(({ record }) => (record.length === 0 ? [] : dotsOf(decodeSiblings(record))));
 
-test("to one who has seen everything: nothing, and the summary and context of this instant", async (t) => {
+test("an up-to-date initiator gets no entries, only the current summary and context", async (t) => {
   const { store } = await openTestStore("a");
   store.put("k", json("1"), NOW);
   const answer = ask(store, store.context);
@@ -57,10 +57,10 @@ test("to one who has seen everything: nothing, and the summary and context of th
   t.true(absoluteOf(answer.context, store.context).equals(store.context));
   const whole = ask(store, new Context());
   store.put("k", json("2"), NOW);
-  t.false(absoluteOf(whole.context, new Context()).equals(store.context), "a copy: later writes do not creep into it");
+  t.false(absoluteOf(whole.context, new Context()).equals(store.context), "the context is a copy that later writes do not change");
 });
 
-test("to one who has seen nothing: each live key once, with its whole live set, and nothing that was superseded", async (t) => {
+test("an empty initiator gets each live key once, with all its values and none that were superseded", async (t) => {
   const { store } = await openTestStore("a");
   store.put("k", json("1"), NOW);
   store.put("k", json("2"), NOW);
@@ -77,7 +77,7 @@ test("to one who has seen nothing: each live key once, with its whole live set, 
   t.false(more);
 });
 
-test("a key of which one sibling is new is sent whole", async (t) => {
+test("a key with one new sibling is sent with all its siblings", async (t) => {
   const { store } = await openTestStore("a");
   store.put("k", json("1"), NOW);
   const seen = store.context.clone();
@@ -86,7 +86,7 @@ test("a key of which one sibling is new is sent whole", async (t) => {
   t.deepEqual(named(ask(store, seen).entries), dots(store.incarnation!, 1, 2, 3));
 });
 
-test("deletions that are remembered are named, each under its key", async (t) => {
+test("remembered deletions are listed under their keys", async (t) => {
   const { store } = await openTestStore("a");
   for (const key of ["k", "l", "m"]) store.put(key, json("1"), NOW);
   const seen = store.context.clone();
@@ -103,7 +103,7 @@ test("deletions that are remembered are named, each under its key", async (t) =>
   );
 });
 
-test("pages of any size name and cover the same, each is bounded, and only the last is of one instant", async (t) => {
+test("pages of any size are bounded and cover the same dots, and only the last is a snapshot", async (t) => {
   const anyPages = fc.constantFrom(1, 60, 200, 1000, ANSWER_BYTES);
   await holdsAsync(
     t,
@@ -146,7 +146,7 @@ function expand(incarnation: string, ranges: readonly number[]): string[] {
   return all;
 }
 
-test("a page fits into a frame, also when many deleted keys were written again with large values", async (t) => {
+test("a page fits in a frame even if many deleted keys were rewritten with large values", async (t) => {
   const { store } = await openTestStore("a");
   const keys = Array.from({ length: 200 }, (_, n) => `k${n}`);
   for (const key of keys) store.put(key, json("1"), NOW);
@@ -159,7 +159,7 @@ test("a page fits into a frame, also when many deleted keys were written again w
   t.is(new Set(pages.flatMap(({ entries }) => entries.map(({ key }) => key))).size, keys.length);
 });
 
-test("a page ends after so much work, also where nothing is live", async (t) => {
+test("a page ends at the work limit even if it has no live entries", async (t) => {
   const { store } = await openTestStore("a");
   const gaps = new Context();
   for (let n = 1; n <= 20_000; n++) gaps.addRange("bbbbbbbb", 2 * n, 2 * n);

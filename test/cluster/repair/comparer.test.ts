@@ -1,4 +1,4 @@
-/** Comparisons in steps: what they say is true of the instant at which the answer came, whatever is written meanwhile, and they leave nothing behind. */
+/** A comparison describes the state when the response arrived, despite later writes, and leaves no listener behind. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import type { RepairRequest } from "../../../lib/core/wire/message.ts";
@@ -20,7 +20,7 @@ async function createPair(): Promise<readonly [mine: Store, theirs: Store]> {
   return [mine, theirs];
 }
 
-/** Starts a comparison and hands it the answer; `ask` is what it had asked for. */
+/** Starts a comparison and delivers the response. `ask` is its request. */
 function begin(mine: Store, theirs: Store) {
   let exchange = 0;
   const comparer = new Comparer(mine, new Sketches(mine), REPLICA_DEFAULTS, () => ++exchange);
@@ -30,27 +30,27 @@ function begin(mine: Store, theirs: Store) {
   return { comparer, answer };
 }
 
-/** `theirs` answers what else is asked. */
-function finish(comparer: Comparer, theirs: Store, tellsNames = true): unknown {
+/** `theirs` responds to any further requests. */
+function finish(comparer: Comparer, theirs: Store, sendsNames = true): unknown {
   const ended = (outputs: readonly Output[]): unknown => {
     for (const output of outputs) {
       if (output.type === "event" && output.event.kind === "compared") return output.event.comparison;
       if (output.type !== "send") continue;
       const request = output.message as RepairRequest;
-      if (!tellsNames && request.wanted !== undefined) return ended(comparer.onTick(at(REPLICA_DEFAULTS.answerTimeoutMs)));
+      if (!sendsNames && request.wanted !== undefined) return ended(comparer.onTick(at(REPLICA_DEFAULTS.answerTimeoutMs)));
       return ended(comparer.onAnswer(answerRequest(theirs, request, new Sketches(theirs), REPLICA_DEFAULTS), at(0)) ?? []);
     }
     return undefined;
   };
   for (;;) {
     const outputs = comparer.step(at(0));
-    if (outputs === undefined) return "it was over";
+    if (outputs === undefined) return "the comparison has ended";
     const comparison = ended(outputs);
     if (comparison !== undefined) return comparison;
   }
 }
 
-test("what is written while it decodes makes no difference", async (t) => {
+test("writes during decoding do not affect the result", async (t) => {
   const [mine, theirs] = await createPair();
   const { comparer, answer } = begin(mine, theirs);
   t.deepEqual(comparer.onAnswer(answer, at(0)), [{ type: "continue" }]);
@@ -61,7 +61,7 @@ test("what is written while it decodes makes no difference", async (t) => {
   t.is(comparer.step(at(0)), undefined);
 });
 
-test("an answer that comes twice, or belongs to nobody, is not its own, and no listener stays", async (t) => {
+test("duplicate and unrelated responses are ignored, and no listener is left", async (t) => {
   const [mine, theirs] = await createPair();
   const { comparer, answer } = begin(mine, theirs);
   let listeners = 0;
@@ -82,7 +82,7 @@ test("an answer that comes twice, or belongs to nobody, is not its own, and no l
   t.is(listeners, 0);
 });
 
-test("the keys that differ have names, each once and a hundred of a kind; without those of the peer the counts are told all the same", async (t) => {
+test("differing keys are named once, up to 100 per list, and the counts are reported even without the peer's names", async (t) => {
   const [mine, theirs] = await createPair();
   theirs.put("k1", json("2"), START_MS);
   theirs.remove("k2", undefined, START_MS);

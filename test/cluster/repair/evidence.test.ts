@@ -1,6 +1,6 @@
 /**
- * The law of removals by absence: whatever a sound peer has deleted goes here too, however many values that are and however long ago; what a
- * peer has lost stays. The limits are at nothing in these tests, so that evidence alone decides.
+ * Removal by absence: values that a healthy peer has deleted are dropped here too, however many and however old. Values that a peer has
+ * lost are kept. The removal limits are zero in these tests, so only the evidence decides.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -18,13 +18,13 @@ import { exchanged, PULL_OPTIONS } from "../../support/world.ts";
 /** As after a restart: no deletion is remembered by its key. */
 const FORGETFUL = { recentDeletionsMax: 0 };
 
-/** A whole repair. `keepsBooks`: the peer is of this version. */
-function repair(by: Store, from: Store, { keepsBooks = true, acceptsRemovals = false } = {}): PullResult {
+/** Runs a whole repair. `hasAccounting`: the peer reports its removal accounting, as the current version does. */
+function repair(by: Store, from: Store, { hasAccounting = true, acceptsRemovals = false } = {}): PullResult {
   const pull = new Pull(by, "delta", PULL_OPTIONS, false);
   pull.acceptsRemovals = acceptsRemovals;
   const asked = (): RepairAnswer => {
     const answer = exchanged(pull.request(1), from);
-    return answer.more || !keepsBooks ? answer : { ...answer, extras: { gone: from.tally.gone } };
+    return answer.more || !hasAccounting ? answer : { ...answer, extras: { gone: from.tally.gone } };
   };
   for (;;) {
     const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(asked(), NOW, []);
@@ -32,7 +32,7 @@ function repair(by: Store, from: Store, { keepsBooks = true, acceptsRemovals = f
   }
 }
 
-/** As a broken program would: the entry is gone, all sums over the entries are right, and the context still knows it. */
+/** Simulates a bug: the entry is gone and the digests are consistent, but its dot is still in the context. */
 async function lose({ store, storage, persist }: TestStore, key: string): Promise<void> {
   await persist();
   const siblings = decodeSiblings(store.reader.get(entryAt(key))!);
@@ -66,13 +66,13 @@ function play(stores: readonly [Store, Store], steps: readonly { do: "put" | "re
   }
 }
 
-test("what a sound peer has deleted goes, after any history and without any limit to lean on", async (t) => {
+test("a healthy peer's deletions are applied after any history, even with the limits at zero", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
       const [a, b] = await openPair();
       play([a.store, b.store], steps);
-      for (const [by, from] of [[a, b], [b, a], [a, b]] as const) assert.notEqual(repair(by.store, from.store), "too-many-drops"); // prettier-ignore
+      for (const [by, from] of [[a, b], [b, a], [a, b]] as const) assert.notEqual(repair(by.store, from.store), "too-many-drops");
       assert.deepEqual(stateOf(a.store), stateOf(b.store));
       assert.equal(a.store.tally.unaccounted(a.store.context), 0);
     }),
@@ -80,7 +80,7 @@ test("what a sound peer has deleted goes, after any history and without any limi
   );
 });
 
-test("what a peer has lost stays, be it one value, and whatever else it has deleted", async (t) => {
+test("even a single value that a peer has lost is kept, whatever else the peer has deleted", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.nat(), async (steps, choice) => {
@@ -95,15 +95,15 @@ test("what a peer has lost stays, be it one value, and whatever else it has dele
       const before = stateOf(a.store).entries;
       assert.equal(repair(a.store, b.store), "too-many-drops");
       assert.deepEqual(stateOf(a.store).entries, before);
-      assert.equal(repair(a.store, b.store, { acceptsRemovals: true }), "joined", "a person may decide otherwise");
+      assert.equal(repair(a.store, b.store, { acceptsRemovals: true }), "joined", "an operator can override the guard");
       assert.deepEqual(stateOf(a.store).entries, stateOf(b.store).entries);
     }),
     { numRuns: 100 },
   );
 });
 
-test("of a node that keeps no books it counts that each deletion has taken a dot", async (t) => {
-  const released = { keepsBooks: false };
+test("for a peer without removal accounting, each deletion is assumed to have used one dot", async (t) => {
+  const released = { hasAccounting: false };
   const [a, b] = await openPair();
   for (let n = 0; n < 20; n++) b.store.put(`k${n}`, json(`${n}`), NOW);
   repair(a.store, b.store, released);
@@ -115,16 +115,16 @@ test("of a node that keeps no books it counts that each deletion has taken a dot
   t.is(a.store.count, 10);
 });
 
-test("a store that opens and cannot say what became of a write goes by its entries", async (t) => {
+test("a store that cannot account for a write when it opens trusts its entries", async (t) => {
   const [side] = await openPair();
   for (let n = 0; n < 5; n++) side.store.put(`k${n}`, json(`${n}`), NOW);
   side.store.remove("k0", undefined, NOW);
   await lose(side, "k1");
-  // So that the record of the whole is written anew.
+  // Forces the store's summary record to be rewritten.
   side.store.put("k2", json("new"), NOW);
   await side.persist();
   const again = await side.reopen();
   t.regex(again.rebuilt ?? "", /what became of 1 of the writes that it has seen is not known/);
-  t.is(again.store.context.dotCount(), again.store.count, "it has seen what it holds");
+  t.is(again.store.context.dotCount(), again.store.count, "its context covers its entries");
   t.is(again.store.tally.unaccounted(again.store.context), 0);
 });

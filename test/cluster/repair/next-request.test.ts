@@ -1,4 +1,4 @@
-/** What a repair asks for next, and when it stops to ask: a peer that answers without end, or what nobody asked, is at fault. */
+/** Planning repair requests: endless or unsolicited responses are peer faults. */
 import test from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import { PeerFault } from "../../../lib/core/wire/fault.ts";
@@ -10,7 +10,7 @@ import { START_MS } from "../../support/chance.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS } from "../../support/world.ts";
 
-async function createAsking(): Promise<RequestPlanner> {
+async function createPlanner(): Promise<RequestPlanner> {
   const { store } = await openTestStore("a");
   for (let i = 0; i < 100; i++) store.put(`k${i}`, json("1"), START_MS);
   const asking = new RequestPlanner(store, PULL_OPTIONS, new Sketches(store), {});
@@ -40,8 +40,8 @@ function run(incarnation: string, from: number, to: number): Context {
 
 const isFault = (reason: string) => (error: unknown) => error instanceof PeerFault && error.reason === reason;
 
-test("pages that bring nothing: three may come in a row, the next is a fault; one that brings something begins anew", async (t) => {
-  const asking = await createAsking();
+test("the fourth consecutive page without progress is a fault, and progress resets the count", async (t) => {
+  const asking = await createPlanner();
   const empty = pageOf(new Context());
   for (let i = 0; i < 3; i++) asking.cover(empty);
   asking.cover(pageOf(run("bbbbbbbb", 1, 1)));
@@ -51,8 +51,8 @@ test("pages that bring nothing: three may come in a row, the next is a fault; on
   t.true(isFault("no-progress")(error));
 });
 
-test("of dots that a sketch has shown, a page brings something when it covers some of them, and else it does not", async (t) => {
-  const asking = await createAsking();
+test("after a sketch, a page counts as progress only if it covers some of the missing dots", async (t) => {
+  const asking = await createPlanner();
   const theirs = run("bbbbbbbb", 1, 10_000);
   asking.fetch(theirs, theirs);
   for (let i = 1; i <= 10; i++) asking.cover(pageOf(run("bbbbbbbb", 100 * i, 100 * i + 50)));
@@ -61,15 +61,15 @@ test("of dots that a sketch has shown, a page brings something when it covers so
   t.true(isFault("no-progress")(error));
 });
 
-test("what became of a sketch is only heard when one was sent", async (t) => {
-  const asking = await createAsking();
+test("a sketch result is accepted only if a sketch was sent", async (t) => {
+  const asking = await createPlanner();
   const found = { result: "decoded", missing: new Context(), drops: new Context() } as const;
   const error = t.throws(() => asking.contextOf({ ...pageOf(new Context()), found }), { any: true });
   t.true(isFault("malformed")(error));
 });
 
-test("a context of more identities than can be remembered is a fault, also when it is told in two parts", async (t) => {
-  const asking = await createAsking();
+test("a context with too many incarnations is a fault, even if it arrives in two parts", async (t) => {
+  const asking = await createPlanner();
   const many = new Context();
   for (let i = 0; i < 65_536; i++) many.add({ incarnation: String(i).padStart(8, "i"), counter: 1 });
   const error = t.throws(

@@ -1,6 +1,6 @@
 /**
- * Pulls of large pages: merged in slices, in the order in which they came, while the next page is already asked for. Whatever is written
- * between the slices, and whenever a page comes, the two sides end equal.
+ * Pipelining: large pages are merged in slices, in order of arrival, while the next page is requested. Both sides converge for any timing
+ * of pages and writes.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -17,7 +17,7 @@ import { exchanged, PULL_OPTIONS, pullToEnd } from "../../support/world.ts";
 
 const NOW = START_MS;
 
-/** Entries here take some 45 bytes, so these pages hold some 600 of them: more than two slices. */
+/** An entry takes about 45 bytes, so a page holds about 600, which is more than two slices. */
 const LARGE_PAGES = { ...PULL_OPTIONS, answerBytesMax: 27_000 };
 
 const SLICE_ENTRIES_MAX = 256;
@@ -28,21 +28,21 @@ async function createPair(keys: number): Promise<[a: Store, b: Store]> {
   return [a, b];
 }
 
-test("a large page is merged in slices, and the next is asked for before the first of them", async (t) => {
+test("a large page is merged in slices, and the next page is requested before they finish", async (t) => {
   const [a, b] = await createPair(1500);
   const pull = new Pull(a, "full", LARGE_PAGES, true);
   const merged: MergeOutcome[] = [];
   t.is(pull.onAnswer(exchanged(pull.request(1), b), NOW, merged), undefined);
   t.is(merged.length, SLICE_ENTRIES_MAX);
-  t.deepEqual([pull.isBusy, pull.isAsking, pull.hasAll], [true, true, false]);
+  t.deepEqual([pull.isBusy, pull.needsRequest, pull.hasAll], [true, true, false]);
   const second = exchanged(pull.request(2), b);
-  t.true(Math.min(...second.entries.map(({ key }) => Number(key.slice(1)))) >= 500, "what the first page covers is not asked for again");
+  t.true(Math.min(...second.entries.map(({ key }) => Number(key.slice(1)))) >= 500, "the dots of the first page are not requested again");
   pull.onAnswer(second, NOW, merged);
-  t.is(merged.length, 2 * SLICE_ENTRIES_MAX, "the first page goes on first");
-  t.deepEqual([pull.isBusy, pull.isAsking], [true, false], "two pages are here: a third would only fill the memory");
-  while (!pull.isAsking) pull.advance(merged);
+  t.is(merged.length, 2 * SLICE_ENTRIES_MAX, "the first page is merged first");
+  t.deepEqual([pull.isBusy, pull.needsRequest], [true, false], "two pages are queued, so no third is requested");
+  while (!pull.needsRequest) pull.advance(merged);
   pull.onAnswer(exchanged(pull.request(3), b), NOW, merged);
-  t.deepEqual([pull.hasAll, pull.isAsking], [true, false], "nothing is asked after the last page");
+  t.deepEqual([pull.hasAll, pull.needsRequest], [true, false], "no request follows the last page");
   let result: PullResult | undefined;
   while (result === undefined) {
     const before = merged.length;
@@ -51,11 +51,11 @@ test("a large page is merged in slices, and the next is asked for before the fir
     t.true(merged.length - before <= SLICE_ENTRIES_MAX);
   }
   t.is(result, "joined");
-  t.deepEqual(merged.map(({ key }) => key), [...Array(1500).keys()].map((n) => `k${n}`)); // prettier-ignore
+  t.deepEqual(merged.map(({ key }) => key), [...Array(1500).keys()].map((n) => `k${n}`));
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("the first slices are small: code that has not run yet takes ten times as long", async (t) => {
+test("the first slices are small, to allow for JIT warm-up", async (t) => {
   const [a, b] = await createPair(600);
   const pull = new Pull(a, "full", { ...PULL_OPTIONS, firstStepEntries: 16 }, true);
   const merged: MergeOutcome[] = [];
@@ -69,7 +69,7 @@ test("the first slices are small: code that has not run yet takes ten times as l
   t.deepEqual(slices.slice(0, 4), [16, 32, 48, 64]);
 });
 
-test("few but large entries make a slice as well", async (t) => {
+test("a slice is also limited by bytes", async (t) => {
   const [a, b] = await createPair(0);
   for (let n = 0; n < 6; n++) b.put(`k${n}`, { contentType: "text/plain", value: Buffer.alloc(60_000), expiresAtMs: 0 }, NOW);
   const pull = new Pull(a, "full", { ...PULL_OPTIONS, answerBytesMax: 256 * 1024 }, true);
@@ -89,7 +89,7 @@ const happening = fc.oneof(
   },
 );
 
-test("whenever the pages come, and whatever either side writes between the slices, both end equal", async (t) => {
+test("both sides converge for any timing of pages and of writes between slices", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(happening, { minLength: 10, maxLength: 60, size: "max" }), fc.boolean(), async (happenings, isDelta) => {
@@ -100,7 +100,7 @@ test("whenever the pages come, and whatever either side writes between the slice
       let result: PullResult | undefined;
       const step = (type: "answer" | "advance"): void => {
         if (result !== undefined) return;
-        if (waiting.length === 0 && pull.isAsking) waiting.push(exchanged(pull.request(1), b));
+        if (waiting.length === 0 && pull.needsRequest) waiting.push(exchanged(pull.request(1), b));
         if (type === "answer" && waiting.length > 0) result = pull.onAnswer(waiting.shift()!, NOW, []);
         else if (pull.isBusy) result = pull.advance([]);
       };
@@ -112,7 +112,7 @@ test("whenever the pages come, and whatever either side writes between the slice
       }
       while (result === undefined) step(pull.isBusy ? "advance" : "answer");
       assert.notEqual(result, "differs");
-      for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from); // prettier-ignore
+      for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from);
       assert.deepEqual(contradictions(a), []);
       assert.deepEqual(stateOf(a), stateOf(b));
     }),
@@ -120,13 +120,13 @@ test("whenever the pages come, and whatever either side writes between the slice
   );
 });
 
-test("a peer that lacks very much is not verified while there is patience: it is about to repair, and then there is little to walk", async (t) => {
+test("verification is postponed while a peer that is far behind may still repair itself", async (t) => {
   const [a, b] = await createPair(3);
   const much = new Context();
   much.addRange("aaaaaaaa", 1, 70_000);
   a.joinContext(much);
   t.is(pullToEnd(a, b, "delta", PULL_OPTIONS, true), "behind");
-  t.is(a.count, 3, "what it holds is merged all the same");
+  t.is(a.count, 3, "its entries are merged anyway");
   t.false(a.context.covers(b.context) && b.context.covers(a.context));
   t.is(pullToEnd(a, b, "delta", PULL_OPTIONS, false), "joined");
 });

@@ -1,6 +1,6 @@
 /**
- * Pages that come without being asked for (core/pages.ts): whatever is written, merged and deleted while they are on their way, and wherever
- * they break off, the asker counts as seen only what the answerer has dealt with, and both sides end equal.
+ * Streamed pages (lib/core/wire/pages.ts). Under concurrent writes and broken connections, the initiator marks as seen only what the
+ * responder has covered, and both sides converge.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -21,59 +21,59 @@ import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 const NOW = START_MS;
 const KEYS = 60;
 
-/** Three entries or so. */
+/** About three entries. */
 const SMALL_PAGES = { ...PULL_OPTIONS, answerBytesMax: 200 };
 
 const PLAIN: RepairRequest = { kind: "repair-request", exchange: 1, seen: new Context(), bytesMax: 200, count: 0, cells: 0 };
 
-/** One answer over HTTP, as far as both ends keep something of it. */
-class Line {
-  /** Pages that came without a request. */
+/** Models the state that both ends keep for one streamed HTTP response. */
+class Stream {
+  /** Pages that arrived without a request. */
   unasked = 0;
-  /** The request that came last, from the asker or made in its place. */
-  heard: RepairRequest | undefined;
-  /** Frames that came between them, because something large was left for later. */
+  /** The latest request, sent by the initiator or derived on its behalf. */
+  lastRequest: RepairRequest | undefined;
+  /** Frames sent between the pages because a large entry was deferred. */
   frames = 0;
   readonly #from: Store;
-  /** The asker is of today, and reads them. */
+  /** The initiator runs the current version, which can read those frames. */
   readonly #readsExtras: boolean;
-  #telling: PageSender | undefined;
-  #hearing: PageReader | undefined;
+  #sender: PageSender | undefined;
+  #receiver: PageReader | undefined;
 
   constructor(from: Store, readsExtras = true) {
     this.#from = from;
     this.#readsExtras = readsExtras;
   }
 
-  /** The connection breaks: what was on its way does not come. */
+  /** Breaks the connection. Pages in flight are lost. */
   break(): void {
-    this.#telling = undefined;
+    this.#sender = undefined;
   }
 
   answer(asked: RepairRequest): RepairAnswer {
-    const goesOn = asked.goesOnFrom !== undefined && this.#telling !== undefined;
-    this.heard = goesOn ? this.#telling!.nextRequest : read<RepairRequest>(encodeFrame(asked));
-    assert.ok(!goesOn || this.heard.seen.covers(asked.seen), "the asker counts as seen what was not dealt with");
-    const answered = answerRequest(this.#from, this.heard);
+    const goesOn = asked.goesOnFrom !== undefined && this.#sender !== undefined;
+    this.lastRequest = goesOn ? this.#sender!.nextRequest : read<RepairRequest>(encodeFrame(asked));
+    assert.ok(!goesOn || this.lastRequest.seen.covers(asked.seen), "the initiator claims dots that no page has covered");
+    const answered = answerRequest(this.#from, this.lastRequest);
     const answer = this.#readsExtras ? { ...answered, extras: {} } : answered;
-    if (!goesOn) return this.#begin(this.heard, answer);
-    const told = this.#telling!.partFor(answer);
-    if ("page" in told) {
+    if (!goesOn) return this.#begin(this.lastRequest, answer);
+    const sentPart = this.#sender!.partFor(answer);
+    if ("page" in sentPart) {
       this.unasked++;
-      return this.#hearing!.answerOf(finished(decodeEntriesSteps(finished(encodeEntriesSteps(told.page)))), asked.exchange);
+      return this.#receiver!.answerOf(finished(decodeEntriesSteps(finished(encodeEntriesSteps(sentPart.page)))), asked.exchange);
     }
-    if ("frame" in told) {
+    if ("frame" in sentPart) {
       this.frames++;
-      return read<RepairAnswer>(encodeFrame(told.frame));
+      return read<RepairAnswer>(encodeFrame(sentPart.frame));
     }
-    this.#telling = undefined;
-    return read<RepairAnswer>(encodeFrame(told.last));
+    this.#sender = undefined;
+    return read<RepairAnswer>(encodeFrame(sentPart.last));
   }
 
   #begin(request: RepairRequest, answer: RepairAnswer): RepairAnswer {
-    this.#telling = mayGoOn(request, answer) ? new PageSender(request, answer) : undefined;
+    this.#sender = mayGoOn(request, answer) ? new PageSender(request, answer) : undefined;
     const first = read<RepairAnswer>(encodeFrame(answer));
-    this.#hearing = new PageReader(first);
+    this.#receiver = new PageReader(first);
     return first;
   }
 }
@@ -84,7 +84,7 @@ async function createFilled(name: string, keys = KEYS): Promise<Store> {
   return store;
 }
 
-function pullOver(line: Line, pull: Pull, betweenPages: (page: number) => void = () => undefined): PullResult {
+function pullOver(line: Stream, pull: Pull, betweenPages: (page: number) => void = () => undefined): PullResult {
   for (let page = 0; ;) {
     const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(line.answer(pull.request(++page)), NOW, []);
     if (result !== undefined) return result;
@@ -92,16 +92,16 @@ function pullOver(line: Line, pull: Pull, betweenPages: (page: number) => void =
   }
 }
 
-test("one request brings all pages, and the last one tells all that the other side has seen", async (t) => {
+test("one request streams all pages, and the last page carries the responder's whole context", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, await createFilled("b")];
-  const line = new Line(b);
+  const line = new Stream(b);
   const pull = new Pull(a, "delta", SMALL_PAGES, true);
   t.is(pullOver(line, pull), "joined");
   t.true(line.unasked >= 10, `${line.unasked} pages`);
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("whoever asks for the same again, or for something else, is not taken to go on", async (t) => {
+test("a repeated or different request does not continue the stream", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, await createFilled("b")];
   const pull = new Pull(a, "delta", SMALL_PAGES, true);
   const first = pull.request(1);
@@ -111,7 +111,7 @@ test("whoever asks for the same again, or for something else, is not taken to go
   t.is(pull.request(3).goesOnFrom, undefined, "the second page did not come in time");
 });
 
-test("an answer that names what it wants, brings a sketch or only compares is one page", async (t) => {
+test("a request for specific dots, with a sketch, or for a comparison gets a single page", async (t) => {
   const b = await createFilled("b");
   const answer = answerRequest(b, PLAIN);
   t.true(mayGoOn(PLAIN, answer));
@@ -121,34 +121,34 @@ test("an answer that names what it wants, brings a sketch or only compares is on
   t.false(mayGoOn(PLAIN, answerRequest(b, { ...PLAIN, bytesMax: 100_000 })), "it is the last one");
 });
 
-test("when the answerer has lost something since the first page, it says so: entries without it must not look as if it had been removed", async (t) => {
+test("a responder that loses a write after the first page reports it, so that it does not look deleted", async (t) => {
   const b = await createFilled("b");
   const [lost] = b.read(`k${KEYS - 1}`);
   const first = answerRequest(b, PLAIN);
-  const telling = new PageSender(PLAIN, first);
-  t.true("page" in telling.partFor(answerRequest(b, telling.nextRequest)));
+  const sender = new PageSender(PLAIN, first);
+  t.true("page" in sender.partFor(answerRequest(b, sender.nextRequest)));
   b.context.remove(lost!.dot);
-  const told = telling.partFor(answerRequest(b, telling.nextRequest));
-  assert.ok("last" in told);
-  t.false(absoluteOf(told.last.context, PLAIN.seen).has(lost!.dot));
-  t.true(told.last.more);
+  const sentPart = sender.partFor(answerRequest(b, sender.nextRequest));
+  assert.ok("last" in sentPart);
+  t.false(absoluteOf(sentPart.last.context, PLAIN.seen).has(lost!.dot));
+  t.true(sentPart.last.more);
 });
 
-test("the same of what was written after the first page, sent with a later one, and lost then", async (t) => {
+test("a write that was made after the first page, sent later and then lost is reported too", async (t) => {
   const b = await createFilled("b");
-  const telling = new PageSender(PLAIN, answerRequest(b, PLAIN));
+  const sender = new PageSender(PLAIN, answerRequest(b, PLAIN));
   const { dot } = b.put("k0", json("newer"), NOW);
-  while (!telling.nextRequest.seen.has(dot)) {
-    const told = telling.partFor(answerRequest(b, telling.nextRequest));
-    if ("last" in told) return t.fail("the last page came before the new value");
-    // So that there is always more.
+  while (!sender.nextRequest.seen.has(dot)) {
+    const sentPart = sender.partFor(answerRequest(b, sender.nextRequest));
+    if ("last" in sentPart) return t.fail("the last page came before the new value");
+    // Ensures that there is always another page.
     for (let n = 0; n < 5; n++) b.put(`more${n}`, json("1"), NOW);
   }
   b.context.remove(dot);
   for (let n = 1; n < 20; n++) b.put(`k${n}`, json("newest"), NOW);
-  const answer = answerRequest(b, telling.nextRequest);
+  const answer = answerRequest(b, sender.nextRequest);
   t.true(answer.more);
-  t.true("last" in telling.partFor(answer));
+  t.true("last" in sender.partFor(answer));
 });
 
 /** Anything that may happen between two pages. */
@@ -166,14 +166,14 @@ const happening = fc.record({
   key: fc.nat({ max: KEYS }),
 });
 
-test("whatever happens between the pages, both end equal", async (t) => {
+test("both sides converge whatever happens between the pages", async (t) => {
   let unasked = 0;
   let frames = 0;
   type Happenings = readonly { readonly type: string; readonly key: number }[];
   const run = async (before: Happenings, between: Happenings, answerBytesMax: number, readsExtras: boolean): Promise<void> => {
-    // Of `c` come values beside those of `b`: keys with several siblings, of two incarnations, lie in two places of the order.
+    // `c` adds siblings to the values of `b`. A key with siblings from two incarnations appears twice in the write order.
     const [a, b, c] = [(await openTestStore("a")).store, await createFilled("b"), (await openTestStore("c")).store];
-    const line = new Line(b, readsExtras);
+    const line = new Stream(b, readsExtras);
     const happen = ({ type, key }: (typeof before)[number]): void => {
       const name = `k${key}`;
       if (type === "put") b.put(name, json("newer"), NOW);
@@ -193,23 +193,23 @@ test("whatever happens between the pages, both end equal", async (t) => {
     assert.notEqual(result, "differs");
     unasked += line.unasked;
     frames += line.frames;
-    for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from); // prettier-ignore
+    for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from);
     assert.deepEqual(contradictions(a), []);
     assert.deepEqual(stateOf(a), stateOf(b));
   };
-  // In pages of some twenty entries one of two hundred bytes is large.
+  // With about 20 entries per page, an entry of 200 bytes counts as large.
   const anyPages = fc.constantFrom(200, 1_400);
   const happenings = fc.array(happening, { maxLength: 40, size: "max" });
   await holdsAsync(t, fc.asyncProperty(happenings, happenings, anyPages, fc.boolean(), run), { numRuns: 150 });
-  t.true(unasked > 300, `${unasked} pages came without being asked for`);
+  t.true(unasked > 300, `${unasked} pages were streamed`);
   t.true(frames > 30, `${frames} frames came between them`);
 });
 
-test("with the last page comes all that the other side has seen, whatever the asker has counted as seen meanwhile", async (t) => {
+test("the last page yields the responder's whole context, whatever the initiator has seen meanwhile", async (t) => {
   const b = await createFilled("b");
-  // With several identities the news of a page takes less than all that is known, and is what is told.
+  // With several incarnations the relative context is smaller than the whole, so the relative one is sent.
   for (const name of ["c", "d", "e"]) pullToEnd(b, await createFilled(name, 10));
-  const line = new Line(b);
+  const line = new Stream(b);
   let answer = line.answer(PLAIN);
   while (answer.more) answer = line.answer({ ...PLAIN, goesOnFrom: 1 });
   t.is(answer.context.from, "seen");

@@ -1,6 +1,6 @@
 /**
- * Repair over random histories: whatever two or three stores wrote, sent, lost, interrupted and restarted, when everybody has
- * repaired from everybody they hold the same bytes and contexts, nothing acknowledged is lost and nothing deleted is back.
+ * Property test of repair. Two or three stores go through random writes, lost messages, interruptions and restarts. After each has repaired
+ * from all others, their bytes and contexts are equal, no acknowledged write is lost, and no deleted value is back.
  */
 import test from "ava";
 import fc from "fast-check";
@@ -14,7 +14,7 @@ for (const { sides, recentDeletionsMax, numRuns } of [
   { sides: 3, recentDeletionsMax: 1000, numRuns: 60 },
   { sides: 3, recentDeletionsMax: 1, numRuns: 60 },
 ]) {
-  test(`${sides} stores that remember ${recentDeletionsMax} deletions end equal, and with the truth`, async (t) => {
+  test(`${sides} stores that remember ${recentDeletionsMax} deletions converge on the correct state`, async (t) => {
     await holdsAsync(
       t,
       fc.asyncProperty(histories({ sides, steps: 40, repairs: true }), async (steps) => {

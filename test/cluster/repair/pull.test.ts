@@ -1,6 +1,6 @@
 /**
- * Pulls, step by step: what is asked, what is merged, when the context is joined (rule 4: after a complete, verified exchange, and not one
- * step before), and what becomes of exchanges that break off, are forged, or would remove too much.
+ * A repair session step by step: its requests, its merges, and interrupted, forged or overly destructive exchanges. Rule 4: the peer's
+ * context is joined only after a complete and verified exchange.
  */
 import test from "ava";
 import type { MergeOutcome } from "../../../lib/core/store/change.ts";
@@ -25,7 +25,7 @@ function fill(store: Store, prefix: string, keys: number): void {
   for (let n = 0; n < keys; n++) store.put(`${prefix}${n}`, json(`${n}`), NOW);
 }
 
-/** Runs a pull to its end; `change` may forge what the peer answers. */
+/** Runs a pull to its end. `change` may forge the peer's responses. */
 function run(pull: Pull, from: Store, change = (answer: RepairAnswer): RepairAnswer => answer): PullResult {
   for (;;) {
     const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(change(exchanged(pull.request(1), from)), NOW, []);
@@ -33,7 +33,7 @@ function run(pull: Pull, from: Store, change = (answer: RepairAnswer): RepairAns
   }
 }
 
-test("a delta asks for what was not seen, and ends with the peer's context", async (t) => {
+test("a delta repair requests the unseen writes and ends with the peer's context", async (t) => {
   const [a, b] = await createPair();
   fill(b, "k", 3);
   pullToEnd(a, b);
@@ -48,7 +48,7 @@ test("a delta asks for what was not seen, and ends with the peer's context", asy
   t.deepEqual({ kind, entriesIn, dropped }, { kind: "delta", entriesIn: 2, dropped: 0 });
 });
 
-test("rule 4: until the last page has come and is verified, the context holds the dots of merged entries and no others", async (t) => {
+test("rule 4: until verification, the context gains only the dots of merged entries", async (t) => {
   const [a, b] = await createPair();
   fill(b, "k", 20);
   b.put("k0", json("newer"), NOW);
@@ -70,7 +70,7 @@ test("rule 4: until the last page has come and is verified, the context holds th
   t.true(a.context.equals(b.context) && !merged.equals(b.context));
 });
 
-test("rule 4: a pull that breaks off joins nothing, and loses nothing that the peer still holds", async (t) => {
+test("rule 4: an interrupted pull joins no context and loses nothing that the peer still holds", async (t) => {
   for (let steps = 1; steps < 12; steps++) {
     const [a, b] = await createPair();
     fill(b, "k", 10);
@@ -86,7 +86,7 @@ test("rule 4: a pull that breaks off joins nothing, and loses nothing that the p
   }
 });
 
-test("a pull that broke off goes on where it was, also with another peer that has the same", async (t) => {
+test("an interrupted pull resumes where it stopped, even with another peer that has the same data", async (t) => {
   const [a, b] = await createPair();
   const c = (await openTestStore("c")).store;
   fill(b, "k", 20);
@@ -100,7 +100,7 @@ test("a pull that broke off goes on where it was, also with another peer that ha
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("an answer that comes twice, or is asked for twice, does no harm", async (t) => {
+test("duplicate requests and responses are harmless", async (t) => {
   const [a, b] = await createPair();
   fill(b, "k", 10);
   const pull = new Pull(a, "delta", SMALL_PAGES, true);
@@ -114,7 +114,7 @@ test("an answer that comes twice, or is asked for twice, does no harm", async (t
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("writes on either side between pages: the pull ends, and what is new is simply the next difference", async (t) => {
+test("a pull ends despite writes on either side between pages, which are left for the next repair", async (t) => {
   const [a, b] = await createPair();
   fill(b, "k", 20);
   fill(a, "k", 5);
@@ -134,7 +134,7 @@ test("writes on either side between pages: the pull ends, and what is new is sim
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("deletions that the peer has forgotten are found by a full push, and dropped", async (t) => {
+test("a full repair finds and applies deletions that the peer has forgotten", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 10);
   pullToEnd(a, b);
@@ -147,7 +147,7 @@ test("deletions that the peer has forgotten are found by a full push, and droppe
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("when both have forgotten their deletions, neither waits for the other for ever", async (t) => {
+test("two nodes that have both forgotten their deletions do not deadlock", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(a, "k", 4);
   pullToEnd(b, a);
@@ -161,7 +161,7 @@ test("when both have forgotten their deletions, neither waits for the other for 
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("what we supersede or delete while the pages of a full push come is still theirs in the sum", async (t) => {
+test("values replaced or deleted locally during a full repair still count in the peer's digest", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 10);
   const pull = new Pull(a, "full", { ...PULL_OPTIONS, answerBytesMax: 1 }, true);
@@ -176,7 +176,7 @@ test("what we supersede or delete while the pages of a full push come is still t
   t.deepEqual([textsOf(a, "k1"), textsOf(a, "k2"), a.count], [["newer"], [], 9]);
 });
 
-test("what we have and the peer has never seen is not dropped by a full push", async (t) => {
+test("a full repair keeps values that the peer has never seen", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 4);
   pullToEnd(a, b);
@@ -188,11 +188,11 @@ test("what we have and the peer has never seen is not dropped by a full push", a
   t.deepEqual([textsOf(a, "mine"), textsOf(a, "k1"), textsOf(a, "k2").sort(), textsOf(a, "k3")], [["1"], [], ["2", "both"], ["both"]]);
 });
 
-test("rule 4: a page that lost an entry, or whose sum is forged, is noticed: the context is not joined and nothing is dropped", async (t) => {
+test("rule 4: a missing entry or a forged digest is detected, and nothing is joined or dropped", async (t) => {
   const forgeries: Record<string, (answer: RepairAnswer) => RepairAnswer> = {
     "an entry is missing": (answer) => ({ ...answer, entries: answer.entries.filter(({ key }) => key !== "k3") }),
-    "the count is another": (answer) => ({ ...answer, summary: { ...summaryOf(answer), count: summaryOf(answer).count + 1 } }),
-    "the sum is another": (answer) => ({ ...answer, summary: { ...summaryOf(answer), dotRoot: "x".repeat(16) } }),
+    "the count is wrong": (answer) => ({ ...answer, summary: { ...summaryOf(answer), count: summaryOf(answer).count + 1 } }),
+    "the digest is wrong": (answer) => ({ ...answer, summary: { ...summaryOf(answer), dotRoot: "x".repeat(16) } }),
   };
   for (const [what, forge] of Object.entries(forgeries)) {
     const [a, b] = await createPair(FORGETFUL);
@@ -205,12 +205,12 @@ test("rule 4: a page that lost an entry, or whose sum is forged, is noticed: the
     t.deepEqual(textsOf(a, "k1"), ["1"], what);
     t.false(a.context.covers(b.context), what);
     t.true(a.context.covers(before));
-    t.is(pullToEnd(a, b), "joined", "and the next honest exchange makes it good");
+    t.is(pullToEnd(a, b), "joined", "the next valid exchange converges");
     t.deepEqual(stateOf(a), stateOf(b));
   }
 });
 
-test("an entry that is refused ends the session by an error: what came before it stays, the context is not joined", async (t) => {
+test("a malformed entry aborts the session: earlier entries stay, and the context is not joined", async (t) => {
   const [a, b] = await createPair();
   fill(b, "k", 3);
   const pull = new Pull(a, "delta", PULL_OPTIONS, true);
@@ -230,12 +230,12 @@ test("an entry that is refused ends the session by an error: what came before it
   t.false(a.context.covers(b.context));
 });
 
-test("without evidence, a round that would drop more than its share stops and says so, before it drops anything", async (t) => {
+test("without evidence, a repair that would drop too many values stops before dropping any", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 10);
   pullToEnd(a, b);
   for (let n = 0; n < 6; n++) b.remove(`k${n}`, undefined, NOW);
-  // That something was deleted is known, and not what.
+  // The peer knows that something was deleted, but not which keys.
   a.joinContext(b.context);
   a.removals.limit({ dropShareMax: 0.5, dropsAllowed: 5 });
   const before = stateOf(a);
@@ -246,7 +246,7 @@ test("without evidence, a round that would drop more than its share stops and sa
   t.is(a.count, 4);
 });
 
-test("many drops go in slices, while writes go on", async (t) => {
+test("many drops are applied in slices while writes continue", async (t) => {
   const [a, b] = await createPair(FORGETFUL);
   fill(b, "k", 1200);
   pullToEnd(a, b);
@@ -267,7 +267,7 @@ test("many drops go in slices, while writes go on", async (t) => {
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("an entry that cannot be taken keeps only itself out: what comes after it arrives, and the session says that it differs", async (t) => {
+test("a rejected entry does not block later ones, and the session ends as `differs`", async (t) => {
   const [a, b] = await createPair();
   const large = { contentType: "text/plain", value: Buffer.alloc(7 * 1024 * 1024), expiresAtMs: 0 };
   for (const store of [a, b]) store.put("big", large, NOW);
@@ -279,7 +279,7 @@ test("an entry that cannot be taken keeps only itself out: what comes after it a
   t.false(a.context.covers(b.context));
 });
 
-test("the same write with other contents: each side keeps its own and says so, and the next write to the key makes them equal", async (t) => {
+test("one dot with different contents is reported, each side keeps its own, and the next write fixes it", async (t) => {
   const [a, b] = await createPair();
   a.put("k", json("1"), NOW);
   t.is(pullToEnd(b, a), "joined");
@@ -293,7 +293,7 @@ test("the same write with other contents: each side keeps its own and says so, a
   const pull = new Pull(b, "full", PULL_OPTIONS, true);
   t.is(run(pull, broken), "differs");
   t.regex(pull.refused?.message ?? "", /another content/);
-  t.deepEqual([textsOf(b, "k"), textsOf(b, "l")], [before, ["3"]], "the others are taken");
+  t.deepEqual([textsOf(b, "k"), textsOf(b, "l")], [before, ["3"]], "the other entries are merged");
   b.put("k", json("4"), NOW);
   t.is(pullToEnd(broken, b), "joined");
   t.deepEqual(stateOf(broken), stateOf(b));

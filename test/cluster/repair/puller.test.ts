@@ -1,4 +1,4 @@
-/** When repairs begin, and what becomes of one whose peer is slow, silent, gone, behind or broken: transcripts of one puller. */
+/** Repair scheduling, and sessions with a peer that is slow, silent, down, behind or faulty. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/core/wire/message.ts";
@@ -59,7 +59,7 @@ function runSession(
   return receiptIn(outputs);
 }
 
-test("a repair from end to end: asked, merged, verified in a turn of its own, joined, and a receipt", async (t) => {
+test("a whole repair: request, merge, verification in its own step, join and receipt", async (t) => {
   const bench = await createBench();
   const { mine, theirs, puller } = bench;
   mine.put("a", json("1"), NOW);
@@ -71,7 +71,7 @@ test("a repair from end to end: asked, merged, verified in a turn of its own, jo
   t.deepEqual([puller.activePeer, puller.scheduledCount], ["b", 0]);
   const answered = puller.onAnswer(exchanged(requestIn(started), theirs), at(10));
   t.deepEqual(shown(answered.outputs), ["continue"]);
-  t.deepEqual(answered.merged.map(({ key }) => key), ["k"]); // prettier-ignore
+  t.deepEqual(answered.merged.map(({ key }) => key), ["k"]);
   t.deepEqual(shown(puller.onContinue(at(20)).outputs), ["continue"]);
   const ended = puller.onContinue(at(30)).outputs;
   t.deepEqual(shown(ended), ["ended joined"]);
@@ -79,7 +79,7 @@ test("a repair from end to end: asked, merged, verified in a turn of its own, jo
     number: 1,
     peer: "b",
     kind: "delta",
-    why: "the contexts tell what is missing",
+    why: "the contexts show what is missing",
     result: "joined",
     requests: 1,
     differences: 2,
@@ -97,7 +97,7 @@ test("a repair from end to end: asked, merged, verified in a turn of its own, jo
   t.deepEqual(puller.onTick(at(1000)), []);
 });
 
-test("how far a repair is: what has come, and about how much there is", async (t) => {
+test("progress reports the entries received and an estimate of the total", async (t) => {
   const { theirs, puller } = await createBench({ answerBytesMax: 100 });
   for (let n = 0; n < 50; n++) theirs.put(`k${n}`, json("1"), NOW);
   t.is(puller.progress(at(0)), undefined);
@@ -110,7 +110,7 @@ test("how far a repair is: what has come, and about how much there is", async (t
   t.is(entriesExpected, 50);
 });
 
-test("a replica that has seen nothing asks for everything", async (t) => {
+test("an empty replica requests everything", async (t) => {
   const bench = await createBench();
   bench.theirs.put("k", json("1"), NOW);
   bench.puller.schedule("b", true, at(0));
@@ -118,7 +118,7 @@ test("a replica that has seen nothing asks for everything", async (t) => {
   t.deepEqual(stateOf(bench.mine), stateOf(bench.theirs));
 });
 
-test("the start is put off by chance, but for a first meeting", async (t) => {
+test("the start is delayed by jitter, except on first contact", async (t) => {
   const { puller } = await createBench({ jitterMs: 1000 });
   puller.schedule("b", false, at(0));
   const startedAt = Array.from({ length: 1001 }, (_, ms) => ms).find((ms) => puller.onTick(at(ms)).length > 0)!;
@@ -128,20 +128,20 @@ test("the start is put off by chance, but for a first meeting", async (t) => {
   t.is(other.onTick(at(0)).length, 2);
 });
 
-test("one repair at a time; who is wanted twice is wanted once, and who is not any more is not asked", async (t) => {
+test("one repair runs at a time, duplicates are coalesced, and a peer that is in sync is skipped", async (t) => {
   const { puller } = await createBench();
   for (const peer of ["b", "c", "d", "c"]) puller.schedule(peer, true, at(0));
   t.is(puller.scheduledCount, 3);
   puller.onTick(at(0));
   puller.schedule("b", true, at(1));
-  t.is(puller.scheduledCount, 2, "from b it is being done");
+  t.is(puller.scheduledCount, 2, "the repair from b is running");
   t.deepEqual(puller.onTick(at(1)), []);
   puller.onEqual("c");
   t.deepEqual(shown(puller.onPeerDown("b", at(2))), ["ended interrupted"]);
   t.deepEqual(shown(puller.onTick(at(3))), ["repair-started", "repair-request 2 to d"]);
 });
 
-test("what an operator asked for ends with a receipt: when both turn out to hold the same, and when the peer goes down", async (t) => {
+test("a manual repair ends with a receipt even if the nodes are in sync or the peer goes down", async (t) => {
   const { mine, theirs, puller } = await createBench();
   const bench = { mine, theirs, puller };
   puller.schedule("c", true, at(0));
@@ -149,7 +149,7 @@ test("what an operator asked for ends with a receipt: when both turn out to hold
   puller.scheduleNow("b", at(0));
   puller.schedule("b", true, at(0), mine.summary());
   puller.onEqual("b");
-  t.deepEqual([puller.activePeer, puller.scheduledCount, puller.endedCount], ["c", 1, 0], "it waits for its turn");
+  t.deepEqual([puller.activePeer, puller.scheduledCount, puller.endedCount], ["c", 1, 0], "it is still queued");
   puller.onPeerDown("c", at(1));
   t.like(runSession(bench, 1), { number: 2, peer: "b", result: "joined", differences: 0 });
   puller.schedule("d", true, at(2));
@@ -159,7 +159,7 @@ test("what an operator asked for ends with a receipt: when both turn out to hold
   t.deepEqual([puller.activePeer, puller.scheduledCount, puller.endedCount], ["d", 0, 3]);
 });
 
-test("an answer that does not come is asked for again, and after three times no more", async (t) => {
+test("a request without a response is sent at most three times", async (t) => {
   const { puller } = await createBench();
   puller.schedule("b", true, at(0));
   puller.onTick(at(0));
@@ -169,7 +169,7 @@ test("an answer that does not come is asked for again, and after three times no 
   t.deepEqual(shown(puller.onTick(at(3 * answerTimeoutMs))), ["ended interrupted"]);
 });
 
-test("a page that is on its way is waited for, however long it takes, and asked for again when nothing more comes", async (t) => {
+test("a slow page is awaited while it makes progress, and requested again when it stalls", async (t) => {
   const { puller, theirs } = await createBench();
   theirs.put("k", json("1"), NOW);
   puller.schedule("b", true, at(0));
@@ -180,10 +180,10 @@ test("a page that is on its way is waited for, however long it takes, and asked 
     t.deepEqual(puller.onTick(at(ms)), []);
   }
   puller.onMoving(requestIn(started).exchange + 1, at(ms + answerTimeoutMs));
-  t.deepEqual(shown(puller.onTick(at(ms + answerTimeoutMs))), ["repair-request 2 to b"], "another exchange says nothing of this one");
+  t.deepEqual(shown(puller.onTick(at(ms + answerTimeoutMs))), ["repair-request 2 to b"], "progress on another exchange does not count");
 });
 
-test("a page that does not come in time is asked for again as a smaller one, until pages come: the peer may have too much to do", async (t) => {
+test("the page size shrinks after a timeout and grows again as pages arrive", async (t) => {
   const { puller, theirs } = await createBench({ answerBytesMax: 1_000 });
   for (let n = 0; n < 200; n++) theirs.put(`k${n}`, json("1"), NOW);
   puller.schedule("b", true, at(0));
@@ -192,22 +192,22 @@ test("a page that does not come in time is asked for again as a smaller one, unt
     const { outputs } = puller.onAnswer(exchanged(asked.at(-1)!, theirs), at(2 * answerTimeoutMs));
     asked.push(requestIn(outputs));
   }
-  t.deepEqual(asked.map(({ bytesMax }) => bytesMax), [1000, 500, 250, 313, 391, 489]); // prettier-ignore
+  t.deepEqual(asked.map(({ bytesMax }) => bytesMax), [1000, 500, 250, 313, 391, 489]);
 });
 
-test("answers to anything but the last question find nobody", async (t) => {
+test("responses to any but the latest request are ignored", async (t) => {
   const { puller, theirs } = await createBench();
   theirs.put("k", json("1"), NOW);
   puller.schedule("b", true, at(0));
   const first = exchanged(requestIn(puller.onTick(at(0))), theirs);
   const second = exchanged(requestIn(puller.onTick(at(answerTimeoutMs))), theirs);
-  t.deepEqual(puller.onAnswer(first, at(answerTimeoutMs)), { outputs: [], merged: [] }, "the late one");
+  t.deepEqual(puller.onAnswer(first, at(answerTimeoutMs)), { outputs: [], merged: [] }, "a late response");
   t.is(puller.onAnswer(second, at(answerTimeoutMs)).merged.length, 1);
-  t.deepEqual(puller.onAnswer(second, at(answerTimeoutMs)), { outputs: [], merged: [] }, "the doubled one");
+  t.deepEqual(puller.onAnswer(second, at(answerTimeoutMs)), { outputs: [], merged: [] }, "a duplicate response");
   puller.onContinue(at(answerTimeoutMs));
   puller.onContinue(at(answerTimeoutMs));
   t.is(puller.activePeer, undefined);
-  t.deepEqual(puller.onAnswer(second, at(answerTimeoutMs)), { outputs: [], merged: [] }, "the one of a session that is over");
+  t.deepEqual(puller.onAnswer(second, at(answerTimeoutMs)), { outputs: [], merged: [] }, "a response to a session that has ended");
   t.deepEqual(puller.onContinue(at(answerTimeoutMs)), { outputs: [], merged: [] });
 });
 
@@ -224,7 +224,7 @@ test("each page has its own three attempts", async (t) => {
   t.deepEqual(shown(outputs), ["continue"]);
 });
 
-test("a peer that goes down while its answers are being verified is not needed any more", async (t) => {
+test("a repair finishes even if the peer goes down during verification", async (t) => {
   const { puller, mine, theirs } = await createBench();
   theirs.put("k", json("1"), NOW);
   puller.schedule("b", true, at(0));
@@ -235,7 +235,7 @@ test("a peer that goes down while its answers are being verified is not needed a
   t.deepEqual(stateOf(mine), stateOf(theirs));
 });
 
-test("what the store refuses ends the session with a word, and what was merged before it is told", async (t) => {
+test("an entry that the store rejects ends the session with an event, and earlier merges are reported", async (t) => {
   const bench = await createBench();
   for (const key of ["k", "l"]) bench.theirs.put(key, json("1"), NOW);
   bench.puller.schedule("b", true, at(0));
@@ -243,10 +243,10 @@ test("what the store refuses ends the session with a word, and what was merged b
   const broken = { ...answer, entries: [answer.entries[0]!, { ...answer.entries[1]!, record: Buffer.from([1]) }] };
   const step = bench.puller.onAnswer(broken, at(1));
   t.deepEqual(shown(step.outputs), ["refused", "ended interrupted"]);
-  t.deepEqual(step.merged.map(({ key }) => key), ["k"]); // prettier-ignore
+  t.deepEqual(step.merged.map(({ key }) => key), ["k"]);
 });
 
-test("failures in a row put the next repair off, longer each time up to a minute; a success ends that", async (t) => {
+test("failures back off exponentially up to a minute, and a success resets the backoff", async (t) => {
   const bench = await createBench();
   const forged = (answer: RepairAnswer): RepairAnswer => ({ ...answer, summary: { ...summaryOf(answer), count: 99 } });
   const pauses: number[] = [];
@@ -263,7 +263,7 @@ test("failures in a row put the next repair off, longer each time up to a minute
   t.is(pauseBefore(), 0);
 });
 
-test("a peer that is behind is given time twice, then asked for everything", async (t) => {
+test("a peer that is behind is given time twice, then a full repair follows", async (t) => {
   const bench = await createBench();
   const { mine, theirs } = bench;
   for (const key of ["k", "l"]) theirs.put(key, json("1"), NOW);
@@ -285,7 +285,7 @@ test("a peer that is behind is given time twice, then asked for everything", asy
   t.is(mine.count, 0);
 });
 
-test("a large page: the next is asked for while it is merged, one request on its way at a time, and one continue", async (t) => {
+test("the next page is requested during a merge, with one request and one continue outstanding", async (t) => {
   const { puller, theirs } = await createBench({ answerBytesMax: 27_000, firstStepEntries: 256 });
   for (let n = 0; n < 1500; n++) theirs.put(`k${n}`, json("1"), NOW);
   puller.schedule("b", true, at(0));
@@ -293,14 +293,14 @@ test("a large page: the next is asked for while it is merged, one request on its
   const step = puller.onAnswer(first, at(1));
   t.deepEqual(shown(step.outputs), ["repair-request 2 to b", "continue"]);
   const second = exchanged(requestIn(step.outputs), theirs);
-  t.deepEqual(shown(puller.onAnswer(second, at(2)).outputs), [], "there is a continue already, and pages enough");
+  t.deepEqual(shown(puller.onAnswer(second, at(2)).outputs), [], "a continue is outstanding and enough pages are queued");
   t.deepEqual(shown(puller.onContinue(at(3)).outputs), ["repair-request 3 to b", "continue"]);
   t.deepEqual(shown(puller.onContinue(at(3)).outputs), ["continue"]);
-  t.deepEqual(puller.onTick(at(answerTimeoutMs + 3)), [], "while pages are merged, an answer may be late");
+  t.deepEqual(puller.onTick(at(answerTimeoutMs + 3)), [], "no timeout while pages are being merged");
   t.deepEqual(shown(puller.onPeerDown("b", at(4))), ["ended interrupted"], "the last page is not here");
 });
 
-test("a peer that is being sent pages is asked when it has the last one, or has asked for no more in a while", async (t) => {
+test("a repair from a peer waits until that peer has received its last page or stopped requesting", async (t) => {
   for (const end of ["last page", "silence"]) {
     const { puller } = await createBench();
     puller.onAnswered("b", true, at(0));
@@ -312,31 +312,31 @@ test("a peer that is being sent pages is asked when it has the last one, or has 
   }
 });
 
-test("a peer that asks is not asked in return for a while; if it still differs then it is, however often it asks", async (t) => {
+test("a repair from a peer that has just repaired is postponed, but not indefinitely", async (t) => {
   const { puller } = await createBench();
   const isAsked = (ms: number): boolean => shown(puller.onTick(at(ms))).includes("repair-started");
   for (const ms of [0, 100, 4_900]) {
     puller.schedule("b", false, at(ms));
     puller.postpone("b", at(ms));
-    t.false(isAsked(ms + 1), "it was told all that it had not seen");
+    t.false(isAsked(ms + 1), "the peer has received all that it lacked");
   }
   puller.schedule("b", false, at(5_000));
   puller.postpone("b", at(5_000));
-  t.true(isAsked(5_001), "and differs all the same");
+  t.true(isAsked(5_001), "the peer still differs");
 
   for (const reset of [() => puller.onEqual("c"), () => puller.onPeerDown("c", at(0))]) {
     for (const ms of [0, 6_000, 12_000]) {
       puller.schedule("c", false, at(ms));
       puller.postpone("c", at(ms));
-      t.is(puller.scheduledCount, 0, "what has agreed meanwhile, or was gone, is spared anew");
+      t.is(puller.scheduledCount, 0, "postponing restarts after the peer was in sync or down");
       reset();
     }
   }
   puller.postpone("d", at(0));
   puller.schedule("d", false, at(9_000));
   puller.postpone("d", at(9_000));
-  t.is(puller.scheduledCount, 0, "nobody is spared who was not wanted");
+  t.is(puller.scheduledCount, 0, "only a scheduled repair is postponed");
   puller.scheduleNow("e", at(0));
   puller.postpone("e", at(0));
-  t.is(puller.scheduledCount, 1, "what an operator wants is done");
+  t.is(puller.scheduledCount, 1, "a manual repair is not postponed");
 });

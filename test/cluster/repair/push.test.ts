@@ -1,4 +1,4 @@
-/** Queues of pushes: keys, not entries; one batch under way; bounded; and what a batch says is of the one instant at which it is made. */
+/** Push queues: they hold keys, are bounded, and have one batch in flight. A batch is a snapshot from when it was built. */
 import test from "ava";
 import { dotsOf } from "../../../lib/core/data/entry.ts";
 import { decodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -23,7 +23,7 @@ function put(store: Store, queue: PushQueue, key: string, text: string, observed
 
 const merge = (into: Store, push: Push): void => push.entries.forEach((entry) => into.merge(entry, push.context, NOW));
 
-test("what a key holds is read when the batch is made: a hot key is sent once, with all that its writes removed", async (t) => {
+test("values are read when the batch is built, so a hot key is sent once with all its removed dots", async (t) => {
   const { store } = await openTestStore("a");
   const queue = new PushQueue(100);
   for (let n = 1; n <= 5; n++) put(store, queue, "k", `${n}`);
@@ -40,7 +40,7 @@ test("what a key holds is read when the batch is made: a hot key is sent once, w
   t.is(queue.size, 0);
 });
 
-test("a receiver that missed what came before drops what a batch supersedes", async (t) => {
+test("a receiver that missed earlier batches drops the values that a batch supersedes", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   const [queue, exchanges] = [new PushQueue(100), createExchanges()];
   put(a, queue, "k", "1");
@@ -54,7 +54,7 @@ test("a receiver that missed what came before drops what a batch supersedes", as
   t.deepEqual(textsOf(b, "k"), []);
 });
 
-test("a large entry goes beside the others, which do not wait for it", async (t) => {
+test("a large entry is sent separately and does not block the others", async (t) => {
   const { store } = await openTestStore("a");
   const [queue, exchanges] = [new PushQueue(100), createExchanges()];
   const [, large] = queue.lanes as [PushQueue, PushQueue];
@@ -95,7 +95,7 @@ test("the context of a batch does not grow with later writes, and is a lower bou
   t.deepEqual([push.context.highest(store.incarnation!), next.context.highest(plain.incarnation!)], [1, 1]);
 });
 
-test("one batch is under way at a time; the next goes when it was answered or given up", async (t) => {
+test("the next batch is sent only after the one in flight is acknowledged or abandoned", async (t) => {
   const { store } = await openTestStore("a");
   const [queue, exchanges] = [new PushQueue(100), createExchanges()];
   put(store, queue, "k", "1");
@@ -103,7 +103,7 @@ test("one batch is under way at a time; the next goes when it was answered or gi
   put(store, queue, "l", "1");
   t.is(queue.next(store, exchanges, 6), undefined);
   t.deepEqual(queue.inFlight, { exchange: 1, movedMs: 5, tickets: [], retry: new Map() });
-  t.is(queue.finish(9), undefined, "a late answer to something else");
+  t.is(queue.finish(9), undefined, "a late acknowledgement of another batch");
   t.is(queue.next(store, exchanges, 6), undefined);
   t.is(queue.finish(1)?.exchange, 1);
   t.is(queue.next(store, exchanges, 7)?.exchange, 2);
@@ -111,7 +111,7 @@ test("one batch is under way at a time; the next goes when it was answered or gi
   t.is(queue.next(store, exchanges, 8), undefined, "nothing waits");
 });
 
-test("a batch holds so many bytes and one entry more", async (t) => {
+test("a batch exceeds its byte limit by at most one entry", async (t) => {
   const { store } = await openTestStore("a");
   const [queue, exchanges] = [new PushQueue(1000), createExchanges()];
   for (let n = 0; n < 100; n++) {
@@ -132,7 +132,7 @@ test("a batch holds so many bytes and one entry more", async (t) => {
   );
 });
 
-test("a full queue is emptied, says how much it gave up, and goes on with what is new", async (t) => {
+test("a full queue is cleared, reports the dropped keys, and accepts new ones", async (t) => {
   const { store } = await openTestStore("a");
   const queue = new PushQueue(3);
   t.deepEqual(
@@ -145,7 +145,7 @@ test("a full queue is emptied, says how much it gave up, and goes on with what i
   );
 });
 
-test("the gone dots of a key are named once each, and so many at most", async (t) => {
+test("the gone dots of a key are deduplicated and limited", async (t) => {
   const { store } = await openTestStore("a");
   const queue = new PushQueue(3);
   for (let n = 1; n <= 2000; n++) for (let twice = 0; twice < 2; twice++) queue.add("k", dots("aaaaaaaa", n), undefined);

@@ -1,4 +1,4 @@
-/** Pushes to all peers, and clients that wait for copies: answered when enough peers hold all of a write, or when their time is up. */
+/** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
 import type { Message, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
@@ -14,7 +14,7 @@ interface Bench {
   readonly store: Store;
   readonly pusher: Pusher;
   readonly peers: { address: string; isUp: boolean }[];
-  /** Writes these keys as one client's write; gives what it is answered at once. */
+  /** Writes these keys in one client request. Returns the immediate reply. */
   readonly write: (ticket: number, keys: readonly string[], copies: number, elapsedMs?: number) => Output[];
 }
 
@@ -31,7 +31,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
     write(ticket, keys, copies, elapsedMs = 0) {
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
       const outputs = changes.flatMap(({ key, entry }) => pusher.add(key, entry.gone, copies > 1 ? ticket : undefined));
-      const settled = pusher.answerOrWait(ticket, changes.map(({ dot }) => dot), copies, at(elapsedMs)); // prettier-ignore
+      const settled = pusher.answerOrWait(ticket, changes.map(({ dot }) => dot), copies, at(elapsedMs));
       return settled === undefined ? outputs : [...outputs, settled];
     },
   };
@@ -40,13 +40,13 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
 const ack = (exchange: number, accepted = true): PushAck => ({ kind: "push-ack", exchange, accepted });
 const sent = (outputs: readonly Output[]): [string, Message][] =>
   outputs.flatMap((one) => (one.type === "send" ? [[one.to, one.message]] : []));
-/** Of each answer: its ticket, whether it is good, and the copies it counts. */
+/** For each reply: its ticket, whether it succeeded, and the number of copies. */
 const settled = (outputs: readonly Output[]): string[] =>
   outputs.flatMap(({ ...one }) =>
     one.type === "answer-client" ? [`${one.ticket} ${one.result.ok ? "ok" : one.result.error.code} ${one.result.copies}`] : [],
   );
 
-test("a write goes to every peer that is up, in one batch for each", async (t) => {
+test("a write is pushed to every peer that is up, in one batch each", async (t) => {
   const { pusher, peers, write } = await createBench();
   peers.push({ address: "d", isUp: false });
   write(1, ["k"], 1);
@@ -63,14 +63,14 @@ test("a write goes to every peer that is up, in one batch for each", async (t) =
   t.deepEqual(pusher.flush(at(0)), []);
 });
 
-test("one copy: the client is answered at once, as is one whose deletion found nothing", async (t) => {
+test("a write with one copy and a deletion of nothing get an immediate reply", async (t) => {
   const { pusher, write } = await createBench();
   t.deepEqual(settled(write(1, ["k"], 1)), ["1 ok 1"]);
   t.deepEqual(settled([pusher.answerOrWait(2, [undefined], 2, at(0))!]), ["2 ok 1"]);
   t.is(pusher.waitingWrites, 0);
 });
 
-test("two copies: the client is answered by the first peer that holds the write", async (t) => {
+test("two copies: the reply follows the first peer's acknowledgement", async (t) => {
   const { pusher, write } = await createBench();
   t.deepEqual(settled(write(1, ["k"], 2)), []);
   pusher.flush(at(0));
@@ -79,12 +79,12 @@ test("two copies: the client is answered by the first peer that holds the write"
   t.is(pusher.waitingWrites, 0);
 });
 
-test("three copies: it takes both peers, and each counts once", async (t) => {
+test("three copies: both peers are needed, and each counts once", async (t) => {
   const { pusher, write } = await createBench();
   write(1, ["k"], 3);
   pusher.flush(at(0));
   t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), []);
-  t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), [], "the same answer twice");
+  t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), [], "a duplicate acknowledgement");
   t.deepEqual(settled(pusher.onAck("c", ack(2), at(1))), ["1 ok 3"]);
 });
 
@@ -95,7 +95,7 @@ test("a write of several keys counts when a peer holds all of them", async (t) =
     store.put(key, { contentType: "text/plain", value: Buffer.alloc(300_000), expiresAtMs: 0 }, 0),
   );
   for (const { key, entry } of changes) pusher.add(key, entry.gone, 1);
-  t.is(pusher.answerOrWait(1, changes.map(({ dot }) => dot), 2, at(0)), undefined); // prettier-ignore
+  t.is(pusher.answerOrWait(1, changes.map(({ dot }) => dot), 2, at(0)), undefined);
   t.is(sent(pusher.flush(at(0))).length, 2, "the first batch holds one of them");
   t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), []);
   t.is(sent(pusher.flush(at(1))).length, 1);
@@ -105,7 +105,7 @@ test("a write of several keys counts when a peer holds all of them", async (t) =
   t.deepEqual(settled(pusher.onAck("b", ack(4), at(3))), ["2 ok 2"]);
 });
 
-test("a peer that refused the batch holds nothing of it", async (t) => {
+test("a peer that rejected the batch does not count as a copy", async (t) => {
   const { pusher, write } = await createBench();
   write(1, ["k"], 2);
   pusher.flush(at(0));
@@ -113,17 +113,17 @@ test("a peer that refused the batch holds nothing of it", async (t) => {
   t.deepEqual(settled(pusher.onAck("c", ack(2), at(1))), ["1 ok 2"]);
 });
 
-test("when the copies do not come in time, the answer says how many there are for certain", async (t) => {
+test("after a quorum timeout, the reply reports the confirmed copies", async (t) => {
   const { pusher, write } = await createBench();
   write(1, ["k"], 3);
   pusher.flush(at(0));
   pusher.onAck("b", ack(1), at(1));
   t.deepEqual(settled(pusher.onTick(at(copiesTimeoutMs - 1))), []);
   t.deepEqual(settled(pusher.onTick(at(copiesTimeoutMs))), ["1 too-few-copies 2"]);
-  t.deepEqual(settled(pusher.onAck("c", ack(2), at(copiesTimeoutMs + 1))), [], "what comes later is too late");
+  t.deepEqual(settled(pusher.onAck("c", ack(2), at(copiesTimeoutMs + 1))), [], "a late acknowledgement is ignored");
 });
 
-test("a batch that nobody answers is given up, and the next one goes", async (t) => {
+test("an unacknowledged batch is abandoned, and the next one is sent", async (t) => {
   const { pusher, write } = await createBench();
   write(1, ["k"], 1);
   pusher.flush(at(0));
@@ -143,16 +143,16 @@ test("a batch that nobody answers is given up, and the next one goes", async (t)
 
 const wakes = (outputs: readonly Output[]): number[] => outputs.flatMap((one) => (one.type === "wake" ? [one.afterMs] : []));
 
-test("under load batches follow each other at a distance, the first goes at once, and somebody is asked to wake the replica", async (t) => {
+test("under load the first batch is sent immediately, and later ones are spaced by a wake timer", async (t) => {
   const { pusher, peers, write } = await createBench({ pushEveryMs: 10 });
   peers.pop();
   write(1, ["k"], 1);
-  t.deepEqual(sent(pusher.flush(at(100))).map(([to]) => to), ["b"]); // prettier-ignore
+  t.deepEqual(sent(pusher.flush(at(100))).map(([to]) => to), ["b"]);
   pusher.onAck("b", ack(1), at(102));
   write(2, ["l"], 1);
   t.deepEqual(pusher.flush(at(102)), [{ type: "wake", afterMs: 8 }]);
   write(3, ["m"], 1);
-  t.deepEqual(pusher.flush(at(104)), [], "nobody is asked twice");
+  t.deepEqual(pusher.flush(at(104)), [], "only one wake is requested");
   const [, batch] = sent(pusher.flush(at(110)))[0]!;
   t.deepEqual(batch.kind === "push" && batch.entries.map(({ key }) => key), ["l", "m"]);
   pusher.onAck("b", ack(2), at(111));
@@ -161,16 +161,16 @@ test("under load batches follow each other at a distance, the first goes at once
   t.is(sent(pusher.flush(at(120))).length, 1);
   pusher.onAck("b", ack(3), at(121));
   write(5, ["o"], 1);
-  t.is(sent(pusher.flush(at(150))).length, 1, "after a pause at once");
+  t.is(sent(pusher.flush(at(150))).length, 1, "sent immediately after an idle period");
 });
 
-test("the more a batch held, the longer the next one gathers", async (t) => {
+test("the delay before a batch grows with the size of the previous one", async (t) => {
   const { pusher, peers, write } = await createBench({ pushEveryMs: 50 });
   peers.pop();
   const pauses: (readonly number[])[] = [];
   for (const [i, keys] of [1, 10, 30, 200].entries()) {
     const sentMs = 1_000 * (i + 1);
-    write(2 * i, Array.from({ length: keys }, (_, n) => `k${n}`), 1); // prettier-ignore
+    write(2 * i, Array.from({ length: keys }, (_, n) => `k${n}`), 1);
     t.is(sent(pusher.flush(at(sentMs))).length, 1);
     pusher.onAck("b", ack(2 * i + 1), at(sentMs));
     write(2 * i + 1, ["next"], 1);
@@ -181,7 +181,7 @@ test("the more a batch held, the longer the next one gathers", async (t) => {
   t.deepEqual(pauses, [[10], [10], [30], [50]]);
 });
 
-test("a client that waits for copies does not wait for the distance, nor does a batch that is large already", async (t) => {
+test("a batch is not delayed if a client waits for it or it is already large", async (t) => {
   const { pusher, peers, write } = await createBench({ pushEveryMs: 10 });
   peers.pop();
   write(1, ["k"], 1);
@@ -193,12 +193,12 @@ test("a client that waits for copies does not wait for the distance, nor does a 
   t.is(sent(pusher.flush(at(1))).length, 1);
   t.deepEqual(settled(pusher.onAck("b", ack(2), at(2))), ["3 ok 2"]);
   write(4, ["n"], 1);
-  t.deepEqual(sent(pusher.flush(at(2))), [], "and the next ones keep the distance again");
+  t.deepEqual(sent(pusher.flush(at(2))), [], "later batches are spaced again");
   for (let n = 0; n < 512; n++) write(5, [`n${n}`], 1);
   t.is(sent(pusher.flush(at(2))).length, 1);
 });
 
-test("a full queue is given up with a word, its clients wait until their time is up", async (t) => {
+test("an overflowing queue is dropped with an event, and its clients wait until the timeout", async (t) => {
   const { pusher, peers, write } = await createBench({ pushKeysMax: 2 });
   peers.pop();
   write(1, ["k", "l"], 2);
@@ -209,7 +209,7 @@ test("a full queue is given up with a word, its clients wait until their time is
   t.deepEqual(settled(pusher.onTick(at(copiesTimeoutMs))), ["1 too-few-copies 1"]);
 });
 
-test("a peer that goes down takes its queue with it; late answers find nobody", async (t) => {
+test("the queue of a peer that goes down is discarded, and late acknowledgements are ignored", async (t) => {
   const { pusher, peers, write } = await createBench();
   write(1, ["k"], 2);
   pusher.flush(at(0));
@@ -217,18 +217,18 @@ test("a peer that goes down takes its queue with it; late answers find nobody", 
   pusher.onPeerDown("b");
   t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), []);
   peers[0]!.isUp = true;
-  t.deepEqual(pusher.flush(at(1)), [], "what it missed is for repair");
-  t.deepEqual(settled(pusher.onAck("z", ack(1), at(1))), [], "nor does a stranger's");
+  t.deepEqual(pusher.flush(at(1)), [], "missed writes are left to repair");
+  t.deepEqual(settled(pusher.onAck("z", ack(1), at(1))), [], "an unknown peer's acknowledgement is ignored too");
 });
 
-test("so many clients may wait; the next is told that its write is stored here", async (t) => {
+test("beyond the limit of waiting writes, the error says that the write is stored locally", async (t) => {
   const { pusher, write } = await createBench({ waitingWritesMax: 2 });
   t.deepEqual([...settled(write(1, ["k"], 2)), ...settled(write(2, ["k"], 2))], []);
   t.deepEqual(settled(write(3, ["k"], 2)), ["3 overloaded 1"]);
   t.is(pusher.waitingWrites, 2);
 });
 
-test("a late read answer queues nothing for a peer that has left", async (t) => {
+test("a late read response queues nothing for a peer that has left", async (t) => {
   const { pusher, peers } = await createBench();
   peers.pop();
   pusher.addFor("c", "k", [], []);

@@ -1,4 +1,4 @@
-/** Answers of several turns: each request has its own, and only so many are made at once. */
+/** Multi-step repair responses: each request has its own state, and their number is limited. */
 import test from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
@@ -34,7 +34,7 @@ function finished(answers: RepairAnswers, request: RepairRequest): RepairAnswer 
   }
 }
 
-test("requests that come between the turns of another have answers of their own", async (t) => {
+test("interleaved requests get separate responses", async (t) => {
   const answers = await createAnswers();
   const [one, other] = [requestOf(1), requestOf(2)];
   t.is(answers.step(one), undefined);
@@ -47,12 +47,12 @@ test("requests that come between the turns of another have answers of their own"
   }
 });
 
-test("the fifth at once is given what one turn makes", async (t) => {
+test("the fifth concurrent request gets a single-step response", async (t) => {
   const answers = await createAnswers();
   const first = [1, 2, 3, 4].map(requestOf);
   for (const request of first) t.is(answers.step(request), undefined);
   const fifth = answers.step(requestOf(5)) as RepairAnswer;
   t.true(fifth.more && fifth.entries.length > 0 && fifth.entries.length <= 10);
   for (const request of first) t.is(finished(answers, request).entries.length, KEYS);
-  t.is(answers.step(requestOf(6)), undefined, "there is room again");
+  t.is(answers.step(requestOf(6)), undefined, "a multi-step slot is free again");
 });

@@ -5,7 +5,7 @@ import test from "ava";
 import { DEGREE_MAX, Folding, SketchMapping, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch-mapping.ts";
 import { createDice, randomDots, randomKey } from "./sketch-trials.ts";
 
-test("the permutation is Chaskey's: the first test vector of its authors, for the empty message", (t) => {
+test("the permutation matches Chaskey's first published test vector, for the empty message", (t) => {
   // Chaskey computes P(m ^ k ^ k2) ^ k2 with k2 = 4k, and m = 1 for the empty message; the mapping computes P((dot, 0, 0) ^ key) ^ key.
   const k = Uint32Array.of(0x833d3433, 0x009f389f, 0x2398e64f, 0x417acf39);
   const k2 = timesTwo(timesTwo(k));
@@ -52,7 +52,7 @@ test("positions are spread evenly over the table, for light and for heavy dots, 
   }
 });
 
-test("a key of another word, or a dot of another bit, is placed elsewhere", (t) => {
+test("changing one word of the key or one bit of the dot changes the positions", (t) => {
   const placements = new Set<string>();
   const words = [1, 2, 3, 4];
   const placement = (key: readonly number[], low: number, high: number): string => {
@@ -69,7 +69,7 @@ test("a key of another word, or a dot of another bit, is placed elsewhere", (t) 
   t.is(placements.size, 1 + 4 + 64);
 });
 
-test("folding takes away highest bits until the position is a cell", (t) => {
+test("folding clears the highest bits until the position fits the table", (t) => {
   for (let cells = 1; cells <= 300; cells++) {
     const folding = new Folding(cells);
     for (let position = 0; position < 1024; position++) {

@@ -1,6 +1,4 @@
-/**
- * What a peer's table may cost: tables that no set of dots has, made by one who knows the key.
- */
+/** Decoding does bounded work on invalid tables, even ones crafted with knowledge of the hash key. */
 import test from "ava";
 import { Folding, SketchMapping, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch-mapping.ts";
 import { CELL_WORDS, peel, Peeling } from "../../../lib/cluster/repair/sketch-peel.ts";
@@ -8,7 +6,7 @@ import { createDice, randomDifference, randomDots, sortedDots, type Halves } fro
 
 const key = Uint32Array.of(5, 6, 7, 8);
 
-test("a dot in one of its cells alone: taking it out puts it into the others, and peeling does not go in circles", (t) => {
+test("peeling terminates when a dot is in only one of its cells", (t) => {
   const mapping = countingMapping();
   for (const dot of randomDots(createDice(1), 300)) {
     for (const cell of cellsOf(mapping, dot, 96)) {
@@ -21,13 +19,13 @@ test("a dot in one of its cells alone: taking it out puts it into the others, an
   }
 });
 
-test("in steps it finds the same as at once, and each step ends after so many cells", (t) => {
+test("incremental decoding gives the same result, and each step respects its budget", (t) => {
   for (const [dots, cells] of [
     [900, 1200],
     [900, 700],
     [0, 50],
   ] as const) {
-    // prettier-ignore
+   
     const { sketch } = randomDifference(dots, dots, cells);
     const peeling = sketch.decoding({ dotsMax: cells });
     let steps = 1;
@@ -39,7 +37,7 @@ test("in steps it finds the same as at once, and each step ends after so many ce
   t.true(new Peeling(new Int32Array(3 * CELL_WORDS), new SketchMapping(key), 3).step(100)?.ok);
 });
 
-test("a dot in a cell that is not its own is not taken for one", (t) => {
+test("a dot in a cell that it does not map to is not decoded", (t) => {
   const mapping = countingMapping();
   for (const dot of randomDots(createDice(4), 300)) {
     const own = cellsOf(mapping, dot, 96);
@@ -55,7 +53,7 @@ test("a dot in a cell that is not its own is not taken for one", (t) => {
   t.true(mapping.placed > 0);
 });
 
-test("a table in which every cell looks like one dot is given up after work in proportion to its cells", (t) => {
+test("a table in which every cell looks pure fails after linear work", (t) => {
   const cells = SKETCH_CELLS_MAX;
   const mapping = countingMapping();
   const dice = createDice(2);
@@ -70,7 +68,7 @@ test("a table in which every cell looks like one dot is given up after work in p
   t.true(mapping.placed < 13 * cells, `${mapping.placed} hashes`);
 });
 
-test("no dot comes back twice, even when checksums say nothing", (t) => {
+test("no dot is decoded twice, even if all checksums are equal", (t) => {
   const mapping = countingMapping();
   mapping.blind = true;
   const dice = createDice(3);
@@ -87,7 +85,7 @@ test("no dot comes back twice, even when checksums say nothing", (t) => {
   t.true(decodes > 1000, `${decodes} decodes`);
 });
 
-test("dots made to collide where twins are looked for are given up, before they cost the square of their number", (t) => {
+test("dots crafted to collide in the duplicate check fail before the cost becomes quadratic", (t) => {
   const mapping = countingMapping();
   const peelOf = (dotOf: (high: number) => Halves): boolean => {
     const words = new Int32Array(CELL_WORDS * 4096);
@@ -99,7 +97,7 @@ test("dots made to collide where twins are looked for are given up, before they 
   t.false(peelOf((high) => [Math.imul(high, 0x85ebca6b) >>> 0, high]));
 });
 
-/** A mapping that counts what is asked of it and, when blind, gives every dot the same checksum. */
+/** A mapping that counts its calls. In blind mode it gives every dot the same checksum. */
 class CountingMapping extends SketchMapping {
   placed = 0;
   blind = false;
@@ -115,20 +113,20 @@ function countingMapping(): CountingMapping {
   return new CountingMapping(key);
 }
 
-/** The cells of a dot in a table of so many cells, which stays placed. */
+/** The cells of a dot in a table of the given size. Leaves the dot's positions in the mapping. */
 function cellsOf(mapping: SketchMapping, [low, high]: Halves, cells: number): number[] {
   mapping.place(low, high);
   const folding = new Folding(cells);
   return Array.from(mapping.positions.subarray(0, mapping.degree), (position) => folding.cellOf(position));
 }
 
-/** Makes the cell hold the placed dot alone. */
+/** Overwrites the cell so that it holds only the dot last placed. */
 function write(words: Int32Array, mapping: SketchMapping, [low, high]: Halves, cell: number, sign: number): void {
   mapping.place(low, high);
   words.set([low, high, sign * mapping.checksum], CELL_WORDS * cell);
 }
 
-/** Puts a dot in as a sketch does. */
+/** Adds a dot the way a sketch does. */
 function put(words: Int32Array, mapping: SketchMapping, dot: Halves, sign: number): void {
   for (const cell of cellsOf(mapping, dot, words.length / CELL_WORDS)) {
     words[CELL_WORDS * cell]! ^= dot[0];

@@ -6,7 +6,7 @@ import { createSketch, type Sketch, type SketchKey } from "../../../lib/cluster/
 /** A dot's two halves. */
 export type Halves = readonly [low: number, high: number];
 
-/** A function that gives 32 random bits with each call (splitmix32), the same for the same seed. */
+/** A seeded generator of 32 random bits per call (splitmix32). */
 export function createDice(seed: number): () => number {
   let state = Math.imul(seed + 1, 0x9e3779b9) >>> 0;
   return () => {
@@ -21,7 +21,7 @@ export function randomKey(dice: () => number): SketchKey {
   return Uint32Array.from({ length: 4 }, dice);
 }
 
-/** Distinct dots, as writes make them: a few incarnations, each with a run of counters. */
+/** Distinct, realistic dots: a few incarnations, each with a run of counters. */
 export function randomDots(dice: () => number, count: number): Halves[] {
   const incarnations = Array.from({ length: 3 }, dice);
   const first = dice() % 1_000_000;
@@ -34,7 +34,7 @@ export interface Difference {
   readonly theirs: readonly Halves[];
 }
 
-/** The sketch of a random difference of so many dots, each on a random side. */
+/** The sketch of a random difference of the given size, with each dot on a random side. */
 export function randomDifference(seed: number, dots: number, cells: number): Difference {
   const dice = createDice(seed);
   const sketch = createSketch({ key: randomKey(dice), cells });

@@ -1,6 +1,5 @@
 /**
- * Sketches: how many cells they need, that fold, subtract and frames are what they claim, that no decode is wrong, and that
- * garbage costs no more than its size.
+ * The invertible Bloom lookup table: cells needed, the algebra of fold and subtract, the frame format, correct decoding, and invalid input.
  */
 import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
@@ -54,7 +53,7 @@ test("cellsFor: at every size, fewer than 1 decode in 100 fails", (t) => {
 
 // Decoding.
 
-test("a decode gives each dot to its side, however many dots both sides have", (t) => {
+test("decoding assigns each dot to its side, however many dots are shared", (t) => {
   const dice = createDice(1);
   const shared = randomDots(dice, 20_000);
   const onlyA = randomDots(dice, 70);
@@ -76,7 +75,7 @@ test("equal sets decode to no difference", (t) => {
   t.deepEqual(difference.decode({ dotsMax: 0 }), { ok: true, mine: new Uint32Array(0), theirs: new Uint32Array(0) });
 });
 
-test("halves at the ends of their range, signed or not, are the same dot and come back unsigned", (t) => {
+test("extreme halves denote the same dot whether signed or unsigned, and decode as unsigned", (t) => {
   const dots: Halves[] = [
     [0, 0],
     [0, 0xffff_ffff],
@@ -90,7 +89,7 @@ test("halves at the ends of their range, signed or not, are the same dot and com
   t.true(isEmpty(sketch));
 });
 
-test("no decode is wrong: whatever the number of cells, it gives exactly the difference or says that it cannot", (t) => {
+test("at any table size, decoding returns the exact difference or fails", (t) => {
   const dice = createDice(3);
   let decodes = 0;
   let refusals = 0;
@@ -106,21 +105,21 @@ test("no decode is wrong: whatever the number of cells, it gives exactly the dif
   t.true(decodes > 5000 && refusals > 5000, `${decodes} decodes, ${refusals} refusals`);
 });
 
-test("dotsMax: a difference of more dots is refused, one of so many is not", (t) => {
+test("dotsMax: a difference of exactly that many dots decodes, and a larger one fails", (t) => {
   const { sketch } = randomDifference(4, 40, 200);
   t.true(sketch.decode({ dotsMax: 40 }).ok);
   t.deepEqual(sketch.decode({ dotsMax: 39 }), { ok: false, cause: "too-many" });
   t.deepEqual(sketch.decode({ dotsMax: 0 }), { ok: false, cause: "too-many" });
 });
 
-test("other keys: the difference of two nodes with different keys does not decode", (t) => {
+test("sketches with different hash keys do not decode", (t) => {
   const dots = randomDots(createDice(5), 20);
   const stranger = createSketch({ key: Uint32Array.of(1, 2, 3, 4), cells: 96 });
   for (const dot of dots) stranger.add(...dot);
   t.deepEqual(sketchOf(dots, 96).subtract(stranger).decode({ dotsMax: 96 }), { ok: false, cause: "undecodable" });
 });
 
-test("a decode leaves its sketch as it was", (t) => {
+test("decoding does not modify the sketch", (t) => {
   const { sketch } = randomDifference(6, 40, 96);
   const before = sketch.encode();
   t.deepEqual(sketch.decode({ dotsMax: 96 }), sketch.decode({ dotsMax: 96 }));
@@ -143,7 +142,7 @@ test("fold equals direct construction, from any size to any smaller one", (t) =>
   }
 });
 
-test("a fold of a fold is the fold", (t) => {
+test("folding twice equals folding once", (t) => {
   const sketch = sketchOf(randomDots(createDice(9), 500), 4096);
   t.is(hexOf(sketch.fold(1500).fold(777).fold(96).encode()), hexOf(sketch.fold(96).encode()));
 });
@@ -177,7 +176,7 @@ test("remove undoes add, in any order", (t) => {
   t.true(isEmpty(sketch));
 });
 
-test("sizes that cannot be are refused as broken invariants", (t) => {
+test("invalid sizes fail an assertion", (t) => {
   const sketch = createSketch({ key, cells: 96 });
   for (const cells of [0, -1, 1.5, NaN, SKETCH_CELLS_MAX + 1]) {
     t.throws(() => createSketch({ key, cells }), { message: /broken invariant/ });
@@ -190,7 +189,7 @@ test("sizes that cannot be are refused as broken invariants", (t) => {
 
 // The tables of a store.
 
-test("tables: what they give at any size is the sketch of what was added and not removed", (t) => {
+test("tables: at any size they yield the sketch of the dots added and not removed", (t) => {
   const dots = randomDots(createDice(13), 3000);
   const tables = createSketchTables({ key });
   for (const dot of dots) tables.add(...dot);
@@ -200,7 +199,7 @@ test("tables: what they give at any size is the sketch of what was added and not
   }
 });
 
-test("tables: what was taken is a snapshot", (t) => {
+test("tables: take returns a snapshot", (t) => {
   const tables = createSketchTables({ key });
   const [small, large] = [tables.take(4096), tables.take(65_536)];
   tables.add(1, 2);
@@ -211,7 +210,7 @@ test("tables: what was taken is a snapshot", (t) => {
 
 // Frames.
 
-test("frames: a sketch survives its frame, at any offset of a larger buffer", (t) => {
+test("frames: a sketch round-trips, at any offset in a larger buffer", (t) => {
   for (const cells of [1, 2, 3, 7, 8, 96, 100, 1500, 4096]) {
     const sketch = sketchOf(randomDots(createDice(cells), 200), cells);
     const frame = sketch.encode();
@@ -235,7 +234,7 @@ test("frames are rateless: a longer one begins with each shorter one, and cells 
   t.true(readSketch(whole, { key, cellsMax: 500 }).subtract(theirs.fold(500)).decode({ dotsMax: 500 }).ok);
 });
 
-test("frames: a length that is no number of cells, or too many cells, is malformed", (t) => {
+test("frames: a partial cell or too many cells is malformed", (t) => {
   for (const length of [0, 1, 11, 13, 12 * 97, 12 * 200]) {
     const error = t.throws(() => readSketch(new Uint8Array(length), { key, cellsMax: 96 }), { instanceOf: ConcordError });
     t.is(error.code, "malformed");

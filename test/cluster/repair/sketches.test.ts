@@ -1,4 +1,4 @@
-/** The sketch of a store is that of its live dots, however they came; and what a repair with it costs and finds. */
+/** A store's sketch always matches its live dots. Also tests what repairs with a sketch find and cost. */
 import assert from "node:assert/strict";
 import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
@@ -26,7 +26,7 @@ function fill(store: Store, prefix: string, keys: number): void {
   for (let n = 0; n < keys; n++) store.put(`${prefix}${n}`, json(`${n}`), NOW);
 }
 
-/** Two stores that hold the same and remember no deletion. */
+/** Two stores with equal data and no remembered deletions. */
 async function createPair(keys: number): Promise<[a: Store, b: Store]> {
   const [a, b] = [(await openTestStore("a", { recentDeletionsMax: 0 })).store, (await openTestStore("b", { recentDeletionsMax: 0 })).store];
   fill(a, "k", keys);
@@ -37,17 +37,17 @@ async function createPair(keys: number): Promise<[a: Store, b: Store]> {
 interface Run {
   readonly result: PullResult;
   readonly counts: Pull["counts"];
-  /** Bytes of all frames without the entries' own. */
+  /** Bytes of all frames, excluding the entries. */
   readonly overhead: number;
 }
 
 interface RunOptions {
   readonly options?: PullOptions;
-  readonly patient?: boolean;
+  readonly canWait?: boolean;
   readonly hint?: PeerHint;
-  /** Happens before each answer is given, and between the steps (-1) in which a sketch is answered. */
+  /** Runs before each response, and between the steps of responding to a sketch (with -1). */
   readonly meanwhile?: (step: number) => void;
-  /** Rows of such a step. */
+  /** Rows per step when responding to a sketch. */
   readonly stepMax?: number;
   readonly change?: (answer: RepairAnswer) => RepairAnswer;
 }
@@ -55,17 +55,17 @@ interface RunOptions {
 function repair(
   by: Store,
   from: Store,
-  { options = PULL_OPTIONS, patient = false, hint, meanwhile, change, stepMax = 100 }: RunOptions = {},
+  { options = PULL_OPTIONS, canWait = false, hint, meanwhile, change, stepMax = 100 }: RunOptions = {},
 ): Run {
   const sketches = new Sketches(by);
   const theirs = new Sketches(from);
-  const pull = new Pull(by, "delta", options, patient, sketches, { count: from.count, ...hint });
+  const pull = new Pull(by, "delta", options, canWait, sketches, { count: from.count, ...hint });
   const answer = (request: RepairRequest): RepairAnswer => {
-    const said =
+    const response =
       request.sketch === undefined
         ? answerRequest(from, request, theirs, { ...options, answerStepMax: 100 })
         : atOnce(sketchAnswerSteps(from, theirs, request, request.sketch, { ...options, answerStepMax: stepMax }), () => meanwhile?.(-1));
-    return read<RepairAnswer>(encodeFrame(change?.(said) ?? said));
+    return read<RepairAnswer>(encodeFrame(change?.(response) ?? response));
   };
   for (let step = 0; ; step++) {
     meanwhile?.(step);
@@ -86,7 +86,7 @@ function atOnce(steps: Steps<RepairAnswer>, between?: () => void): RepairAnswer 
   }
 }
 
-/** The same store opened again after its own record was lost: its context is that of its entries. */
+/** Reopens the store after losing its summary record, so that its context is rebuilt from its entries. */
 async function rebuilt(side: TestStore): Promise<Store> {
   await side.persist();
   await side.storage.write([{ key: META, value: undefined }]);
@@ -95,7 +95,7 @@ async function rebuilt(side: TestStore): Promise<Store> {
   return again.store;
 }
 
-test("it follows every write, rewrite and deletion, and is the same when it is built later", async (t) => {
+test("the sketch tracks every write, overwrite and deletion, and equals one built later", async (t) => {
   const { store } = await openTestStore("a");
   const early = new Sketches(store);
   fill(store, "k", 200);
@@ -104,7 +104,7 @@ test("it follows every write, rewrite and deletion, and is the same when it is b
   t.true(same(early, new Sketches(store), 96) && same(early, new Sketches(store), 5000));
 });
 
-test("while an empty store is filled it waits, also for a check that was begun before; then it is built", async (t) => {
+test("the sketch is built only after an empty store is filled, even if a check started earlier", async (t) => {
   const { store } = await openTestStore("a");
   const sketches = new Sketches(store);
   const check = sketches.check();
@@ -113,14 +113,14 @@ test("while an empty store is filled it waits, also for a check that was begun b
   t.deepEqual([sketches.isReady, sketches.isWanted], [false, false]);
   let agrees: boolean | undefined;
   while (agrees === undefined) agrees = check.step();
-  t.true(agrees, "what is not built yet is not wrong");
+  t.true(agrees, "an unfinished sketch is not reported as wrong");
   sketches.release();
   t.true(sketches.isWanted);
   while (!sketches.isReady) sketches.step();
   t.true(sketches.isSound);
 });
 
-test("a large store is walked in slices, and writes behind and ahead of the walk are in it once", async (t) => {
+test("a large store is scanned in slices, and writes behind or ahead of the scan count once", async (t) => {
   const { store } = await openTestStore("a");
   fill(store, "k", LARGE);
   const sketches = new Sketches(store);
@@ -136,7 +136,7 @@ test("a large store is walked in slices, and writes behind and ahead of the walk
   t.true(same(sketches, again, 4096) && same(sketches, again, 30_000));
 });
 
-// A context that does not know of some deletions.
+// A context that lacks some deletions.
 
 for (const { deleted, requests, bytes } of [
   { deleted: 1, requests: 1, bytes: 1500 },
@@ -154,7 +154,7 @@ for (const { deleted, requests, bytes } of [
   });
 }
 
-test("with writes on both sides besides, the sketch shows what only deletions explain, and the writes stay", async (t) => {
+test("with writes on both sides too, the sketch finds the deletions and the writes are kept", async (t) => {
   const [a, b] = await createPair(3000);
   for (let n = 0; n < 30; n++) b.remove(`k${3 * n}`, undefined, NOW);
   b.put("k1", json('"b"'), NOW);
@@ -168,7 +168,7 @@ test("with writes on both sides besides, the sketch shows what only deletions ex
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("a peer that remembers its deletions sends no sketch, and neither does one of which nothing was missed", async (t) => {
+test("no sketch is sent if the peer remembers its deletions or none were missed", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   fill(b, "k", 3000);
   t.is(repair(a, b).result, "joined");
@@ -180,7 +180,7 @@ test("a peer that remembers its deletions sends no sketch, and neither does one 
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("what a node learned from one that had forgotten, it does not claim to know", async (t) => {
+test("a node does not claim to know the deletions that its source had forgotten", async (t) => {
   const [a, b] = await createPair(3000);
   const c = (await openTestStore("c")).store;
   t.is(repair(c, a).result, "joined");
@@ -190,10 +190,10 @@ test("what a node learned from one that had forgotten, it does not claim to know
   t.deepEqual(stateOf(c), stateOf(b));
 });
 
-test("contexts that are equal with other digests: the first request asks for a sketch", async (t) => {
+test("with equal contexts and different digests, the first request asks for a sketch", async (t) => {
   const [a, b] = await createPair(3000);
   fill(b, "new", 40);
-  // The asker counts the new ones as seen and does not hold them: as if it had deleted them.
+  // The initiator has the new dots in its context but not their values, as if it had deleted them.
   a.joinContext(b.context);
   const { result, counts, overhead } = repair(a, b, { hint: { sameContext: true } });
   t.is(result, "joined");
@@ -205,7 +205,7 @@ test("contexts that are equal with other digests: the first request asks for a s
 
 // A context that is larger than a sketch.
 
-/** A store that was written over again and again, and another that has the same and lost its context. */
+/** A store whose keys were overwritten many times, and a copy of it that has lost its context. */
 async function createRebuilt(keys: number): Promise<[rebuilt: Store, kept: Store]> {
   const [a, b] = [await openTestStore("a"), await openTestStore("b")];
   fill(b.store, "k", keys);
@@ -251,7 +251,7 @@ for (const { changed, requests, bytes } of [
   });
 }
 
-test("a rebuilt context and what is missing, deleted and new, more than one answer holds: fetched page by page", async (t) => {
+test("with a rebuilt context, differences that exceed one response are fetched page by page", async (t) => {
   const [a, b] = await createRebuilt(18_000);
   fill(b, "new", 1150);
   for (let n = 0; n < 20; n++) b.remove(`k${n}`, undefined, NOW);
@@ -266,9 +266,9 @@ test("a rebuilt context and what is missing, deleted and new, more than one answ
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-// What goes wrong.
+// Failures.
 
-test("when too much differs for a sketch to pay, everything is pushed", async (t) => {
+test("the repair falls back to full when a sketch would cost more", async (t) => {
   const [a, b] = await createPair(300);
   for (let n = 0; n < 200; n++) b.remove(`k${n}`, undefined, NOW);
   const { result, counts } = repair(a, b, { options: { ...PULL_OPTIONS, entryBytes: 8 } });
@@ -277,7 +277,7 @@ test("when too much differs for a sketch to pay, everything is pushed", async (t
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("sketches that fail on purpose end as a full push, and nothing is joined before", async (t) => {
+test("sketches that are made to fail lead to a full repair, and nothing is joined before it", async (t) => {
   const garbage = (answer: RepairAnswer): RepairAnswer =>
     answer.sketch === undefined ? answer : { ...answer, sketch: Buffer.alloc(answer.sketch.length, 0x5a) };
   const [a, b] = await createPair(3000);
@@ -287,16 +287,16 @@ test("sketches that fail on purpose end as a full push, and nothing is joined be
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
-test("a sketch of another instant than its summary is not verified", async (t) => {
+test("a sketch that does not match its summary fails verification", async (t) => {
   const [a, b] = await createPair(3000);
   const old = new Sketches(b).take(96).encode();
   for (let n = 0; n < 10; n++) b.remove(`k${n}`, undefined, NOW);
   const stale = (answer: RepairAnswer): RepairAnswer => (answer.sketch === undefined ? answer : { ...answer, sketch: old });
-  const { result, counts } = repair(a, b, { change: stale, patient: false });
+  const { result, counts } = repair(a, b, { change: stale, canWait: false });
   t.like({ result, kind: counts.kind, dropped: counts.dropped }, { result: "joined", kind: "full", dropped: 10 });
 });
 
-test("cells that are none end the session, on both sides", async (t) => {
+test("a malformed sketch ends the session, in either direction", async (t) => {
   const [a, b] = await createPair(3000);
   const request: RepairRequest = { kind: "repair-request", exchange: 1, seen: a.context, bytesMax: 1000, count: 0, cells: 0 };
   for (const bytes of [0, 11, 12 * 65_537]) {
@@ -310,7 +310,7 @@ test("cells that are none end the session, on both sides", async (t) => {
   }
 });
 
-test("writes of all kinds on both sides between any two steps: what differs afterwards is only what is new", async (t) => {
+test("with writes on both sides between any two steps, only those writes differ afterwards", async (t) => {
   for (const [what, pair] of [
     ["forgotten", createPair],
     ["rebuilt", createRebuilt],
@@ -334,7 +334,7 @@ test("writes of all kinds on both sides between any two steps: what differs afte
   }
 });
 
-test("a sketch is answered in steps: whatever is written between them, nothing is missed and nothing dropped that is held", async (t) => {
+test("writes between the steps of a sketch response cause no missed or wrongly dropped values", async (t) => {
   for (const stepMax of [1, 3, 10]) {
     const [a, b] = await createRebuilt(3000);
     for (let n = 0; n < 10; n++) b.remove(`k${n}`, undefined, NOW);
@@ -343,14 +343,14 @@ test("a sketch is answered in steps: whatever is written between them, nothing i
     let steps = 0;
     const meanwhile = (step: number): void => {
       if (step !== -1 || steps++ > 60) return;
-      // What only one side held, what both did, and what nobody did, written and removed on either side.
+      // Writes and deletes, on either side, keys held by one side, by both and by neither.
       b.put(`k${30 + (steps % 20)}`, json(`"b${steps}"`), NOW);
       b.remove(`k${40 + (steps % 20)}`, undefined, NOW);
       b.remove(`k${100 + steps}`, undefined, NOW);
       b.put(`fresh${steps}`, json("1"), NOW);
       b.remove(`fresh${steps - 2}`, undefined, NOW);
       a.put(`k${500 + steps}`, json(`"a${steps}"`), NOW);
-      // A push that comes after the key was read, or before.
+      // A push that arrives before or after the key is read.
       for (const key of [`k${20 + (steps % 10)}`, `k${29 - (steps % 10)}`]) {
         mine.add(key);
         a.put(key, json(`"mine${key}"`), NOW);
@@ -359,7 +359,7 @@ test("a sketch is answered in steps: whatever is written between them, nothing i
     };
     const { result, counts } = repair(a, b, { meanwhile, stepMax });
     t.deepEqual([result, counts.kind], ["joined", "sketch"]);
-    t.true(steps > 1 && counts.requests > 1, "what has changed meanwhile is asked for");
+    t.true(steps > 1 && counts.requests > 1, "concurrent changes are requested afterwards");
     t.true(a.context.covers(b.context));
     repair(b, a);
     repair(a, b);
@@ -368,7 +368,7 @@ test("a sketch is answered in steps: whatever is written between them, nothing i
   }
 });
 
-test("a check makes the tables anew while writes go on, says whether they were right, and replaces those that were not", async (t) => {
+test("a check rebuilds the tables during writes, reports whether they were correct, and replaces wrong ones", async (t) => {
   const side = await openTestStore("a");
   const { store } = side;
   fill(store, "k", 5_000);
@@ -383,7 +383,7 @@ test("a check makes the tables anew while writes go on, says whether they were r
     }
   };
   t.true(checked());
-  // A dot that no write has taken away from the index, and of which nobody was told.
+  // A dot that disappears from the index without a write and without notifying listeners.
   await side.persist();
   await side.storage.write([{ key: indexAt(store.incarnation!, 4_000), value: undefined }]);
   t.false(checked());

@@ -1,16 +1,16 @@
-/** Repairs that do not get on: told after minutes, with the last reason, and not while anything comes. */
+/** Stalled repairs are reported after minutes, with the latest reason, and never while data is arriving. */
 import test from "ava";
 import { Stalls } from "../../../lib/cluster/repair/stalls.ts";
 import { at, START_MS } from "../../support/chance.ts";
 
 const MINUTE_MS = 60_000;
 
-test("a peer that differs for minutes is told of, since when and why; in the log now and then", (t) => {
+test("a peer that differs for minutes is reported with time and reason, and logged periodically", (t) => {
   const stalls = new Stalls();
   stalls.onDiffers("b", at(1_000));
   stalls.onEnded("b", "interrupted", undefined);
   t.deepEqual([stalls.list(at(MINUTE_MS)), stalls.onTick(at(MINUTE_MS))], [[], []]);
-  const why = "it does not answer what it is asked for";
+  const why = "it does not respond to repair requests";
   t.deepEqual(stalls.list(at(3 * MINUTE_MS)), [{ peer: "b", sinceMs: START_MS + 1_000, why }]);
   let lines = 0;
   for (let ms = 0; ms < 60 * MINUTE_MS; ms += 1_000) {
@@ -24,7 +24,7 @@ test("a peer that differs for minutes is told of, since when and why; in the log
   t.deepEqual(stalls.list(at(60 * MINUTE_MS)), []);
 });
 
-test("a repair of which something comes gets on, however long it takes", (t) => {
+test("a slow repair is not stalled while it makes progress", (t) => {
   const stalls = new Stalls();
   stalls.onDiffers("b", at(0));
   for (let ms = 0; ms < 60 * MINUTE_MS; ms += MINUTE_MS) {

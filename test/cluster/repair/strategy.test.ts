@@ -1,4 +1,4 @@
-/** The choice between the rungs: by what is known beforehand, by what each would cost, and never a sketch in an ordinary outage. */
+/** Choosing a repair strategy from prior knowledge and cost. An ordinary outage never needs a sketch. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -9,7 +9,7 @@ import { holds } from "../../support/property.ts";
 
 const OPTIONS = { entryBytes: 64, firstCells: 96 };
 
-/** A store of so many dots in a row, each `every`th of which is not seen. */
+/** A store with a run of consecutive dots, of which each `every`th is unseen. */
 function holding(count: number, every = Infinity): Holding {
   const context = new Context();
   if (every === Infinity) context.addRange("aaaaaaaa", 1, count);
@@ -17,7 +17,7 @@ function holding(count: number, every = Infinity): Holding {
   return { context, count };
 }
 
-test("an ordinary outage is a delta without cells, whatever the counts", (t) => {
+test("an ordinary outage uses a delta repair without a sketch, whatever the counts", (t) => {
   const mine = holding(1_000_000);
   for (const count of [undefined, 0, 999_000, 1_000_000, 5_000_000]) {
     const { kind, ownCells, theirCells } = firstRung(mine, { count }, OPTIONS);
@@ -25,24 +25,24 @@ test("an ordinary outage is a delta without cells, whatever the counts", (t) => 
   }
 });
 
-test("a sketch of theirs is asked for at once when contexts explain nothing, large enough for what the counts say", (t) => {
+test("if the contexts explain nothing, the first request asks for a sketch sized by the counts", (t) => {
   const mine = holding(100_000);
   for (const hint of [{ sameContext: true }, { doubted: true }]) {
     t.like(firstRung(mine, { ...hint, count: 100_010 }, OPTIONS), { kind: "delta", ownCells: 0, theirCells: 96 });
     t.is(firstRung(mine, { ...hint, count: 101_000 }, OPTIONS).theirCells, cellsFor(1000));
-    t.is(firstRung(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a table of ours");
+    t.is(firstRung(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a local sketch");
   }
-  t.is(firstRung(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells, 0, "nor in a store that takes less");
+  t.is(firstRung(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells, 0, "not if the whole store is smaller than the sketch");
 });
 
-test("a sketch of ours goes along when our context takes more bytes than it", (t) => {
+test("our sketch is sent if it is smaller than our context", (t) => {
   t.like(firstRung(holding(3000, 3), { count: 3000 }, OPTIONS), { kind: "sketch", ownCells: 96, theirCells: 0 });
   t.like(firstRung(holding(300, 3), { count: 300 }, OPTIONS), { kind: "delta", ownCells: 0 });
   t.is(firstRung(holding(30_000, 3), { count: 31_000 }, OPTIONS).ownCells, cellsFor(1000));
-  t.like(firstRung(holding(3000, 3), { count: 9000 }, OPTIONS), { kind: "delta" }, "not when the sketch would take more after all");
+  t.like(firstRung(holding(3000, 3), { count: 9000 }, OPTIONS), { kind: "delta" }, "not if the sketch would be larger than the context");
 });
 
-test("a node that holds nothing asks for everything", (t) => {
+test("an empty node requests everything", (t) => {
   t.is(firstRung({ context: new Context(), count: 0 }, { count: 1_000_000 }, OPTIONS).kind, "full");
 });
 
@@ -64,7 +64,7 @@ test("contexts and counts bound the difference: new keys count once, rewritten o
   );
 });
 
-test("the next sketch: what fits, or fourteen or four times what failed, while it pays", (t) => {
+test("the next sketch fits the estimate, or grows 14 or 4 times, while it is worth its cost", (t) => {
   t.is(nextCells(1000, 0, 1e6, OPTIONS), cellsFor(1000));
   t.is(nextCells(3, 0, 1e6, OPTIONS), 96);
   t.is(nextCells(1000, 96, 1e6, OPTIONS), cellsFor(1000));
@@ -76,7 +76,7 @@ test("the next sketch: what fits, or fourteen or four times what failed, while i
   t.is(nextCells(1, SKETCH_CELLS_MAX, 1e9, OPTIONS), 0);
 });
 
-test("what a sketch shows is the reverse of what it takes", (t) => {
+test("dotsShownBy is the inverse of cellsFor", (t) => {
   for (const dots of [1, 2, 10, 50, 100, 1000, 50_000]) {
     const shown = dotsShownBy(cellsFor(dots));
     t.true(shown >= dots - 1 && shown <= dots + 1, `${dots}: ${shown}`);

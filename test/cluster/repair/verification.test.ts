@@ -1,4 +1,4 @@
-/** Verifications: they agree exactly when we hold what the peer held, while writes go on, and never because two errors hide each other. */
+/** Verification succeeds exactly when we hold what the peer held, even during writes. Two errors never cancel out. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -31,26 +31,26 @@ function verify(mine: Store, theirs: Store, named = new NamedByPeer(mine), full 
   return verdictOf(new Verification(mine, theirs.context.clone(), theirs.summary(), named, full));
 }
 
-/** As after a full push: every key of theirs was named and merged. */
-function nameAll(mine: Store, theirs: Store, keys: readonly string[]): NamedByPeer {
+/** Merges every key of theirs, as a full repair does. */
+function mergeAll(mine: Store, theirs: Store, keys: readonly string[]): NamedByPeer {
   const named = new NamedByPeer(mine);
   for (const key of keys) named.merge(theirs.wireEntry(key, []), theirs.context, NOW);
   return named;
 }
 
-test("two that hold the same agree", async (t) => {
+test("equal stores verify", async (t) => {
   const [mine, theirs] = await createPair(5);
   t.like(verify(mine, theirs), { verified: true, drops: [] });
 });
 
-test("what only we hold, and they have not seen, does not count", async (t) => {
+test("values that only we hold and the peer has not seen do not fail verification", async (t) => {
   const [mine, theirs] = await createPair(5);
   mine.put("new", json("1"), NOW);
   mine.put("k1", json("both", { observed: [] }), NOW);
   t.like(verify(mine, theirs), { verified: true, drops: [] });
 });
 
-test("what they hold and we lack is noticed, and so is what they dropped and we hold", async (t) => {
+test("values that we lack are detected, and so are values that the peer has dropped", async (t) => {
   const [mine, theirs] = await createPair(5);
   theirs.put("new", json("1"), NOW);
   t.like(verify(mine, theirs), { verified: false, peerBehind: false });
@@ -59,7 +59,7 @@ test("what they hold and we lack is noticed, and so is what they dropped and we 
   t.like(verify(more, less), { verified: false, peerBehind: false });
 });
 
-test("one too many and one too few do not make it even", async (t) => {
+test("an extra value and a missing value do not cancel out", async (t) => {
   const [mine, theirs] = await createPair(5);
   theirs.put("new", json("1"), NOW);
   theirs.remove("k1", undefined, NOW);
@@ -67,7 +67,7 @@ test("one too many and one too few do not make it even", async (t) => {
   t.like(verify(mine, theirs), { verified: false, peerBehind: false });
 });
 
-test("what we superseded and they still hold counts while we remember it, or when they name it; else they may be behind", async (t) => {
+test("values that we superseded count if we remember them or the peer sends them; otherwise the peer may be behind", async (t) => {
   const side = await openTestStore("a");
   const theirs = (await createPair(5))[1];
   pullToEnd(side.store, theirs);
@@ -77,33 +77,33 @@ test("what we superseded and they still hold counts while we remember it, or whe
   await side.persist();
   const forgetful = (await side.reopen()).store;
   t.like(verify(forgetful, theirs), { verified: false, peerBehind: true });
-  t.like(verify(forgetful, theirs, nameAll(forgetful, theirs, ["k1", "k2"])), { verified: true, drops: [] });
+  t.like(verify(forgetful, theirs, mergeAll(forgetful, theirs, ["k1", "k2"])), { verified: true, drops: [] });
 });
 
-test("after a full push, what they have seen and did not name is to be dropped", async (t) => {
+test("after a full repair, values that the peer has seen but not sent are dropped", async (t) => {
   const [mine, theirs] = await createPair(5);
   const { dot } = mine.read("k1")[0]!;
   theirs.remove("k1", undefined, NOW);
   mine.put("new", json("1"), NOW);
-  const named = nameAll(mine, theirs, ["k0", "k2", "k3", "k4"]);
+  const named = mergeAll(mine, theirs, ["k0", "k2", "k3", "k4"]);
   t.like(verify(mine, theirs, named, true), { verified: true, drops: [dot], differences: 2, peerLacks: 1 });
 });
 
-test("a full push that lost an entry, named one twice or forged its sum is not verified", async (t) => {
+test("a full repair with a missing entry, a duplicate entry or a forged digest fails verification", async (t) => {
   const [mine, theirs] = await createPair(3);
   theirs.put("new", json("1"), NOW);
-  const lost = nameAll(mine, theirs, ["k0", "k1", "k2"]);
+  const lost = mergeAll(mine, theirs, ["k0", "k1", "k2"]);
   t.false(verify(mine, theirs, lost, true).verified);
-  const twice = nameAll(mine, theirs, ["k0", "k0", "k1", "k2", "new", "new"]);
-  t.true(verify(mine, theirs, twice, true).verified, "twice is once");
+  const twice = mergeAll(mine, theirs, ["k0", "k0", "k1", "k2", "new", "new"]);
+  t.true(verify(mine, theirs, twice, true).verified, "a duplicate counts once");
   const summary = { ...theirs.summary(), count: theirs.count + 1 };
   t.false(verdictOf(new Verification(mine, theirs.context, summary, twice, true)).verified);
   t.false(verdictOf(new Verification(mine, theirs.context, { ...theirs.summary(), dotRoot: "x".repeat(16) }, twice, true)).verified);
 });
 
-test("the verdict is that of the instant at which it began, whatever is written while the walk goes on", async (t) => {
+test("the result describes the state at the start, despite writes during the scan", async (t) => {
   const [mine, theirs] = await createPair(10);
-  // Several slices: these are walked, because the peer has not seen them.
+  // The peer has not seen these, so they are scanned, which takes several slices.
   for (let n = 0; n < 6000; n++) mine.put(`mine${n}`, json("1"), NOW);
   const change = fc.record({
     key: fc.oneof(
@@ -136,7 +136,7 @@ test("the verdict is that of the instant at which it began, whatever is written 
   );
 });
 
-test("a verification that is over, or was stopped, counts no more", async (t) => {
+test("a finished or stopped verification ignores further writes", async (t) => {
   const [mine, theirs] = await createPair(2);
   mine.put("new", json("1"), NOW);
   const verification = new Verification(

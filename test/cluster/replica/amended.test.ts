@@ -1,4 +1,4 @@
-/** Dots that leave the context, because their records were lost, while a repair is under way that took them for seen. */
+/** Dots leave the context because their records are lost, during a repair that has already treated them as seen. */
 import test, { type ExecutionContext } from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
@@ -13,7 +13,7 @@ interface Side extends TestStore {
   readonly replica: Replica;
 }
 
-/** Pages of a few entries, made and merged in steps of one. */
+/** Pages of a few entries, built and merged one entry per step. */
 const SMALL = { answerBytesMax: 400, stepEntriesMax: 1, answerStepMax: 1, stepRangesMax: 1 };
 
 async function createSide(name: string, peer: string): Promise<Side> {
@@ -27,16 +27,16 @@ const messageIn = (outputs: readonly Output[]): Message | undefined =>
 
 const has = (outputs: readonly Output[], type: Output["type"]): boolean => outputs.some((one) => one.type === type);
 
-/** Loses a record of this side and has all of it looked over. */
+/** Damages a record on this side and runs a scrub. */
 async function loseX(t: ExecutionContext, { replica, storage, store, persist }: Side): Promise<void> {
   damage(storage, entryAt("x"), 99);
   replica.step({ type: "scrub", reason: "asked" }, at(1));
   for (let slice = 0; slice < 1_000 && replica.scrubber.isRunning; slice++) replica.step({ type: "scrub-slice" }, at(1));
   await persist();
-  t.true(!replica.scrubber.isRunning && store.quarantine.size === 1, "x is set apart");
+  t.true(!replica.scrubber.isRunning && store.quarantine.size === 1, "x is quarantined");
 }
 
-/** Two that hold x; the second has written more since. */
+/** Two replicas that hold x. The second has further writes. */
 async function createPair(): Promise<readonly [Side, Side]> {
   const [a, b] = [await createSide("a", "b"), await createSide("b", "a")];
   b.store.put("x", json('"x"'), START_MS);
@@ -46,7 +46,7 @@ async function createPair(): Promise<readonly [Side, Side]> {
   return [a, b];
 }
 
-test("the asking node does not go on: it would take what it has lost for deleted", async (t) => {
+test("the initiator aborts, because it would treat its lost write as deleted", async (t) => {
   const [a, b] = await createPair();
   a.replica.step({ type: "tick" }, at(0));
   let asked = a.replica.step({ type: "repair", peer: "b" }, at(0));
@@ -65,11 +65,11 @@ test("the asking node does not go on: it would take what it has lost for deleted
     request = messageIn(asked);
     await a.persist();
   }
-  t.deepEqual(textsOf(a.store, "x"), [], "this session brought nothing of x");
-  for (const dot of b.store.read("x").map((sibling) => sibling.dot)) t.false(a.store.context.has(dot), "so it is not taken for seen");
+  t.deepEqual(textsOf(a.store, "x"), [], "this session did not deliver x");
+  for (const dot of b.store.read("x").map((sibling) => sibling.dot)) t.false(a.store.context.has(dot), "so x does not count as seen");
 });
 
-test("the answering node does not go on with a page that claims to have seen it", async (t) => {
+test("the responder discards a page in progress that claims the lost write as seen", async (t) => {
   const [a, b] = await createPair();
   pullToEnd(a.store, b.store);
   await a.persist();
@@ -78,7 +78,7 @@ test("the answering node does not go on with a page that claims to have seen it"
   c.replica.step({ type: "tick" }, at(0));
   const request = messageIn(c.replica.step({ type: "repair", peer: "a" }, at(0)))!;
   let outputs = a.replica.step({ type: "message", from: "c", message: request }, at(1));
-  t.true(has(outputs, "again"), "the page takes several turns");
+  t.true(has(outputs, "again"), "the page takes several steps");
   await loseX(t, a);
   while (has(outputs, "again")) outputs = a.replica.step({ type: "message", from: "c", message: request }, at(2));
   const answer = messageIn(outputs);
@@ -87,9 +87,9 @@ test("the answering node does not go on with a page that claims to have seen it"
   for (const dot of lostDots) t.false(answer.context.gained.has(dot));
 });
 
-test("lost between two pieces of a context that is joined: it does not come back with a later one", async (t) => {
+test("a dot lost between two slices of a context join is not restored by a later slice", async (t) => {
   const [a, b] = [await createSide("a", "b"), await createSide("b", "a")];
-  // b has seen writes and deletions of three others; x is one of the last, and only the context tells of the deletions.
+  // b has seen writes and deletions of three other nodes. x is from the last of them, and only the context records the deletions.
   const others = await Promise.all(["c", "d", "e"].map((name) => createSide(name, "a")));
   for (const { store } of others) {
     store.put("gone", json("1"), START_MS);

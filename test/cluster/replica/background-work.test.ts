@@ -1,17 +1,17 @@
-/** A node that starts has a sketch to build and a repair to make: they take turns. */
+/** After a start, building the sketch alternates with a running repair. */
 import test from "ava";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { TableBuilding } from "../../../lib/cluster/replica/background-work.ts";
 import { START_MS } from "../../support/chance.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
-test("beside a repair every second slice is one of the table's, alone all are, and in the end none", async (t) => {
+test("the sketch gets every second slice during a repair, all slices otherwise, and none once built", async (t) => {
   const { store } = await openTestStore("a");
   for (let n = 0; n < 1_000; n++) store.put(`k${n}`, json("1"), START_MS);
   const sketches = new Sketches(store, -1);
   const table = new TableBuilding(sketches);
-  const turns = [true, true, true, false, false].map((isRepairing) => table.step(isRepairing) !== undefined);
-  t.deepEqual(turns, [true, false, true, true, true]);
+  const ran = [true, true, true, false, false].map((isRepairing) => table.step(isRepairing) !== undefined);
+  t.deepEqual(ran, [true, false, true, true, true]);
   t.true(sketches.isReady && !table.isWanted);
   t.is(table.step(false), undefined);
 });

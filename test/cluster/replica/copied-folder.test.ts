@@ -1,4 +1,4 @@
-/** Two nodes that live at the same time on copies of one folder: one goes on under another id and another incarnation, and only one. */
+/** Two nodes run on copies of one data folder. Exactly one of them changes its id and incarnation. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -17,17 +17,17 @@ function write(replica: Replica, key: string): void {
   replica.step({ type: "write", ticket: 1, copies: 1, operations: [{ key, write: value }] }, at(0));
 }
 
-/** It pings, and the other answers, if the way back is open. Returns what both have reported. */
+/** Sends a ping, and delivers the pong if the return path is open. Returns the events of both nodes. */
 function ping(from: Replica, to: Replica, isAnswered: boolean): string[] {
   const { name, address, instance, id } = from.self;
   const message: Message = { kind: "ping", exchange: 7, name, address, instance, summary: from.store.summary(), extras: { id } };
-  const heard = to.step({ type: "message", from: address, message }, at(0));
-  const reply = heard.find((output): output is Extract<Output, { type: "reply" }> => output.type === "reply")!.message;
+  const pingOutputs = to.step({ type: "message", from: address, message }, at(0));
+  const reply = pingOutputs.find((output): output is Extract<Output, { type: "reply" }> => output.type === "reply")!.message;
   const answered = isAnswered ? from.step({ type: "message", from: to.self.address, message: reply }, at(0)) : [];
-  return shownOutputs([...heard, ...answered]).filter((line) => line.startsWith("id-renewed"));
+  return shownOutputs([...pingOutputs, ...answered]).filter((line) => line.startsWith("id-renewed"));
 }
 
-test("whoever of the two is heard first, and though only one may reach the other, exactly one gives way", async (t) => {
+test("exactly one node changes its id, whichever pings first and even with a one-way link", async (t) => {
   const anyPings = fc.array(fc.record({ first: fc.boolean(), isAnswered: fc.boolean() }), { minLength: 1, maxLength: 8 });
   await holdsAsync(
     t,
@@ -47,14 +47,14 @@ test("whoever of the two is heard first, and though only one may reach the other
       assert.deepEqual(
         nodes.map(({ store }, i) => store.incarnation === before[i]),
         nodes.map(({ self }) => self.id === ID),
-        "who has another id writes under another incarnation",
+        "a new id comes with a new incarnation",
       );
     }),
     { numRuns: 60 },
   );
 });
 
-test("somebody who claims this node's id with every ping does not make it change it for ever", async (t) => {
+test("id changes are rate-limited when every ping claims this node's id", async (t) => {
   const replica = await createTestReplica("a", { peers: [] });
   const claim = (i: number): string[] => {
     const summary = replica.store.summary();
@@ -69,5 +69,5 @@ test("somebody who claims this node's id with every ping does not make it change
     };
     return shownOutputs(replica.step({ type: "message", from: "x", message }, at(i))).filter((line) => line.startsWith("id-renewed"));
   };
-  t.is(Array.from({ length: 3 * RENOUNCE_MAX }, (_, i) => claim(i)).flat().length, RENOUNCE_MAX); // prettier-ignore
+  t.is(Array.from({ length: 3 * RENOUNCE_MAX }, (_, i) => claim(i)).flat().length, RENOUNCE_MAX);
 });

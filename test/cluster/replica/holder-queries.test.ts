@@ -1,4 +1,4 @@
-/** Asking who holds a key: every peer that is up is asked, who does not answer is not waited for, and answers to other questions are left to others. */
+/** Holder queries go to every peer that is up, skip peers that do not respond, and ignore unrelated responses. */
 import test from "ava";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
@@ -27,7 +27,7 @@ function answer(exchange: number, bytes: Uint8Array = new Uint8Array(0), key = K
   return { kind: "read-answer", exchange, entry: { key, record: bytes, gone: [] } };
 }
 
-test("each peer is asked once, and the query is over with the last answer", async (t) => {
+test("each peer is queried once, and the query ends with the last response", async (t) => {
   const { queries, begin } = createQueries();
   const { record: held, dot } = await record();
   t.deepEqual(
@@ -38,12 +38,12 @@ test("each peer is asked once, and the query is over with the last answer", asyn
     ],
   );
   t.deepEqual(queries.onAnswer("b", answer(1, held)), []);
-  const result = { ok: true, dots: [], copies: 3, held: [{ peer: "b", dots: [dot] }, { peer: "c", dots: [] }] } as const; // prettier-ignore
+  const result = { ok: true, dots: [], copies: 3, held: [{ peer: "b", dots: [dot] }, { peer: "c", dots: [] }] } as const;
   t.deepEqual(queries.onAnswer("c", answer(2)), [{ type: "answer-client", ticket: 7, result }]);
   t.is(queries.waitingCount, 0);
 });
 
-test("who fails or is silent is left out, and answers that come later are nobody's", (t) => {
+test("failed and silent peers are omitted, and late responses are ignored", (t) => {
   const { queries, begin } = createQueries();
   begin("b", "c", "d");
   t.deepEqual(queries.onAnswer("d", answer(3)), []);
@@ -54,7 +54,7 @@ test("who fails or is silent is left out, and answers that come later are nobody
   t.is(queries.onAnswer("b", answer(1)), undefined);
 });
 
-test("a stranger, another exchange and another key are no answer; without peers it is over at once", (t) => {
+test("a response with the wrong peer, exchange or key is ignored, and a query without peers ends at once", (t) => {
   const { queries, begin } = createQueries();
   begin("b");
   t.is(queries.onAnswer("c", answer(1)), undefined);

@@ -1,4 +1,4 @@
-/** How often a node gives up its identity because of what peers claim, and what happens when there is no identity left to write under. */
+/** The rate limit on incarnation rotations that peers trigger, and the behaviour when the context has no space for a new incarnation. */
 import test from "ava";
 import { INCARNATIONS_MAX, NO_RECORD } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -28,7 +28,7 @@ function meet(replica: Replica): void {
   hear(replica, { kind: "pong", exchange, name: "b", address: "b", instance: "bbbbbbbb", summary }, 0);
 }
 
-test("sixteen at once, and then one each hour", (t) => {
+test("rotations are limited to a burst of 16, then one per hour", (t) => {
   const guard = new RenounceGuard();
   const taken = (count: number): number => Array.from({ length: count }, () => guard.allows()).filter(Boolean).length;
   guard.setTime(5);
@@ -38,7 +38,7 @@ test("sixteen at once, and then one each hour", (t) => {
   guard.setTime(5 + HOUR);
   t.is(taken(2), 1);
   guard.setTime(5 + 1_000 * HOUR);
-  t.is(taken(2 * RENOUNCE_MAX), RENOUNCE_MAX, "no more than at first, however long nobody claimed anything");
+  t.is(taken(2 * RENOUNCE_MAX), RENOUNCE_MAX, "the burst does not grow during a quiet period");
 });
 
 const claims: Record<string, (replica: Replica, dot: Dot, elapsedMs: number) => string[]> = {
@@ -56,17 +56,17 @@ const claims: Record<string, (replica: Replica, dot: Dot, elapsedMs: number) => 
 const entryWith = (dot: Dot) => ({ key: "k", record: NO_RECORD, gone: [dot] });
 
 for (const [what, claim] of Object.entries(claims)) {
-  test(`a peer that claims one write too many after each write does not get a new identity each time: ${what}`, async (t) => {
+  test(`a peer that claims one write too many after each write cannot force a rotation each time: ${what}`, async (t) => {
     const replica = await createTestReplica("a", { peers: ["b"] });
     meet(replica);
-    let told = 0;
+    let rotations = 0;
     const claimed = (elapsedMs: number): string[] => {
       write(replica, elapsedMs);
       const { incarnation, counter } = replica.store;
       return claim(replica, { incarnation: incarnation!, counter: counter + 3 }, elapsedMs);
     };
-    for (let round = 0; round < 50; round++) told += claimed(1).filter((output) => output === "incarnation-renounced b").length;
-    t.is(told, RENOUNCE_MAX);
+    for (let round = 0; round < 50; round++) rotations += claimed(1).filter((output) => output === "incarnation-renounced b").length;
+    t.is(rotations, RENOUNCE_MAX);
     t.is(replica.store.context.incarnationCount, RENOUNCE_MAX + 1);
     t.true(claimed(1).includes("refused b"));
     t.true(claimed(HOUR + 1).includes("incarnation-renounced b"));
@@ -74,7 +74,7 @@ for (const [what, claim] of Object.entries(claims)) {
   });
 }
 
-test("an honest peer that remembers what a liar claimed is refused for an hour at the most", async (t) => {
+test("a correct peer that repeats a false claim is rejected for at most an hour", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const ask = (seen: Context, elapsedMs: number): string[] =>
     hear(replica, { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 }, elapsedMs);
@@ -92,19 +92,19 @@ test("an honest peer that remembers what a liar claimed is refused for an hour a
   t.deepEqual(ask(honest, HOUR), ["reply repair-answer", "repair-answered b"]);
 });
 
-/** As many identities as a context can name, less `less`. */
+/** The maximum number of incarnations in a context, minus `less`. */
 function identities(less: number): Context {
   const context = new Context();
   for (let n = 0; n < INCARNATIONS_MAX - less; n++) context.addRange(`other${String.fromCharCode(n >>> 8, n & 255, 7)}`, 1, 1);
   return context;
 }
 
-test("a node that has no identity left to write under refuses writes and leaves expired values; one that has its own goes on", async (t) => {
+test("a node with no space for a new incarnation rejects writes and does not sweep, but one that already has its own continues", async (t) => {
   const replica = await createTestReplica("a");
   replica.store.joinContext(identities(1));
   t.is(write(replica, 0, START_MS + 10).at(-1), "answer-client 1 ok", "the last one");
   t.is(replica.store.context.incarnationCount, INCARNATIONS_MAX);
-  t.is(write(replica, 0, START_MS + 10).at(-1), "answer-client 1 ok", "goes on under it");
+  t.is(write(replica, 0, START_MS + 10).at(-1), "answer-client 1 ok", "it keeps writing under that incarnation");
   const { incarnation } = replica.store;
   replica.store.renounceIncarnation();
   t.deepEqual(write(replica, 0), ["answer-client 1 overloaded"]);

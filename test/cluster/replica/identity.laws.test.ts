@@ -55,7 +55,7 @@ const attentionOf = ({ node }: TestNode) => attentionOfMembers(node.replica.memb
 
 const X = ["x1", "x2", "x3"];
 
-/** Cluster X has three nodes that list each other. Cluster Y is the node y1 and whoever joins it. */
+/** Cluster X has three nodes that list each other. Cluster Y is the node y1 and any node that joins it. */
 async function twoClusters(): Promise<Site> {
   const site = new Site();
   for (const address of X) await site.start(address, { peers: X });
@@ -88,7 +88,7 @@ const MISTAKES: Readonly<Record<string, (site: Site, address: string, folder: Fo
     write(await site.start(`${address}-copy`, { ...folder, peers: X, cluster: `trial-${address}` }), "trial"),
 };
 
-test("whatever happens at the addresses of two members, and whenever, the first cluster's data stays its own", async (t) => {
+test("no sequence of mistakes at two members' addresses mixes the data of the clusters", async (t) => {
   const mistake = fc.record({ what: fc.constantFrom(...Object.keys(MISTAKES)), downSeconds: fc.nat(12), thenSeconds: fc.nat(12) });
   const property = fc.asyncProperty(mistake, mistake, async (...mistakes) => {
     const site = await twoClusters();
@@ -113,7 +113,7 @@ test("whatever happens at the addresses of two members, and whenever, the first 
   await holdsAsync(t, property, { numRuns: 60 });
 });
 
-test("a refusal is no longer reported once the wrong member is forgotten", async (t) => {
+test("a rejection is no longer reported once the wrong member is forgotten", async (t) => {
   const site = await twoClusters();
   const folder = await site.stop("x3");
   await site.run(12);

@@ -1,4 +1,4 @@
-/** What a damaged disk has lost is claimed nowhere any more: not as the reason of a removal, and not in an answer that was begun before. */
+/** A write lost to disk damage is no longer claimed, either as the cause of a removal or in a response that was already in progress. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -11,7 +11,7 @@ import { Scrubber } from "../../../lib/cluster/replica/scrubber.ts";
 import { at, START_MS as NOW } from "../../support/chance.ts";
 import { damage, json, openTestStore } from "../../support/stores.ts";
 
-test("a write that the disk has lost is no reason of a removal", async (t) => {
+test("a lost write is not given as the cause of a removal", async (t) => {
   const { store, storage, persist } = await openTestStore("a");
   store.put("k", json("1"), NOW);
   const lost = store.put("k", json("2"), NOW).dot;
@@ -25,7 +25,7 @@ test("a write that the disk has lost is no reason of a removal", async (t) => {
   t.deepEqual(store.recentRemovals.of("k")[0]?.by, []);
 });
 
-test("an answer that was begun before dots were lost is begun anew", async (t) => {
+test("a response in progress restarts when dots are lost", async (t) => {
   const { store } = await openTestStore("a");
   const [lost] = Array.from({ length: 50 }, (_, i) => store.put(`k${i}`, json("1"), NOW).dot);
   const answers = new RepairAnswers(store, new Sketches(store), { ...REPLICA_DEFAULTS, answerStepMax: 2 });

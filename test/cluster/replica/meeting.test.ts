@@ -1,4 +1,4 @@
-/** What was written while two nodes were about to meet is with both as soon as they have met, and not a round of pings later. */
+/** A write made during the first contact of two nodes is repaired immediately, not one ping round later. */
 import test from "ava";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
@@ -6,7 +6,7 @@ import type { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { at } from "../../support/chance.ts";
 import { createTestReplica } from "../../support/driven-nodes.ts";
 
-/** One node's messages reach the other at once, and so do the replies. */
+/** Delivers one node's messages to the other immediately, and the replies too. */
 function deliver(nodes: Readonly<Record<string, Replica>>, from: string, outputs: readonly Output[]): void {
   for (const output of outputs) {
     if (output.type !== "send") continue;
@@ -18,17 +18,17 @@ function deliver(nodes: Readonly<Record<string, Replica>>, from: string, outputs
   }
 }
 
-test("a write between a node's answer to a ping and its own is repaired at once", async (t) => {
+test("a write between a node's pong and the pong to its own ping is repaired immediately", async (t) => {
   const [a, b] = [await createTestReplica("a", { peers: ["b"] }), await createTestReplica("b", { peers: ["a"] })];
   const ask = (node: Replica, from: string, message: Message) => node.step({ type: "message", from, message }, at(0));
   const sent = (outputs: readonly Output[]) => outputs.find((output) => output.type === "send")!.message;
   const replied = (outputs: readonly Output[]) => outputs.find((output) => output.type === "reply")!.message;
-  // b has met a, and takes it for up; a has been told so, and waits for the answer to its own ping.
+  // b has met a and considers it up. a knows that, and is waiting for the pong to its own ping.
   const metByB = ask(a, "b", sent(b.step({ type: "tick" }, at(0))));
   ask(b, "a", replied(metByB));
   const answer = replied(ask(b, "a", sent(metByB)));
   const key = "k";
-  a.step({ type: "write", ticket: 1, copies: 1, operations: [{ key, write: { contentType: "", value: Buffer.from("1"), expiresAtMs: 0, observed: undefined } }] }, at(0)); // prettier-ignore
+  a.step({ type: "write", ticket: 1, copies: 1, operations: [{ key, write: { contentType: "", value: Buffer.from("1"), expiresAtMs: 0, observed: undefined } }] }, at(0));
   t.deepEqual(a.endTurn(at(0)), [], "b is not up here, so nothing is pushed to it");
   deliver({ a, b }, "a", ask(a, "b", answer));
   t.is(b.store.read(key).length, 1);

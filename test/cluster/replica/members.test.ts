@@ -1,4 +1,4 @@
-/** Members come and go: nodes on one network, with a clock that is driven by hand. */
+/** Members joining and leaving, on one network with a manual clock. */
 import test from "ava";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { withoutExtras } from "../../../lib/core/wire/message.ts";
@@ -18,7 +18,7 @@ class Site {
     return node;
   }
 
-  /** The process has ended; what it knew is in its folder. */
+  /** Ends the process. Its membership state stays in its folder. */
   stop(name: string): Remembered {
     const { remembered } = this.nodes.get(name)!.node.replica.members;
     this.nodes.delete(name);
@@ -34,21 +34,21 @@ class Site {
     }
   }
 
-  /** The names of those that a node takes for members and that are up. */
+  /** The names of the members that a node considers up. */
   up(name: string): string[] {
     const members = this.nodes.get(name)!.node.replica.membership.members();
-    return members.filter(({ isUp }) => isUp).map((member) => member.name).sort(); // prettier-ignore
+    return members.filter(({ isUp }) => isUp).map((member) => member.name).sort();
   }
 
   all(name: string): string[] {
-    return this.nodes.get(name)!.node.replica.membership.members().map((member) => member.name).sort(); // prettier-ignore
+    return this.nodes.get(name)!.node.replica.membership.members().map((member) => member.name).sort();
   }
 }
 
 const keysOf = ({ kv }: TestNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
 const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
 
-test("while there is no cluster id, a member that is not configured is kept as soon as it answers, before any tick", async (t) => {
+test("without a cluster id, an unconfigured member is saved as soon as it responds, before any tick", async (t) => {
   const site = new Site();
   const a = await site.start("a");
   const b = await site.start("b", { peers: ["a"] });
@@ -59,7 +59,7 @@ test("while there is no cluster id, a member that is not configured is kept as s
   t.is(site.stop("a").members.filter(({ name }) => name === "b").length, 1);
 });
 
-test("who knows one member knows all, and is known by all, within two pings", async (t) => {
+test("a node that knows one member knows all, and is known by all, within two pings", async (t) => {
   const site = new Site();
   await site.start("a", { peers: [] });
   await site.start("b", { peers: ["a"] });
@@ -78,7 +78,7 @@ test("who knows one member knows all, and is known by all, within two pings", as
   for (const own of ids) t.deepEqual(own, ids[0]);
 });
 
-test("a wrong address in one list pours nothing from one cluster into another; the same name makes them one", async (t) => {
+test("a wrong peer address moves no data between clusters, but giving them the same name merges them", async (t) => {
   const site = new Site();
   const [shop] = [await site.start("a-shop", { peers: ["b-shop"] }), await site.start("b-shop", { peers: ["a-shop"] })];
   await site.start("c-trial", { peers: ["d-trial"] });
@@ -91,10 +91,10 @@ test("a wrong address in one list pours nothing from one cluster into another; t
   t.deepEqual(keysOf(trial), ["trial"]);
   t.deepEqual(keysOf(shop), ["sold"]);
   t.deepEqual([site.up("a-shop"), site.up("c-trial")], [["b-shop"], ["d-trial"]]);
-  const told = trial.events.filter(({ kind }) => kind === "peer-foreign");
-  t.is(told.length, 1, "said once");
-  t.regex(JSON.stringify(told[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}/);
-  // Now it is meant.
+  const reported = trial.events.filter(({ kind }) => kind === "peer-foreign");
+  t.is(reported.length, 1, "said once");
+  t.regex(JSON.stringify(reported[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}/);
+  // Now the merge is intended.
   const [left, right] = [site.stop("c-trial"), site.stop("a-shop")];
   await site.start("c-trial", { peers: ["d-trial", "a-shop"], remembered: left, cluster: "all" });
   const one = await site.start("a-shop", { peers: ["b-shop"], remembered: right, cluster: "all" });
@@ -103,7 +103,7 @@ test("a wrong address in one list pours nothing from one cluster into another; t
   t.deepEqual(site.up("b-shop"), ["a-shop", "c-trial", "d-trial"]);
 });
 
-test("who is forgotten is no member any more on any node, though it is on their lists; back again, it is welcome", async (t) => {
+test("a forgotten member is removed on all nodes even if configured, and is accepted when it returns", async (t) => {
   const site = new Site();
   const names = ["a", "b", "c"];
   for (const name of names) await site.start(name, { peers: names });
@@ -116,7 +116,7 @@ test("who is forgotten is no member any more on any node, though it is on their 
   node.operate({ type: "forget", id: gone.id, address: gone.address });
   await site.run(12);
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
-  t.like(await site.nodes.get("b")!.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 }).catch((error: unknown) => error), { code: "invalid" }); // prettier-ignore
+  t.like(await site.nodes.get("b")!.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 }).catch((error: unknown) => error), { code: "invalid" });
   await site.start("c", { peers: [], remembered });
   await site.run(12);
   t.deepEqual(
@@ -129,7 +129,7 @@ test("who is forgotten is no member any more on any node, though it is on their 
   );
 });
 
-test("who leaves is no member from that moment on", async (t) => {
+test("a node that leaves stops being a member immediately", async (t) => {
   const site = new Site();
   for (const name of ["a", "b", "c"]) await site.start(name, { peers: ["a", "b", "c"] });
   await site.run(5);
@@ -142,7 +142,7 @@ test("who leaves is no member from that moment on", async (t) => {
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
 });
 
-test("a joined member is missed however long it is away; others are forgotten after a while", async (t) => {
+test("a joined member stays listed however long it is down, and others are eventually forgotten", async (t) => {
   const site = new Site();
   await site.start("a", { peers: [] });
   await site.start("long", { peers: ["a"], joins: true });
@@ -154,19 +154,19 @@ test("a joined member is missed however long it is away; others are forgotten af
   t.deepEqual(site.all("a"), ["long"]);
 });
 
-test("a node that is not known yet tells its list with each message, since any of them may be the first to arrive", async (t) => {
+test("a node that is not known yet sends its list with each message, since any may arrive first", async (t) => {
   const site = new Site();
   const a = (await site.start("a", { peers: [] })).node.replica;
   const b = (await site.start("b", { peers: ["a"], joins: true })).node.replica;
-  const said = (outputs: Output[], kind: string) =>
+  const messageOf = (outputs: Output[], kind: string) =>
     outputs.flatMap((output) => ("message" in output ? output.message : [])).find((message) => message.kind === kind)!;
   const tick = () => (site.clock.advance(10_000), b.step({ type: "tick" }, site.clock.now()));
   // Over HTTP the first ping in each direction has no extras.
-  const ofA = a.step({ type: "message", from: "b", message: withoutExtras(said(tick(), "ping")) }, site.clock.now());
-  b.step({ type: "message", from: "a", message: said(ofA, "pong") }, site.clock.now());
-  t.truthy(said(tick(), "ping").extras?.members?.list, "this one is slow");
-  const ofB = b.step({ type: "message", from: "a", message: withoutExtras(said(ofA, "ping")) }, site.clock.now());
-  a.step({ type: "message", from: "b", message: said(ofB, "pong") }, site.clock.now());
+  const ofA = a.step({ type: "message", from: "b", message: withoutExtras(messageOf(tick(), "ping")) }, site.clock.now());
+  b.step({ type: "message", from: "a", message: messageOf(ofA, "pong") }, site.clock.now());
+  t.truthy(messageOf(tick(), "ping").extras?.members?.list, "this one is slow");
+  const ofB = b.step({ type: "message", from: "a", message: withoutExtras(messageOf(ofA, "ping")) }, site.clock.now());
+  a.step({ type: "message", from: "b", message: messageOf(ofB, "pong") }, site.clock.now());
   t.deepEqual(site.up("a"), ["b"]);
   t.deepEqual(
     a.members.remembered.members.map(({ name }) => name),

@@ -1,4 +1,4 @@
-/** A transport that says "it is on its way": then the peer is there, however late its pong, and what was asked of it is not asked again. */
+/** While the transport reports progress on a response, the peer counts as up despite a late pong, and the request is not retried. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
@@ -9,8 +9,8 @@ import { json, openTestStore } from "../../support/stores.ts";
 
 const { timeoutMs } = REPLICA_DEFAULTS;
 
-/** A replica that has met `b`, which holds something else, and has asked it for that. Gives the exchange of the request. */
-async function createAsking(): Promise<{ readonly replica: Replica; readonly exchange: number }> {
+/** A replica that has met `b`, found a difference and sent a repair request. Also returns the request's exchange number. */
+async function createRequesting(): Promise<{ readonly replica: Replica; readonly exchange: number }> {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const { store } = await openTestStore("b");
   store.put("k", json("1"), 0);
@@ -22,7 +22,7 @@ async function createAsking(): Promise<{ readonly replica: Replica; readonly exc
   return { replica, exchange: asked[0]! };
 }
 
-/** Ticks for a minute, with such an input each second. */
+/** Ticks for a minute, with a `moving` input each second. */
 function minute(replica: Replica, exchange: number, heard: boolean): Output[] {
   const outputs: Output[] = [];
   for (let ms = 1_000; ms <= 4 * timeoutMs; ms += 1_000) {
@@ -32,16 +32,16 @@ function minute(replica: Replica, exchange: number, heard: boolean): Output[] {
   return outputs;
 }
 
-test("a peer whose answer is on its way for a minute is up, and is not asked for it again", async (t) => {
-  const { replica, exchange } = await createAsking();
+test("a peer whose response takes a minute to arrive stays up, and the request is not retried", async (t) => {
+  const { replica, exchange } = await createRequesting();
   const shown = shownOutputs(minute(replica, exchange, true)).join("\n");
   t.notRegex(shown, /repair|down/);
   t.is(replica.repairingWith, "b");
   t.true(replica.membership.find("b")!.isUp);
 });
 
-test("what it takes of ours shows only that its system runs", async (t) => {
-  const { replica, exchange } = await createAsking();
+test("progress in sending to a peer shows only that its operating system is running", async (t) => {
+  const { replica, exchange } = await createRequesting();
   minute(replica, exchange, false);
   t.false(replica.membership.find("b")!.isUp);
 });

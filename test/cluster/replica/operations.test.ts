@@ -1,4 +1,4 @@
-/** Operations of one step are judged together, and each meets what those before it have left. */
+/** The operations of one request are validated together, and each is applied to the result of the previous ones. */
 import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { carryOutOperation, checkOperations } from "../../../lib/cluster/replica/operations.ts";
@@ -8,7 +8,7 @@ import { json, openTestStore } from "../../support/stores.ts";
 
 const put = (key: string, text: string): Operation => ({ key, write: json(text) });
 
-test("a key that several operations of a batch change holds what the last one wrote, and nothing beside it", async (t) => {
+test("a key changed by several operations of a batch holds only the last value", async (t) => {
   const { store } = await openTestStore("a");
   store.put("k", json("0"), START_MS);
   const operations = [put("k", "1"), put("l", "1"), { key: "k", write: undefined }, put("k", "2"), put("k", "3")];

@@ -1,6 +1,6 @@
 /**
- * Which nodes a replica deals with is decided by two parts that are handed to it: the list of its peers, and the placement, which says who holds which
- * keys. Both are replaced here: keys that begin with b are held by this node and b, those with c by this node and c, all others by everybody.
+ * Two injected dependencies decide which nodes a replica talks to: the membership and the placement. These tests replace both. Keys that
+ * start with b are held by this node and b, keys that start with c by this node and c, and all other keys by all nodes.
  */
 import test from "ava";
 import fc from "fast-check";
@@ -16,7 +16,7 @@ import { json } from "../../support/stores.ts";
 
 const NAMES = ["", "b", "c"];
 
-/** `d` holds nothing that this node holds. */
+/** `d` shares no keys with this node. */
 const byLetter: Placement = {
   partitionOf: (key) => Math.max(WHOLE, NAMES.indexOf(key.slice(0, 1))),
   holdersOf: (partition, peers) => peers.filter(({ address }) => (partition === WHOLE ? address !== "d" : address === NAMES[partition])),
@@ -53,14 +53,14 @@ test("a write goes to the peers that hold its key, and to no others", async (t) 
     ["c1", ["push c"]],
     ["x", ["push b", "push c"]],
   ] as const) {
-    // prettier-ignore
+   
     const { replica } = await createMet();
     write(replica, key);
     t.deepEqual(sent(replica.endTurn(at(1))), holders, key);
   }
 });
 
-test("more copies than nodes that hold the key are refused", async (t) => {
+test("a write that needs more copies than the key has holders is rejected", async (t) => {
   const { replica } = await createMet();
   const codes = (outputs: readonly Output[]): string[] =>
     outputs.flatMap((output) => (output.type === "answer-client" && !output.result.ok ? [output.result.error.code] : []));
@@ -68,14 +68,14 @@ test("more copies than nodes that hold the key are refused", async (t) => {
   t.deepEqual(codes(write(replica, "x", 3)), []);
 });
 
-test("a read that asks other nodes asks those that hold the key", async (t) => {
+test("a quorum read queries the holders of the key", async (t) => {
   const { replica } = await createMet();
   const ask = (key: string, copies: number): Output[] => replica.step({ type: "read", ticket: 2, key, copies, seen: [] }, at(1));
   t.deepEqual(sent(ask("c1", 2)), ["read-request c"]);
   t.deepEqual(sent(ask("x", 3)).sort(), ["read-request b", "read-request c"]);
 });
 
-test("a peer that holds nothing in common is not compared with this node, and not repaired from", async (t) => {
+test("a peer that shares no keys is neither compared nor repaired from", async (t) => {
   const theirs: Summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 9, context: "c".repeat(8) };
   const { replica, outputs } = await createMet(theirs);
   t.deepEqual(
@@ -93,7 +93,7 @@ test("a peer that holds nothing in common is not compared with this node, and no
   );
 });
 
-test("everywhere: whatever the key, all peers hold it", (t) => {
+test("the default placement puts every key on all peers", (t) => {
   const peers = fc.array(fc.record({ address: fc.string() }));
   holds(
     t,
@@ -101,7 +101,7 @@ test("everywhere: whatever the key, all peers hold it", (t) => {
   );
 });
 
-test("a list of peers that has something to say to them says it with a tick, by the address in use", async (t) => {
+test("a membership's own messages are sent on a tick, to the address in use", async (t) => {
   const message = { kind: "push-ack", exchange: 7, accepted: true } as const;
   const replica = await createTestReplica("a", {
     peers: ["b"],

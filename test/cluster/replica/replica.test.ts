@@ -1,4 +1,4 @@
-/** A replica, step by step: what happened goes in as a value, what to do comes out as values, and nothing in between. */
+/** The replica as a state machine: each test feeds it inputs and checks the outputs. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -29,25 +29,25 @@ const hear = (replica: Replica, from: string, message: Message, elapsedMs = 0): 
 const messageIn = <T extends Message>(outputs: readonly Output[], kind: T["kind"]): T =>
   outputs.flatMap((one) => ((one.type === "send" || one.type === "reply") && one.message.kind === kind ? [one.message as T] : [])).at(-1)!;
 
-const pingFrom = (name: string, replica: Replica, kind: Ping["kind"] = "ping", exchange = 1): Ping => ({ kind, exchange, name, address: name, instance: name.padEnd(8, "-"), summary: replica.store.summary() }); // prettier-ignore
+const pingFrom = (name: string, replica: Replica, kind: Ping["kind"] = "ping", exchange = 1): Ping => ({ kind, exchange, name, address: name, instance: name.padEnd(8, "-"), summary: replica.store.summary() });
 
-/** After this, `peer` is up and holds the same. */
+/** After this, `peer` is up and in sync. */
 function meet(replica: Replica, peer: string, elapsedMs = 0, summary = replica.store.summary()): Output[] {
   replica.step({ type: "tick" }, at(elapsedMs));
   const { exchange } = replica.membership.find(peer)!.ping!;
   return hear(replica, peer, { kind: "pong", exchange, name: peer, address: peer, instance: peer.padEnd(8, "-"), summary }, elapsedMs);
 }
 
-/** What comes of a request, in as many turns as that takes. */
-function heard(replica: Replica, from: string, message: Message, elapsedMs: number): Output[] {
+/** The outputs for a request, after as many steps as it needs. */
+function outputsFor(replica: Replica, from: string, message: Message, elapsedMs: number): Output[] {
   for (;;) {
     const outputs = hear(replica, from, message, elapsedMs);
     if (!outputs.some(({ type }) => type === "again")) return outputs;
   }
 }
 
-/** Replicas that talk until nobody has anything to say: every message arrives at once, every `continue` is followed. */
-function talk(replicas: Record<string, Replica>, from: string, outputs: readonly Output[], elapsedMs = 0): void {
+/** Runs the replicas until they are idle. Delivers every message immediately and follows every `continue`. */
+function runUntilIdle(replicas: Record<string, Replica>, from: string, outputs: readonly Output[], elapsedMs = 0): void {
   const waiting = outputs.map((output) => ({ from, output }));
   const push = (name: string, more: readonly Output[]): unknown => waiting.push(...more.map((output) => ({ from: name, output })));
   for (let one = waiting.shift(); one !== undefined; one = waiting.shift()) {
@@ -63,24 +63,24 @@ function talk(replicas: Record<string, Replica>, from: string, outputs: readonly
   }
 }
 
-test("a write: changed, answered, and pushed at the end of the turn to every peer that is up", async (t) => {
+test("a write is applied, acknowledged, and pushed to every live peer at the end of the batch", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b", "c"] });
   meet(replica, "b");
   t.deepEqual(shownOutputs(write(replica, [put("k"), put("l")])), ["changed k", "changed l", "answer-client 1 ok"]);
   const outputs = replica.endTurn(at(0));
   t.deepEqual(shownOutputs(outputs), ["send push b"]);
-  t.deepEqual(messageIn<Push>(outputs, "push").entries.map(({ key }) => key), ["k", "l"]); // prettier-ignore
+  t.deepEqual(messageIn<Push>(outputs, "push").entries.map(({ key }) => key), ["k", "l"]);
   t.deepEqual(replica.endTurn(at(0)), []);
 });
 
-test("a deletion that finds nothing changes nothing and says so", async (t) => {
+test("deleting a missing key changes nothing and reports that", async (t) => {
   const replica = await createTestReplica("a");
   const [settled, ...rest] = write(replica, [{ key: "k", write: undefined }]);
   t.deepEqual(rest, []);
   t.deepEqual(settled, { type: "answer-client", ticket: 1, result: { ok: true, dots: [undefined], copies: 1 } });
 });
 
-test("whatever can be refused is, before the first operation of a write changes anything", async (t) => {
+test("a request is fully validated before its first operation changes anything", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const tooLarge = put("l", "x".repeat(9_000_000));
   t.deepEqual(shownOutputs(write(replica, [put("k"), tooLarge])), ["answer-client 1 too-large"]);
@@ -91,14 +91,14 @@ test("whatever can be refused is, before the first operation of a write changes 
   t.is(shownOutputs(write(replica, blind(SIBLINGS_WRITE_MAX))).at(-1), "answer-client 1 ok");
 });
 
-test("a local write is pushed to nobody", async (t) => {
+test("a local write is not pushed", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   meet(replica, "b");
   t.deepEqual(shownOutputs(write(replica, [put("k")], { local: true })), ["changed k", "answer-client 1 ok"]);
   t.deepEqual(replica.endTurn(at(0)), []);
 });
 
-test("a push: merged, published and acknowledged; the same again is acknowledged and no more", async (t) => {
+test("a push is merged, published and acknowledged, and a duplicate is only acknowledged", async (t) => {
   const [a, b] = [await createTestReplica("a", { peers: ["b"] }), await createTestReplica("b")];
   meet(a, "b");
   write(a, [put("k")]);
@@ -108,7 +108,7 @@ test("a push: merged, published and acknowledged; the same again is acknowledged
   t.deepEqual(shownOutputs(hear(b, "a", push)), ["reply push-ack"]);
 });
 
-test("a push that is refused in its midst: what came before stays, it is said, and it is not acknowledged", async (t) => {
+test("a push that fails midway keeps the earlier entries, is reported, and is not accepted", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, await createTestReplica("b")];
   for (const key of ["k", "l", "m"]) a.put(key, json("1"), START_MS);
   const broken = { ...a.wireEntry("l", []), record: Buffer.from([1]) };
@@ -118,7 +118,7 @@ test("a push that is refused in its midst: what came before stays, it is said, a
   t.deepEqual(messageIn(outputs, "push-ack"), { kind: "push-ack", exchange: 4, accepted: false });
 });
 
-test("a sibling that comes about is told; a clock that is far ahead is counted, and told once for each peer", async (t) => {
+test("a new sibling is reported; a clock that is far ahead is counted, and reported once per peer", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, await createTestReplica("b")];
   write(b, [put("k")]);
   const far = START_MS + STAMP_AHEAD_MAX_MS + 1;
@@ -132,35 +132,35 @@ test("a sibling that comes about is told; a clock that is far ahead is counted, 
   t.deepEqual(shownOutputs(second), ["changed m", "clock-far-ahead a", "reply push-ack"]);
   t.like(second[1], { event: { siblings: 1, isFirst: false } });
   write(b, [put("n")]);
-  t.is(b.store.read("n")[0]!.stamp.ms, START_MS, "and b's own clock stays where it was");
+  t.is(b.store.read("n")[0]!.stamp.ms, START_MS, "and b's own clock does not move");
 });
 
-const tellings: Record<string, (seen: Context, summary: Summary) => Message> = {
+const claimMessages: Record<string, (seen: Context, summary: Summary) => Message> = {
   "a push": (context) => ({ kind: "push", exchange: 1, entries: [], context }),
   "a repair request": (seen) => ({ kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 }),
-  "a repair answer": (context, summary) => ({ kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: true, namesDeletions: true, context: wholeContext(context), summary }), // prettier-ignore
+  "a repair answer": (context, summary) => ({ kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: true, namesDeletions: true, context: wholeContext(context), summary }),
 };
 
-for (const [what, tell] of Object.entries(tellings)) {
-  test(`rule 1: a peer that has seen dots of ours which we never issued ends our incarnation: ${what}`, async (t) => {
+for (const [what, messageFor] of Object.entries(claimMessages)) {
+  test(`rule 1: a peer that claims dots that we never issued makes us rotate the incarnation: ${what}`, async (t) => {
     const replica = await createTestReplica("a");
     write(replica, [put("k")]);
     const { incarnation } = replica.store;
-    const told = (highest: number): string[] => {
+    const claim = (highest: number): string[] => {
       const seen = Context.of(dots(incarnation!, 1, highest));
-      return shownOutputs(hear(replica, "b", tell(seen, replica.store.summary())));
+      return shownOutputs(hear(replica, "b", messageFor(seen, replica.store.summary())));
     };
-    t.false(told(1).includes("incarnation-renounced b"));
+    t.false(claim(1).includes("incarnation-renounced b"));
     t.is(replica.store.incarnation, incarnation);
-    t.true(told(2).includes("incarnation-renounced b"));
-    t.false(told(2).includes("incarnation-renounced b"), "once");
+    t.true(claim(2).includes("incarnation-renounced b"));
+    t.false(claim(2).includes("incarnation-renounced b"), "once");
     write(replica, [put("l")]);
     t.not(replica.store.incarnation, incarnation);
     t.is(replica.store.read("l")[0]!.dot.counter, 1);
   });
 }
 
-test("a repair request is answered; who has seen more than we have is the next to be asked", async (t) => {
+test("a repair request gets a response, and a repair is scheduled if its sender has seen more", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   write(replica, [put("k")]);
   meet(replica, "b");
@@ -173,14 +173,14 @@ test("a repair request is answered; who has seen more than we have is the next t
   t.is(replica.load.wantedPulls, 1);
 });
 
-test("a first meeting that differs: repaired at once, in both directions, to the same bytes", async (t) => {
+test("nodes that differ on first contact repair immediately in both directions, to equal bytes", async (t) => {
   const replicas = { a: await createTestReplica("a", { peers: ["b"] }), b: await createTestReplica("b", { peers: ["a"] }) };
   const { a, b } = replicas;
   for (let n = 0; n < 50; n++) write(a, [put(`k${n}`, "a")]);
   for (let n = 40; n < 90; n++) write(b, [put(`k${n}`, "b")]);
   for (const elapsedMs of [0, 20_000, 40_000, 60_000]) {
     for (const [name, replica] of Object.entries(replicas)) {
-      talk(replicas, name, [...replica.step({ type: "tick" }, at(elapsedMs)), ...replica.endTurn(at(elapsedMs))], elapsedMs);
+      runUntilIdle(replicas, name, [...replica.step({ type: "tick" }, at(elapsedMs)), ...replica.endTurn(at(elapsedMs))], elapsedMs);
     }
   }
   t.deepEqual(stateOf(a.store), stateOf(b.store));
@@ -190,7 +190,7 @@ test("a first meeting that differs: repaired at once, in both directions, to the
   t.true(a.membership.find("b")!.differed === 0 && b.membership.find("a")!.differed === 0);
 });
 
-test("a peer that is the same again is not wanted any more; one that goes down loses its queue and its session", async (t) => {
+test("a peer in sync is unscheduled, and a peer that goes down loses its queue and session", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const other = { ...replica.store.summary(), count: 5, dotRoot: "x".repeat(16) };
   t.deepEqual(shownOutputs(meet(replica, "b", 0, other)), [
@@ -205,11 +205,11 @@ test("a peer that is the same again is not wanted any more; one that goes down l
   write(replica, [put("k")]);
   t.is(replica.load.pushKeys, 1);
   const down = replica.step({ type: "unreachable", to: "b", why: "connection refused" }, at(5));
-  t.deepEqual(shownOutputs(down), ["peer-down b", "repair-ended", "continue"], "the sketch of what came meanwhile is built now");
+  t.deepEqual(shownOutputs(down), ["peer-down b", "repair-ended", "continue"], "the sketch of the received entries is built now");
   t.deepEqual([replica.repairingWith, replica.load.pushKeys], [undefined, 0]);
 });
 
-test("a repair that went wrong is forgotten when the peer holds the same, also when its own ping says so", async (t) => {
+test("a failed repair is forgotten when the peer is in sync, even if only its own ping shows that", async (t) => {
   const { answerTimeoutMs } = REPLICA_DEFAULTS;
   const replica = await createTestReplica("a", { peers: ["b"], timeoutMs: 10 * answerTimeoutMs });
   const other = { ...replica.store.summary(), count: 5, dotRoot: "x".repeat(16) };
@@ -228,7 +228,7 @@ test("a repair that went wrong is forgotten when the peer holds the same, also w
   t.true(tick(laterMs).includes("repair-started b"), "at once, and not after a pause");
 });
 
-test("expired values are swept on a tick, every so often, as deletions that are published and pushed", async (t) => {
+test("expired values are swept periodically, as deletions that are published and pushed", async (t) => {
   const { sweepEveryMs } = REPLICA_DEFAULTS;
   const replica = await createTestReplica("a", { peers: ["b"] });
   meet(replica, "b");
@@ -237,12 +237,12 @@ test("expired values are swept on a tick, every so often, as deletions that are 
   const tick = (elapsedMs: number): string[] =>
     shownOutputs(replica.step({ type: "tick" }, at(elapsedMs))).filter((one) => !one.startsWith("send ping"));
   t.deepEqual(tick(sweepEveryMs / 2 - 1), [], "the last sweep was at 0");
-  t.deepEqual(tick(sweepEveryMs - 1), ["changed k", "swept"], "a tick that comes a little early is not passed over");
+  t.deepEqual(tick(sweepEveryMs - 1), ["changed k", "swept"], "a slightly early tick is not skipped");
   t.deepEqual([replica.store.keyCount, replica.store.counter], [1, 3]);
   t.deepEqual(tick(sweepEveryMs + 1), []);
 });
 
-test("a value of another node is swept an hour later: its writer's clock set the time", async (t) => {
+test("another node's value is swept an hour later, because its writer's clock set the expiry", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, await createTestReplica("b")];
   a.put("k", json("1", { expiresAtMs: START_MS + 10 }), START_MS);
   hear(b, "a", { kind: "push", exchange: 1, entries: [a.wireEntry("k", [])], context: a.context });
@@ -251,17 +251,17 @@ test("a value of another node is swept an hour later: its writer's clock set the
   t.true(swept(20_000 + SWEEP_FOREIGN_AFTER_MS));
 });
 
-test("what nobody waits for is dropped: replies to nothing, and a turn of work when there is none", async (t) => {
+test("unsolicited responses and a continue without pending work are ignored", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const { store } = replica;
-  const answer: Message = { kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: false, namesDeletions: true, context: wholeContext(new Context()), summary: store.summary() }; // prettier-ignore
+  const answer: Message = { kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: false, namesDeletions: true, context: wholeContext(new Context()), summary: store.summary() };
   const messages: Message[] = [answer, pingFrom("b", replica, "pong", 9), { kind: "push-ack", exchange: 5, accepted: true }];
   for (const message of messages) t.deepEqual(hear(replica, "b", message), [], message.kind);
   t.deepEqual(replica.step({ type: "continue" }, at(0)), []);
   t.deepEqual(replica.step({ type: "unreachable", to: "stranger", why: "" }, at(0)), []);
 });
 
-/** Seen with gaps, and by somebody else without. */
+/** A context with gaps, which another node has seen without gaps. */
 function seenWithGaps(): { readonly gaps: Context; readonly seen: Context } {
   const gaps = new Context();
   for (let counter = 1; counter < 60_000; counter += 2) gaps.addRange("aaaaaaaa", counter, counter);
@@ -270,7 +270,7 @@ function seenWithGaps(): { readonly gaps: Context; readonly seen: Context } {
   return { gaps, seen };
 }
 
-test("a context full of gaps is told to nobody who has seen all of it, but to whoever has such a context too, or nothing yet", async (t) => {
+test("a fragmented context is withheld from a peer that covers it, but sent to a fragmented or empty peer", async (t) => {
   const { gaps, seen } = seenWithGaps();
   const request: RepairRequest = { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 };
   for (const { context, asked, answered } of [
@@ -284,21 +284,21 @@ test("a context full of gaps is told to nobody who has seen all of it, but to wh
     const replica = await createTestReplica("a", { peers: ["b"] });
     replica.store.joinContext(context);
     meet(replica, "b");
-    t.is(messageIn(heard(replica, "b", asked, 1), "repair-answer") !== undefined, answered);
+    t.is(messageIn(outputsFor(replica, "b", asked, 1), "repair-answer") !== undefined, answered);
   }
 });
 
-test("who has seen all of a context full of gaps is answered too when this node does not reach it, or does not get to it in time", async (t) => {
+test("a peer that covers a fragmented context still gets a response if it is unreachable or has waited too long", async (t) => {
   const { gaps, seen } = seenWithGaps();
   const request: RepairRequest = { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 };
   const replica = await createTestReplica("a", { peers: ["b", "c"] });
   replica.store.joinContext(gaps);
   meet(replica, "b");
   const isAnswered = (from: string, elapsedMs: number): boolean =>
-    messageIn(heard(replica, from, request, elapsedMs), "repair-answer") !== undefined;
+    messageIn(outputsFor(replica, from, request, elapsedMs), "repair-answer") !== undefined;
   t.true(isAnswered("c", 1), "not up");
   t.true(isAnswered("stranger", 1));
-  t.deepEqual([1, 5_000, 10_000, 15_001, 17_000].map((elapsedMs) => isAnswered("b", elapsedMs)), [false, false, false, true, true]); // prettier-ignore
+  t.deepEqual([1, 5_000, 10_000, 15_001, 17_000].map((elapsedMs) => isAnswered("b", elapsedMs)), [false, false, false, true, true]);
   replica.store.joinContext(seen);
-  t.true(isAnswered("b", 18_000), "repaired by somebody else");
+  t.true(isAnswered("b", 18_000), "repaired from another node");
 });

@@ -1,4 +1,4 @@
-/** Scrubs of nodes that run: what a record damaged under them means for those who read it, write it, repair from it, and look for it. */
+/** Scrubs of running nodes: how a damaged record affects reads, writes, repairs and the scrub itself. */
 import test, { type ExecutionContext } from "ava";
 import { createClient } from "../../../lib/client/sdk/client.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
@@ -32,14 +32,14 @@ async function scrubbed(t: ExecutionContext, side: Side): Promise<void> {
   await until(t, "the scrub to end", () => (side.node.kv.status().scrub.last?.number ?? 0) >= number, [side.node]);
 }
 
-test("a reader who meets damage is refused, everything is looked over, and the peer sends the value again", async (t) => {
+test("a read of a damaged record fails and starts a scrub, and the peer restores the value", async (t) => {
   const peer = await start(t);
   const side = await start(t, [peer.node.address]);
   await side.node.kv.write(["a", "b", "c"].map((key) => ({ key, value: value(key) })));
   await until(t, "equal hashes", () => side.node.kv.hash() === peer.node.kv.hash(), [side.node, peer.node]);
   damage(side.storage, entryAt("b"), 99);
   t.is(shown(side, "b"), "damaged");
-  // Not by reading: who meets the damage once more, before what was decided of it is on the disk, has everything looked over a second time.
+  // Do not poll by reading: hitting the damage again before the fix is durable would start a second scrub.
   await until(t, "the end", () => side.node.kv.status().scrub.last?.refilled === 1, [side.node, peer.node]);
   t.like(side.node.kv.status().scrub, { waiting: 0, last: { reason: "damage", damaged: 1, lost: 1 } });
   await until(t, "the value to be shown", () => shown(side, "b") === '"b"', [side.node, peer.node]);
@@ -50,7 +50,7 @@ test("a reader who meets damage is refused, everything is looked over, and the p
   ]);
 });
 
-test("alone, a lost key is refused and no other; a new write ends that", async (t) => {
+test("on a single node only the lost key fails, until it is written again", async (t) => {
   const side = await start(t);
   await side.node.kv.write(["a", "b"].map((key) => ({ key, value: value(key) })));
   damage(side.storage, entryAt("b"), 50);
@@ -63,7 +63,7 @@ test("alone, a lost key is refused and no other; a new write ends that", async (
   );
   t.regex(
     error?.message ?? "",
-    /^the stored value of "b" is damaged .* try again in a moment \(what came before it in the request is stored\)$/,
+    /^the stored value of "b" is damaged .* try again in a moment \(the earlier operations of the request are stored\)$/,
   );
   await until(t, "the scrub to end", () => side.node.kv.status().scrub.last !== undefined, [side.node]);
   t.deepEqual(side.node.kv.status().scrub.waitingKeys, ["b"]);
@@ -79,13 +79,13 @@ test("alone, a lost key is refused and no other; a new write ends that", async (
   t.is(side.node.kv.status().stopped, undefined);
 });
 
-test("a damaged entry is not sent as one that holds nothing: the asking peer keeps what it has", async (t) => {
+test("a damaged entry is not sent as empty, so the requesting peer keeps its values", async (t) => {
   const storage = createMemoryStorage();
   const first = await startTestNode(t, { storage, name: "first" });
   const other = await start(t, [first.address]);
   await first.kv.write([{ key: "k", value: value("one") }]);
   await until(t, "equal hashes", () => first.kv.hash() === other.node.kv.hash(), [first, other.node]);
-  // A second sibling that the other has not seen; the record that holds both is damaged before it is sent.
+  // A second sibling that the other node has not seen. The record with both is damaged before it is sent.
   await first.kv.write([{ key: "k", value: value("two"), beside: true }], { local: true });
   damage(storage, entryAt("k"), 80);
   for (let i = 0; i < 20; i++) {
@@ -98,7 +98,7 @@ test("a damaged entry is not sent as one that holds nothing: the asking peer kee
   t.is(Buffer.from(first.kv.get("k")?.value ?? "").toString(), '"one"', "what only the damaged disk held is lost, and nothing else");
 });
 
-test("on demand: what can be computed is made anew, in slices between which writes are taken", async (t) => {
+test("a manual scrub rebuilds derived rows in slices, and writes are accepted in between", async (t) => {
   const side = await start(t);
   const { kv } = side.node;
   for (let i = 0; i < 3; i++) {
@@ -113,14 +113,14 @@ test("on demand: what can be computed is made anew, in slices between which writ
     await kv.write([{ key: `during${written++}`, value: value("y") }]);
     side.node.tick();
   }
-  t.true(written > 2, `${written} writes were taken meanwhile`);
+  t.true(written > 2, `${written} writes were accepted meanwhile`);
   t.like(kv.status().scrub.last, { number, reason: "asked", damaged: 1, remade: 1, lost: 0, tablesWrong: false });
   await scrubbed(t, side);
   t.like(kv.status().scrub.last, { number: number + 1, damaged: 0, remade: 0 });
   t.true(kv.status().scrub.last!.records > 6_000);
 });
 
-/** The only one that has written: it names the row of the context. */
+/** The incarnation of the only writer, which is the key of the context row. */
 function incarnationOf(storage: MemoryStorage): string {
   return storage.range("c", "d", 1).rows[0]!.key.slice(1);
 }

@@ -1,4 +1,4 @@
-/** Records that are damaged behind the back of a scrub, when it has counted them as sound: nothing is given up for them that can be put right. */
+/** Records that are damaged after the scrub has counted them as intact. Nothing that is recoverable may be discarded. */
 import test from "ava";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import { dotsOf } from "../../../lib/core/data/entry.ts";
@@ -11,7 +11,7 @@ import { START_MS } from "../../support/chance.ts";
 import { marked } from "../../support/filled.ts";
 import { contradictions, damage, json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
 
-/** Two slices of the walk: the entries are counted in the first, their rows in the second. */
+/** The scan takes two slices: the first counts the entries, and the second their rows. */
 const KEYS = 500;
 
 const NOW: Now = { wallMs: START_MS, monotonicMs: 0 };
@@ -34,18 +34,18 @@ interface Case {
 const none = () => [];
 
 const cases: Record<string, Case> = {
-  "an entry, when another is damaged already": {
+  "an entry, when another is already damaged": {
     before: () => [entryAt(nameOf(3))],
     behind: () => [entryAt(nameOf(5))],
     lost: [3, 5],
   },
-  "a row of the index, of a value that is live": { before: none, behind: (side) => [indexOf(side, 490)], lost: [] },
-  "a row of the index, and an entry, when others are damaged": {
+  "the index row of a live value": { before: none, behind: (side) => [indexOf(side, 490)], lost: [] },
+  "an index row and an entry, when others are damaged": {
     before: (side) => [entryAt(nameOf(3)), indexOf(side, 1)],
     behind: (side) => [entryAt(nameOf(5)), indexOf(side, 490)],
     lost: [3, 5],
   },
-  "a row of the expiries, of a value that is live": {
+  "the expiry row of a live value": {
     before: none,
     behind: ({ storage }) => [...rowsOf(storage, EXPIRY)].map(([key]) => key),
     lost: [],
@@ -53,7 +53,7 @@ const cases: Record<string, Case> = {
 };
 
 for (const [what, { before, behind, lost }] of Object.entries(cases)) {
-  test(`damaged behind the scrub: ${what}`, async (t) => {
+  test(`damaged after the scrub has passed: ${what}`, async (t) => {
     const side = await openTestStore("a");
     const { store, storage } = side;
     for (let n = 0; n < KEYS; n++) store.put(nameOf(n), json(`${n}`, n === 7 ? { expiresAtMs: START_MS + 1_000_000 } : {}), START_MS);

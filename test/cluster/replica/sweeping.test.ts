@@ -1,4 +1,4 @@
-/** What has expired goes as fast as it comes, once in a cluster, in steps between which others are served, and no faster than the peers take it. */
+/** Sweeping keeps up with expiry, removes each value once per cluster, yields to clients, and respects backpressure from peers. */
 import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
@@ -32,19 +32,19 @@ function steps(replica: Replica, elapsedMs: number, onStep: () => unknown = () =
   }
 }
 
-test("thousands that expire at once are gone after one tick, on all nodes, and each was removed by its writer alone", async (t) => {
+test("thousands of values that expire together are gone from all nodes after one tick, each removed only by its writer", async (t) => {
   const { nodes, tick } = await createCluster(["a", "b", "c"], { sweepMax: SLICE, pushKeysMax: COUNT + 1_000 });
   await Promise.all(nodes.map(({ kv }, i) => kv.write(sessions(COUNT, `of${i} `))));
   await untilAll(nodes, 3 * COUNT);
   await tick(TTL_MS);
   await untilAll(nodes, 0);
-  t.deepEqual(nodes.map(({ node }) => node.replica.store.keyCount), [0, 0, 0], "without another tick"); // prettier-ignore
+  t.deepEqual(nodes.map(({ node }) => node.replica.store.keyCount), [0, 0, 0], "without another tick");
   t.deepEqual(nodes.map(removedBy), [COUNT, COUNT, COUNT]);
   const isDropped = nodes.some(({ events }) => events.some(({ kind }) => kind === "push-dropped"));
-  t.false(isDropped, "no peer is told faster than it takes it");
+  t.false(isDropped, "no peer's queue overflows");
 });
 
-test("each step removes a few, or as many as were written since the one before", async (t) => {
+test("each step removes a small slice, or as many values as were written since the last step", async (t) => {
   const replica = await createTestReplica("a", { sweepMax: SLICE });
   const put = (count: number, prefix: string, ttlMs: number) => {
     const operations = Array.from({ length: count }, (_, i) => ({
@@ -63,11 +63,11 @@ test("each step removes a few, or as many as were written since the one before",
   t.is(replica.store.keyCount, 2 * 3 * SLICE);
 });
 
-test("while a peer does not take what it is told, no more are removed than a slice at each tick and what is written meanwhile", async (t) => {
+test("while a peer accepts no pushes, sweeping is limited to one slice per tick plus the write rate", async (t) => {
   const held = await createTestNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
   meet(held, "b");
   const { replica } = held.node;
-  // For as long as nobody is up, nothing waits for anybody.
+  // Nothing is queued while no peer is up.
   const operations = Array.from({ length: COUNT }, (_, i) => ({ key: `x${i}`, write: json("1", { expiresAtMs: at(10).wallMs }) }));
   replica.step({ type: "write", ticket: 1, operations, copies: 1, local: true }, at(0));
   t.is(sum(steps(replica, 1_000)), 5 * SLICE, "until the queue is half full");
@@ -78,7 +78,7 @@ test("while a peer does not take what it is told, no more are removed than a sli
   t.is(sweptIn(replica.step({ type: "continue" }, at(2_000))), 2);
 });
 
-test("a value whose writer is gone is removed an hour later, by the one that looks first", async (t) => {
+test("a value whose writer is gone is removed an hour later, by the first node to check", async (t) => {
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b", "c"]];
   const nodes = await Promise.all(names.map((name) => createTestNode(name, { peers: names, clock, network, sweepMax: SLICE })));
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
@@ -95,7 +95,7 @@ test("a value whose writer is gone is removed an hour later, by the one that loo
   t.deepEqual([removedBy(b), removedBy(c)], [COUNT, 0]);
 });
 
-test("a machine that starts with its clock ahead removes nothing by it, also in the turn in which a peer tells the time", async (t) => {
+test("a node that starts with its clock ahead removes nothing early, even in the batch in which it learns the cluster time", async (t) => {
   const { store } = await openTestStore("a");
   store.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);
   const ahead = { wallMs: at(3_600_000).wallMs, monotonicMs: 0 };
