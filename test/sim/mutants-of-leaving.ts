@@ -49,7 +49,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
     name: "leaving: a client writes after the freeze",
     from: 3,
     file: REPLICA,
-    find: "this.#leave.isFrozen ? refuseWhileLeaving(input.ticket) : this.#onWrite(",
+    find: "this.#leave.isFrozen ? rejectWhileLeaving(input.ticket) : this.#onWrite(",
     replace: "this.#onWrite(",
     faults: ["leave"],
   },

@@ -62,8 +62,8 @@ const repair: readonly Mutant[] = [
   {
     name: "a page claims an entry that it did not hold",
     file: "lib/cluster/repair/answer-page.ts",
-    find: "if (this.pauses) return counter - 1;",
-    replace: "if (this.pauses) return counter;",
+    find: "if (this.shouldPause) return counter - 1;",
+    replace: "if (this.shouldPause) return counter;",
     from: 11,
   },
   {
@@ -84,8 +84,8 @@ const repair: readonly Mutant[] = [
     name: "nodes that are both behind wait for each other",
     from: 59,
     file: "lib/cluster/repair/puller.ts",
-    find: "const patient = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
-    replace: "const patient = (this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
+    find: "const canWait = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
+    replace: "const canWait = (this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
   },
 ];
 
@@ -145,8 +145,8 @@ const messages: readonly Mutant[] = [
     name: "a push queue without a limit",
     from: 8,
     file: "lib/cluster/repair/push.ts",
-    find: "if (this.size >= this.#keysMax) givenUp",
-    replace: "if (this.size >= 1e6 * this.#keysMax) givenUp",
+    find: "if (this.size >= this.#keysMax) droppedKeys",
+    replace: "if (this.size >= 1e6 * this.#keysMax) droppedKeys",
   },
 ];
 

@@ -176,8 +176,7 @@ export class Comparer {
       [...drops.dots(), ...news.dots()],
       [...superseded, ...missing.dots()],
     ];
-    if (!this.#matchesSummary(onlyOurs, onlyTheirs, received))
-      return this.#end(failed(run, "its sketch does not match its summary"));
+    if (!this.#matchesSummary(onlyOurs, onlyTheirs, received)) return this.#end(failed(run, "its sketch does not match its summary"));
     const here = { receives: missing.dotCount(), removes: drops.dotCount() };
     const peer = { receives: news.dotCount(), removes: superseded.length };
     const differences = onlyOurs.length + onlyTheirs.length;

@@ -290,7 +290,17 @@ export class Puller {
       pull.acceptsRemovals = acceptsRemovals;
       const expected = (summary?.count ?? 0) - this.#store.count;
       const mark = this.receipts.awaitedBy(peer);
-      this.#session = { peer, pull, startedMs: now.monotonicMs, expected, mark, exchange: 0, isAwaited: false, lastProgressMs: 0, attempts: 0 };
+      this.#session = {
+        peer,
+        pull,
+        startedMs: now.monotonicMs,
+        expected,
+        mark,
+        exchange: 0,
+        isAwaited: false,
+        lastProgressMs: 0,
+        attempts: 0,
+      };
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
     return [];

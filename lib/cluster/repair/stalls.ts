@@ -31,7 +31,8 @@ export class Stalls {
 
   /** The peer's summary differs from this node's. */
   onDiffers(peer: string, now: Now): void {
-    if (!this.#stalls.has(peer)) this.#stalls.set(peer, { ...startTimes(now), reportedMs: -Infinity, why: "the repair has not started yet" });
+    if (!this.#stalls.has(peer))
+      this.#stalls.set(peer, { ...startTimes(now), reportedMs: -Infinity, why: "the repair has not started yet" });
   }
 
   /** Data has arrived from the peer, or is arriving. */

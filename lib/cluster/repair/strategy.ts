@@ -77,11 +77,13 @@ export function firstRung(mine: Holding, hint: PeerHint, options: LadderOptions 
   const delta: FirstRung = { kind: "delta", why: "the contexts show what is missing", ...NO_CELLS };
   if (options === undefined) return delta;
   const countDifference = hint.count === undefined ? 0 : Math.abs(mine.count - hint.count);
-  const cells = countDifference > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(countDifference)) : options.firstCells;
+  const cells =
+    countDifference > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(countDifference)) : options.firstCells;
   if (cells > SKETCH_CELLS_MAX || !sketchPays(cells, Math.max(mine.count, hint.count ?? 0), options)) return delta;
   if (contextBytes(mine.context) > cells * CELL_BYTES && cells <= ASKED_CELLS_MAX)
     return { kind: "sketch", why: "this node's context takes more bytes than a sketch", ownCells: cells, theirCells: 0 };
-  if (hint.sameContext === true) return { ...delta, why: "both nodes have seen the same writes but hold different values", theirCells: cells };
+  if (hint.sameContext === true)
+    return { ...delta, why: "both nodes have seen the same writes but hold different values", theirCells: cells };
   if (hint.doubted === true) return { ...delta, why: "the last repair from it could not be verified", theirCells: cells };
   return delta;
 }

@@ -174,7 +174,10 @@ function checkSoleOperationOnKey(operations: readonly Operation[], at: number): 
 
 function checkTouch(values: Siblings): void {
   if (values.length <= SIBLINGS_WRITE_MAX) return;
-  throw new ConcordError("too-large", `the key holds ${values.length} concurrent values; read the key, then write with the token from that response`);
+  throw new ConcordError(
+    "too-large",
+    `the key holds ${values.length} concurrent values; read the key, then write with the token from that response`,
+  );
 }
 
 function valuesOf(siblings: Siblings, nowMs: number): Siblings[number][] {

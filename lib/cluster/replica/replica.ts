@@ -204,7 +204,10 @@ export class Replica {
     if (input.type === "continue") this.#isContinuePending = false;
     const peer = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : (this.#puller.activePeer ?? "");
     const outputs = this.#catchDamage(now, () => this.#dispatch(input, peer, now));
-    const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))), now);
+    const withMembers = this.members.withMembers(
+      this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))),
+      now,
+    );
     return this.time.withTime(this.#leave.withHandoff(withMembers), now);
   }
 

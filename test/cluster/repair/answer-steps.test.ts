@@ -36,7 +36,10 @@ async function createFilled() {
 }
 
 /** `meanwhile` runs after the given number of steps. */
-function buildResponse(builder: EntriesAnswer, meanwhile: (steps: number) => void = () => undefined): { answer: RepairAnswer; steps: number } {
+function buildResponse(
+  builder: EntriesAnswer,
+  meanwhile: (steps: number) => void = () => undefined,
+): { answer: RepairAnswer; steps: number } {
   for (let steps = 1; ; steps++) {
     const answer = builder.step();
     if (answer !== undefined) return { answer, steps };

@@ -72,7 +72,12 @@ test("a healthy peer's deletions are applied after any history, even with the li
     fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
       const [a, b] = await openPair();
       play([a.store, b.store], steps);
-      for (const [by, from] of [[a, b], [b, a], [a, b]] as const) assert.notEqual(repair(by.store, from.store), "too-many-drops");
+      for (const [by, from] of [
+        [a, b],
+        [b, a],
+        [a, b],
+      ] as const)
+        assert.notEqual(repair(by.store, from.store), "too-many-drops");
       assert.deepEqual(stateOf(a.store), stateOf(b.store));
       assert.equal(a.store.tally.unaccounted(a.store.context), 0);
     }),

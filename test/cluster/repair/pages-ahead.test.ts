@@ -51,7 +51,10 @@ test("a large page is merged in slices, and the next page is requested before th
     t.true(merged.length - before <= SLICE_ENTRIES_MAX);
   }
   t.is(result, "joined");
-  t.deepEqual(merged.map(({ key }) => key), [...Array(1500).keys()].map((n) => `k${n}`));
+  t.deepEqual(
+    merged.map(({ key }) => key),
+    [...Array(1500).keys()].map((n) => `k${n}`),
+  );
   t.deepEqual(stateOf(a), stateOf(b));
 });
 
@@ -112,7 +115,12 @@ test("both sides converge for any timing of pages and of writes between slices",
       }
       while (result === undefined) step(pull.isBusy ? "advance" : "answer");
       assert.notEqual(result, "differs");
-      for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from);
+      for (let round = 0; round < 3; round++)
+        for (const [by, from] of [
+          [a, b],
+          [b, a],
+        ] as const)
+          pullToEnd(by, from);
       assert.deepEqual(contradictions(a), []);
       assert.deepEqual(stateOf(a), stateOf(b));
     }),

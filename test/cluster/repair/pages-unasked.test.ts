@@ -193,7 +193,12 @@ test("both sides converge whatever happens between the pages", async (t) => {
     assert.notEqual(result, "differs");
     unasked += line.unasked;
     frames += line.frames;
-    for (let round = 0; round < 3; round++) for (const [by, from] of [[a, b], [b, a]] as const) pullToEnd(by, from);
+    for (let round = 0; round < 3; round++)
+      for (const [by, from] of [
+        [a, b],
+        [b, a],
+      ] as const)
+        pullToEnd(by, from);
     assert.deepEqual(contradictions(a), []);
     assert.deepEqual(stateOf(a), stateOf(b));
   };

@@ -71,7 +71,10 @@ test("a whole repair: request, merge, verification in its own step, join and rec
   t.deepEqual([puller.activePeer, puller.scheduledCount], ["b", 0]);
   const answered = puller.onAnswer(exchanged(requestIn(started), theirs), at(10));
   t.deepEqual(shown(answered.outputs), ["continue"]);
-  t.deepEqual(answered.merged.map(({ key }) => key), ["k"]);
+  t.deepEqual(
+    answered.merged.map(({ key }) => key),
+    ["k"],
+  );
   t.deepEqual(shown(puller.onContinue(at(20)).outputs), ["continue"]);
   const ended = puller.onContinue(at(30)).outputs;
   t.deepEqual(shown(ended), ["ended joined"]);
@@ -192,7 +195,10 @@ test("the page size shrinks after a timeout and grows again as pages arrive", as
     const { outputs } = puller.onAnswer(exchanged(asked.at(-1)!, theirs), at(2 * answerTimeoutMs));
     asked.push(requestIn(outputs));
   }
-  t.deepEqual(asked.map(({ bytesMax }) => bytesMax), [1000, 500, 250, 313, 391, 489]);
+  t.deepEqual(
+    asked.map(({ bytesMax }) => bytesMax),
+    [1000, 500, 250, 313, 391, 489],
+  );
 });
 
 test("responses to any but the latest request are ignored", async (t) => {
@@ -243,7 +249,10 @@ test("an entry that the store rejects ends the session with an event, and earlie
   const broken = { ...answer, entries: [answer.entries[0]!, { ...answer.entries[1]!, record: Buffer.from([1]) }] };
   const step = bench.puller.onAnswer(broken, at(1));
   t.deepEqual(shown(step.outputs), ["refused", "ended interrupted"]);
-  t.deepEqual(step.merged.map(({ key }) => key), ["k"]);
+  t.deepEqual(
+    step.merged.map(({ key }) => key),
+    ["k"],
+  );
 });
 
 test("failures back off exponentially up to a minute, and a success resets the backoff", async (t) => {

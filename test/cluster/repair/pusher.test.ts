@@ -31,7 +31,12 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
     write(ticket, keys, copies, elapsedMs = 0) {
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
       const outputs = changes.flatMap(({ key, entry }) => pusher.add(key, entry.gone, copies > 1 ? ticket : undefined));
-      const settled = pusher.answerOrWait(ticket, changes.map(({ dot }) => dot), copies, at(elapsedMs));
+      const settled = pusher.answerOrWait(
+        ticket,
+        changes.map(({ dot }) => dot),
+        copies,
+        at(elapsedMs),
+      );
       return settled === undefined ? outputs : [...outputs, settled];
     },
   };
@@ -95,7 +100,15 @@ test("a write of several keys counts when a peer holds all of them", async (t) =
     store.put(key, { contentType: "text/plain", value: Buffer.alloc(300_000), expiresAtMs: 0 }, 0),
   );
   for (const { key, entry } of changes) pusher.add(key, entry.gone, 1);
-  t.is(pusher.answerOrWait(1, changes.map(({ dot }) => dot), 2, at(0)), undefined);
+  t.is(
+    pusher.answerOrWait(
+      1,
+      changes.map(({ dot }) => dot),
+      2,
+      at(0),
+    ),
+    undefined,
+  );
   t.is(sent(pusher.flush(at(0))).length, 2, "the first batch holds one of them");
   t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), []);
   t.is(sent(pusher.flush(at(1))).length, 1);
@@ -147,7 +160,10 @@ test("under load the first batch is sent immediately, and later ones are spaced 
   const { pusher, peers, write } = await createBench({ pushEveryMs: 10 });
   peers.pop();
   write(1, ["k"], 1);
-  t.deepEqual(sent(pusher.flush(at(100))).map(([to]) => to), ["b"]);
+  t.deepEqual(
+    sent(pusher.flush(at(100))).map(([to]) => to),
+    ["b"],
+  );
   pusher.onAck("b", ack(1), at(102));
   write(2, ["l"], 1);
   t.deepEqual(pusher.flush(at(102)), [{ type: "wake", afterMs: 8 }]);
@@ -170,7 +186,11 @@ test("the delay before a batch grows with the size of the previous one", async (
   const pauses: (readonly number[])[] = [];
   for (const [i, keys] of [1, 10, 30, 200].entries()) {
     const sentMs = 1_000 * (i + 1);
-    write(2 * i, Array.from({ length: keys }, (_, n) => `k${n}`), 1);
+    write(
+      2 * i,
+      Array.from({ length: keys }, (_, n) => `k${n}`),
+      1,
+    );
     t.is(sent(pusher.flush(at(sentMs))).length, 1);
     pusher.onAck("b", ack(2 * i + 1), at(sentMs));
     write(2 * i + 1, ["next"], 1);

@@ -25,7 +25,6 @@ test("incremental decoding gives the same result, and each step respects its bud
     [900, 700],
     [0, 50],
   ] as const) {
-   
     const { sketch } = randomDifference(dots, dots, cells);
     const peeling = sketch.decoding({ dotsMax: cells });
     let steps = 1;

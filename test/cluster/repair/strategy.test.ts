@@ -32,7 +32,11 @@ test("if the contexts explain nothing, the first request asks for a sketch sized
     t.is(firstRung(mine, { ...hint, count: 101_000 }, OPTIONS).theirCells, cellsFor(1000));
     t.is(firstRung(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a local sketch");
   }
-  t.is(firstRung(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells, 0, "not if the whole store is smaller than the sketch");
+  t.is(
+    firstRung(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells,
+    0,
+    "not if the whole store is smaller than the sketch",
+  );
 });
 
 test("our sketch is sent if it is smaller than our context", (t) => {

@@ -38,7 +38,15 @@ test("each peer is queried once, and the query ends with the last response", asy
     ],
   );
   t.deepEqual(queries.onAnswer("b", answer(1, held)), []);
-  const result = { ok: true, dots: [], copies: 3, held: [{ peer: "b", dots: [dot] }, { peer: "c", dots: [] }] } as const;
+  const result = {
+    ok: true,
+    dots: [],
+    copies: 3,
+    held: [
+      { peer: "b", dots: [dot] },
+      { peer: "c", dots: [] },
+    ],
+  } as const;
   t.deepEqual(queries.onAnswer("c", answer(2)), [{ type: "answer-client", ticket: 7, result }]);
   t.is(queries.waitingCount, 0);
 });

@@ -28,7 +28,15 @@ test("a write between a node's pong and the pong to its own ping is repaired imm
   ask(b, "a", replied(metByB));
   const answer = replied(ask(b, "a", sent(metByB)));
   const key = "k";
-  a.step({ type: "write", ticket: 1, copies: 1, operations: [{ key, write: { contentType: "", value: Buffer.from("1"), expiresAtMs: 0, observed: undefined } }] }, at(0));
+  a.step(
+    {
+      type: "write",
+      ticket: 1,
+      copies: 1,
+      operations: [{ key, write: { contentType: "", value: Buffer.from("1"), expiresAtMs: 0, observed: undefined } }],
+    },
+    at(0),
+  );
   t.deepEqual(a.endTurn(at(0)), [], "b is not up here, so nothing is pushed to it");
   deliver({ a, b }, "a", ask(a, "b", answer));
   t.is(b.store.read(key).length, 1);

@@ -37,11 +37,18 @@ class Site {
   /** The names of the members that a node considers up. */
   up(name: string): string[] {
     const members = this.nodes.get(name)!.node.replica.membership.members();
-    return members.filter(({ isUp }) => isUp).map((member) => member.name).sort();
+    return members
+      .filter(({ isUp }) => isUp)
+      .map((member) => member.name)
+      .sort();
   }
 
   all(name: string): string[] {
-    return this.nodes.get(name)!.node.replica.membership.members().map((member) => member.name).sort();
+    return this.nodes
+      .get(name)!
+      .node.replica.membership.members()
+      .map((member) => member.name)
+      .sort();
   }
 }
 
@@ -92,7 +99,7 @@ test("a wrong peer address moves no data between clusters, but giving them the s
   t.deepEqual(keysOf(shop), ["sold"]);
   t.deepEqual([site.up("a-shop"), site.up("c-trial")], [["b-shop"], ["d-trial"]]);
   const reported = trial.events.filter(({ kind }) => kind === "peer-foreign");
-  t.is(reported.length, 1, "said once");
+  t.is(reported.length, 1, "reported once");
   t.regex(JSON.stringify(reported[0]), /a-shop.*belongs to cluster [0-9a-f]{16} and this node to cluster [0-9a-f]{16}/);
   // Now the merge is intended.
   const [left, right] = [site.stop("c-trial"), site.stop("a-shop")];
@@ -116,7 +123,13 @@ test("a forgotten member is removed on all nodes even if configured, and is acce
   node.operate({ type: "forget", id: gone.id, address: gone.address });
   await site.run(12);
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
-  t.like(await site.nodes.get("b")!.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 }).catch((error: unknown) => error), { code: "invalid" });
+  t.like(
+    await site.nodes
+      .get("b")!
+      .kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 })
+      .catch((error: unknown) => error),
+    { code: "invalid" },
+  );
   await site.start("c", { peers: [], remembered });
   await site.run(12);
   t.deepEqual(

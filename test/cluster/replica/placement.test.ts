@@ -53,7 +53,6 @@ test("a write goes to the peers that hold its key, and to no others", async (t) 
     ["c1", ["push c"]],
     ["x", ["push b", "push c"]],
   ] as const) {
-   
     const { replica } = await createMet();
     write(replica, key);
     t.deepEqual(sent(replica.endTurn(at(1))), holders, key);

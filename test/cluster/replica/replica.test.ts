@@ -29,7 +29,14 @@ const hear = (replica: Replica, from: string, message: Message, elapsedMs = 0): 
 const messageIn = <T extends Message>(outputs: readonly Output[], kind: T["kind"]): T =>
   outputs.flatMap((one) => ((one.type === "send" || one.type === "reply") && one.message.kind === kind ? [one.message as T] : [])).at(-1)!;
 
-const pingFrom = (name: string, replica: Replica, kind: Ping["kind"] = "ping", exchange = 1): Ping => ({ kind, exchange, name, address: name, instance: name.padEnd(8, "-"), summary: replica.store.summary() });
+const pingFrom = (name: string, replica: Replica, kind: Ping["kind"] = "ping", exchange = 1): Ping => ({
+  kind,
+  exchange,
+  name,
+  address: name,
+  instance: name.padEnd(8, "-"),
+  summary: replica.store.summary(),
+});
 
 /** After this, `peer` is up and in sync. */
 function meet(replica: Replica, peer: string, elapsedMs = 0, summary = replica.store.summary()): Output[] {
@@ -69,7 +76,10 @@ test("a write is applied, acknowledged, and pushed to every live peer at the end
   t.deepEqual(shownOutputs(write(replica, [put("k"), put("l")])), ["changed k", "changed l", "answer-client 1 ok"]);
   const outputs = replica.endTurn(at(0));
   t.deepEqual(shownOutputs(outputs), ["send push b"]);
-  t.deepEqual(messageIn<Push>(outputs, "push").entries.map(({ key }) => key), ["k", "l"]);
+  t.deepEqual(
+    messageIn<Push>(outputs, "push").entries.map(({ key }) => key),
+    ["k", "l"],
+  );
   t.deepEqual(replica.endTurn(at(0)), []);
 });
 
@@ -138,7 +148,16 @@ test("a new sibling is reported; a clock that is far ahead is counted, and repor
 const claimMessages: Record<string, (seen: Context, summary: Summary) => Message> = {
   "a push": (context) => ({ kind: "push", exchange: 1, entries: [], context }),
   "a repair request": (seen) => ({ kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 }),
-  "a repair answer": (context, summary) => ({ kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: true, namesDeletions: true, context: wholeContext(context), summary }),
+  "a repair answer": (context, summary) => ({
+    kind: "repair-answer",
+    exchange: 1,
+    entries: [],
+    covered: new Context(),
+    more: true,
+    namesDeletions: true,
+    context: wholeContext(context),
+    summary,
+  }),
 };
 
 for (const [what, messageFor] of Object.entries(claimMessages)) {
@@ -254,7 +273,16 @@ test("another node's value is swept an hour later, because its writer's clock se
 test("unsolicited responses and a continue without pending work are ignored", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const { store } = replica;
-  const answer: Message = { kind: "repair-answer", exchange: 1, entries: [], covered: new Context(), more: false, namesDeletions: true, context: wholeContext(new Context()), summary: store.summary() };
+  const answer: Message = {
+    kind: "repair-answer",
+    exchange: 1,
+    entries: [],
+    covered: new Context(),
+    more: false,
+    namesDeletions: true,
+    context: wholeContext(new Context()),
+    summary: store.summary(),
+  };
   const messages: Message[] = [answer, pingFrom("b", replica, "pong", 9), { kind: "push-ack", exchange: 5, accepted: true }];
   for (const message of messages) t.deepEqual(hear(replica, "b", message), [], message.kind);
   t.deepEqual(replica.step({ type: "continue" }, at(0)), []);
@@ -298,7 +326,10 @@ test("a peer that covers a fragmented context still gets a response if it is unr
     messageIn(outputsFor(replica, from, request, elapsedMs), "repair-answer") !== undefined;
   t.true(isAnswered("c", 1), "not up");
   t.true(isAnswered("stranger", 1));
-  t.deepEqual([1, 5_000, 10_000, 15_001, 17_000].map((elapsedMs) => isAnswered("b", elapsedMs)), [false, false, false, true, true]);
+  t.deepEqual(
+    [1, 5_000, 10_000, 15_001, 17_000].map((elapsedMs) => isAnswered("b", elapsedMs)),
+    [false, false, false, true, true],
+  );
   replica.store.joinContext(seen);
   t.true(isAnswered("b", 18_000), "repaired from another node");
 });

@@ -38,7 +38,11 @@ test("thousands of values that expire together are gone from all nodes after one
   await untilAll(nodes, 3 * COUNT);
   await tick(TTL_MS);
   await untilAll(nodes, 0);
-  t.deepEqual(nodes.map(({ node }) => node.replica.store.keyCount), [0, 0, 0], "without another tick");
+  t.deepEqual(
+    nodes.map(({ node }) => node.replica.store.keyCount),
+    [0, 0, 0],
+    "without another tick",
+  );
   t.deepEqual(nodes.map(removedBy), [COUNT, COUNT, COUNT]);
   const isDropped = nodes.some(({ events }) => events.some(({ kind }) => kind === "push-dropped"));
   t.false(isDropped, "no peer's queue overflows");
