@@ -1,6 +1,4 @@
-/**
- * Python's grpcio, with what protoc makes of the .proto files that are shipped, against a node with and without TLS.
- */
+/** Python's grpcio, with stubs generated from the shipped .proto files, against a node with and without TLS. */
 import { spawn } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -13,7 +11,7 @@ import { runChecks, startServer, type Check, type Section } from "./section.ts";
 
 const PROTO = fileURLToPath(new URL("../../lib/grpc/proto/", import.meta.url));
 
-/** Its arguments: the port; then, for TLS, the CA's certificate and a token. */
+/** Arguments: the port, and for TLS the CA certificate and a token. */
 const PYTHON = `
 import sys, time, grpc
 import kvstore_pb2 as kv, kvstore_pb2_grpc, clusterpb_pb2 as cluster, clusterpb_pb2_grpc, health_pb2, health_pb2_grpc
@@ -65,11 +63,11 @@ export const section: Section = {
     "protobuf-compiler-grpc": ["sh", "-c", "command -v grpc_python_plugin"],
   },
   npm: {},
-  async run(say) {
+  async run(print) {
     const ends: (() => unknown)[] = [];
     const t: Teardown = { teardown: (end: () => unknown) => void ends.push(end) };
     try {
-      return await runChecks(await checksIn(t), say);
+      return await runChecks(await checksIn(t), print);
     } finally {
       for (const end of ends.reverse()) await end();
     }
@@ -89,9 +87,9 @@ async function checksIn(t: Teardown): Promise<Check[]> {
     await run("/usr/bin/python3", ["use.py", String(node.port), ...shown], folder);
   };
   return [
-    { name: "all methods for clients", run: () => use({}) },
+    { name: "all client methods", run: () => use({}) },
     {
-      name: "the same with TLS and tokens",
+      name: "all client methods with TLS and tokens",
       async run() {
         const tls = (await certificatesFor(t, ["localhost"])).paths("localhost");
         await use({ tls, clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) }, tls.ca, WRITE_TOKEN);
@@ -103,11 +101,11 @@ async function checksIn(t: Teardown): Promise<Check[]> {
 function run(program: string, args: readonly string[], cwd: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd, stdio: ["ignore", "ignore", "pipe"], timeout: 120_000 });
-    let said = "";
-    child.stderr.on("data", (bytes: Buffer) => (said += bytes.toString()));
+    let output = "";
+    child.stderr.on("data", (bytes: Buffer) => (output += bytes.toString()));
     child.on("error", reject);
     child.on("close", (code) =>
-      code === 0 ? resolve() : reject(new Error(`${program} failed: ${said.trim().split("\n").slice(-3).join(" ")}`)),
+      code === 0 ? resolve() : reject(new Error(`${program} failed: ${output.trim().split("\n").slice(-3).join(" ")}`)),
     );
   });
 }

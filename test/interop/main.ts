@@ -1,10 +1,10 @@
 /**
- * `npm run clients -- [SECTION…]`: programs and libraries that nobody here wrote, against real nodes on loopback. What they need is installed first, where
- * that may be: `npm run clients -- install` does only that, for a machine that has no network later.
+ * `npm run clients -- [SECTION…]` tests third-party programs and libraries against real nodes on loopback. It first installs what they
+ * need, where possible. `npm run clients -- install` only installs, to prepare a machine for running offline.
  */
 import { prepare, type Section } from "./section.ts";
 
-/** One file for each dialect. */
+/** One file per protocol. */
 const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Section }>>> = {
   grpc: () => import("./grpc.ts"),
   redis: () => import("./redis.ts"),

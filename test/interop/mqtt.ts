@@ -1,7 +1,7 @@
 /**
- * Debian's mosquitto, and its clients mosquitto_pub and mosquitto_sub, with real nodes: `npm run clients -- mqtt`.
+ * Debian's mosquitto, mosquitto_pub and mosquitto_sub with real nodes: `npm run clients -- mqtt`.
  *
- * Each check starts a broker of its own and ends what it has started. The packages are installed when they are missing and this is root.
+ * Each check starts and stops its own broker. Missing packages are installed when running as root.
  */
 import assert from "node:assert/strict";
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
@@ -15,34 +15,34 @@ const TOPIC = "kvstore/replication";
 
 interface Mosquitto {
   readonly port: number;
-  /** Ends it at once. */
+  /** Kills the broker. */
   kill(): Promise<void>;
   start(): Promise<void>;
-  /** What mosquitto_sub hears from now on. */
+  /** Collects the lines that mosquitto_sub prints from now on. */
   listen(): Promise<readonly string[]>;
   /** Resolves when this many nodes have subscribed to the topic. The broker keeps nothing for a node before that. */
   subscribed(count: number): Promise<unknown>;
-  say(message: unknown): void;
+  publish(message: unknown): void;
 }
 
 type Check = (t: Teardown) => Promise<void>;
 
 export const checks: Readonly<Record<string, Check>> = {
-  "what curl writes, mosquitto_sub hears, and what mosquitto_pub says, all nodes show": async (t) => {
+  "an HTTP write reaches mosquitto_sub, and a mosquitto_pub message reaches all nodes": async (t) => {
     const broker = await openMosquitto(t);
-    const heard = await broker.listen();
+    const received = await broker.listen();
     const nodes = await startNodes(t, 2, `--mqtt=mqtt://127.0.0.1:${broker.port}`);
     await broker.subscribed(2);
     await nodes[0]!.client.put("hello", "world");
-    await waitFor("the write to be published", () => heard.some((line) => /^\{"Key":"hello",.*"value":"world"/.test(line)));
-    broker.say({ Key: "town", Versions: [{ value: "Bern", vector_clock: { entries: [{ node_id: "n1", counter: 2 }] } }] });
+    await waitFor("the write to be published", () => received.some((line) => /^\{"Key":"hello",.*"value":"world"/.test(line)));
+    broker.publish({ Key: "town", Versions: [{ value: "Bern", vector_clock: { entries: [{ node_id: "n1", counter: 2 }] } }] });
     assert.deepEqual({ ...(await sameData(nodes, 2)) }, { hello: "world", town: "Bern" });
-    broker.say({ Key: "town", Versions: [{ Value: "Basel", VectorClock: { n1: 1 }, Timestamp: Date.now() * 1e6, WriterNodeID: "n1" }] });
-    broker.say({ Key: "last", Versions: [{ value: "1" }] });
+    broker.publish({ Key: "town", Versions: [{ Value: "Basel", VectorClock: { n1: 1 }, Timestamp: Date.now() * 1e6, WriterNodeID: "n1" }] });
+    broker.publish({ Key: "last", Versions: [{ value: "1" }] });
     assert.deepEqual({ ...(await sameData(nodes, 3)) }, { hello: "world", town: "Bern", last: "1" });
   },
 
-  "a late joiner has everything, and a broker that was killed loses nothing": async (t) => {
+  "a late joiner catches up, and killing the broker loses nothing": async (t) => {
     const broker = await openMosquitto(t);
     const nodes = await startNodes(t, 2, `--mqtt=mqtt://127.0.0.1:${broker.port}`);
     await nodes[0]!.client.put("first", 1);
@@ -52,18 +52,18 @@ export const checks: Readonly<Record<string, Check>> = {
     await nodes[1]!.client.put("third", 3);
     await nodes[1]!.client.delete("first");
     await broker.start();
-    const heard = await broker.listen();
+    const received = await broker.listen();
     const late = await startNodes(t, 1, `--mqtt=mqtt://127.0.0.1:${broker.port}`);
     await sameData([...nodes, ...late], 2);
-    await waitFor("what was written meanwhile to be published", () => heard.some((line) => line.startsWith('{"Key":"third"')));
+    await waitFor("the writes from the outage to be published", () => received.some((line) => line.startsWith('{"Key":"third"')));
   },
 
-  "what mosquitto_pub says while all nodes are away, the broker keeps for them": async (t) => {
+  "the broker keeps mosquitto_pub messages while all nodes are down": async (t) => {
     const broker = await openMosquitto(t);
     const flag = `--mqtt=mqtt://127.0.0.1:${broker.port}`;
     const nodes = await startNodes(t, 2, flag);
     await broker.subscribed(2);
-    broker.say({ Key: "k", Versions: [{ value: "one", vector_clock: { entries: [{ node_id: "n1", counter: 1 }] } }] });
+    broker.publish({ Key: "k", Versions: [{ value: "one", vector_clock: { entries: [{ node_id: "n1", counter: 1 }] } }] });
     await sameData(nodes, 1);
     await Promise.all([nodes[0]!.end("SIGTERM"), nodes[1]!.end("SIGKILL")]);
     for (const [key, counter] of [
@@ -71,7 +71,7 @@ export const checks: Readonly<Record<string, Check>> = {
       ["k", 1],
       ["new", 1],
     ] as const) {
-      broker.say({ Key: key, Versions: [{ value: `${key} ${counter}`, vector_clock: { entries: [{ node_id: "n1", counter }] } }] });
+      broker.publish({ Key: key, Versions: [{ value: `${key} ${counter}`, vector_clock: { entries: [{ node_id: "n1", counter }] } }] });
     }
     await Promise.all(nodes.map((node) => node.start({ extra: [flag] })));
     assert.deepEqual({ ...(await sameData(nodes, 2)) }, { k: "k 2", new: "new 1" });
@@ -93,11 +93,11 @@ export const checks: Readonly<Record<string, Check>> = {
     await nodes[0]!.client.put("hello", "world");
     await sameData(nodes, 1);
     const refused = await startNodes(t, 1, `--mqtt=mqtts://concord:wrong@127.0.0.1:${broker.port}/shop`, `--mqtt-ca=${ca}`);
-    await waitFor("the refusal", () => refused[0]!.lines.some((line) => line.includes("is down: it refuses the name and password")));
+    await waitFor("the rejection", () => refused[0]!.lines.some((line) => line.includes("is down: it rejected the name and password")));
     assert.ok([...nodes, ...refused].every((node) => !/se\/cret|se%2Fcret|wrong/.test(node.lines.join("\n"))));
   },
 
-  "a broker with a limit passes large values between nodes": async (t) => {
+  "large values pass between nodes through a broker with a size limit": async (t) => {
     const broker = await openMosquitto(t, ["max_packet_size 100000"]);
     const nodes = await startNodes(t, 2, `--mqtt=mqtt://127.0.0.1:${broker.port}`);
     await nodes[0]!.client.put("large", "x".repeat(900_000));
@@ -111,11 +111,11 @@ async function openMosquitto(t: Teardown, lines: readonly string[] = ["allow_ano
   const folder = await temporaryFolder(t);
   await mkdir(join(folder, "data"));
   const config = join(folder, "mosquitto.conf");
-  // As root it becomes the user mosquitto, who could not read the files of a test.
+  // Started as root, it would switch to the user mosquitto, which cannot read the test's files.
   const usual = ["user root", `listener ${port} 127.0.0.1`, "persistence true", `persistence_location ${folder}/data/`];
   const open = lines.some((line) => line.startsWith("allow_anonymous")) ? [] : ["allow_anonymous true"];
   await writeFile(config, [...usual, ...lines, ...open, ""].join("\n"));
-  const said: string[] = [];
+  const output: string[] = [];
   const launch = (program: string, argv: readonly string[], into: string[]): ChildProcess => {
     const child = spawn(program, argv, { stdio: ["ignore", "pipe", "pipe"] });
     for (const stream of [child.stdout, child.stderr]) keepLines(stream, into);
@@ -130,25 +130,25 @@ async function openMosquitto(t: Teardown, lines: readonly string[] = ["allow_ano
       if (broker !== undefined) await endOf(broker);
     },
     async start() {
-      const before = said.length;
-      broker = launch("mosquitto", ["-v", "-c", config], said);
-      await waitFor("mosquitto to run", () => said.slice(before).some((line) => line.includes(" running")) || undefined).catch(
+      const before = output.length;
+      broker = launch("mosquitto", ["-v", "-c", config], output);
+      await waitFor("mosquitto to run", () => output.slice(before).some((line) => line.includes(" running")) || undefined).catch(
         (error: unknown) => {
-          throw new Error(`${String(error)}\n${said.join("\n")}`);
+          throw new Error(`${String(error)}\n${output.join("\n")}`);
         },
       );
     },
     async listen() {
-      const heard: string[] = [];
-      const before = said.length;
-      // Into a pipe it writes pages, not lines.
-      launch("stdbuf", ["-oL", "mosquitto_sub", ...at], heard);
-      await waitFor("mosquitto_sub to listen", () => said.slice(before).some((line) => line.includes("SUBACK to auto-")));
-      return heard;
+      const received: string[] = [];
+      const before = output.length;
+      // Its output to a pipe is block-buffered by default.
+      launch("stdbuf", ["-oL", "mosquitto_sub", ...at], received);
+      await waitFor("mosquitto_sub to listen", () => output.slice(before).some((line) => line.includes("SUBACK to auto-")));
+      return received;
     },
     subscribed: (count) =>
-      waitFor("the nodes to subscribe", () => said.filter((line) => /SUBACK to concord-\w+-kv/.test(line)).length >= count),
-    say(message) {
+      waitFor("the nodes to subscribe", () => output.filter((line) => /SUBACK to concord-\w+-kv/.test(line)).length >= count),
+    publish(message) {
       const { status, stderr } = spawnSync("mosquitto_pub", [...at, "-m", JSON.stringify(message)], { encoding: "utf8" });
       assert.equal(status, 0, stderr);
     },
@@ -175,16 +175,16 @@ async function startNodes(t: Teardown, count: number, ...extra: readonly string[
 }
 
 /** Resolves with how many checks failed. */
-async function run(say: (line: string) => void): Promise<number> {
+async function run(print: (line: string) => void): Promise<number> {
   let failed = 0;
   for (const [name, check] of Object.entries(checks)) {
     const teardowns: (() => unknown)[] = [];
     try {
       await check({ teardown: (end) => void teardowns.unshift(end) });
-      say(`  ✔ ${name}`);
+      print(`  ✔ ${name}`);
     } catch (error) {
       failed++;
-      say(`  ✘ ${name}\n${error instanceof Error ? error.stack : String(error)}`);
+      print(`  ✘ ${name}\n${error instanceof Error ? error.stack : String(error)}`);
     } finally {
       for (const end of teardowns) await end();
     }
@@ -199,5 +199,5 @@ export const section: Section = {
     "mosquitto-clients": ["sh", "-c", "command -v mosquitto_pub"],
   },
   npm: {},
-  run: async (say) => (await run(say)) === 0,
+  run: async (print) => (await run(print)) === 0,
 };

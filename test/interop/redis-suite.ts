@@ -1,8 +1,9 @@
 /**
- * Redis's own test suite, as Debian's source package has it, against a node as an external server. It is fetched into a temporary folder.
+ * Runs Redis's own test suite against a node, in external-server mode. The suite comes from Debian's source package, fetched into a
+ * temporary folder.
  *
- * Not all of it can pass: what a node does otherwise on purpose is said in lib/api/redis/README.md. Each test that does not pass has to be of one of those
- * groups, or the section fails.
+ * Some tests fail because of the deliberate differences listed in lib/api/redis/README.md. Every failure must match one of the known
+ * reasons, or the section fails.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -22,10 +23,10 @@ const UNITS = [
 
 const FOLDER = join(FETCHED, "redis-source");
 
-/** As the suite has it for servers of others. DEBUG and replicas of Redis are nothing that a client asks for. */
+/** The suite's tags to skip for an external server. Ordinary clients do not use DEBUG or Redis replication. */
 const OPTIONS = ["--singledb", "--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:repl"];
 
-/** A unit that gets no further is ended. That of sets takes minutes on a slow machine: it puts thousands of elements in one by one. */
+/** The timeout for one unit. The set unit takes minutes on a slow machine, because it adds thousands of elements one by one. */
 const UNIT_MS_MAX = 900_000;
 
 export const section: Section = {
@@ -36,47 +37,47 @@ export const section: Section = {
   run: runSuite,
 };
 
-/** Why a test does not pass, by what it got instead. */
+/** The known reasons for failures, with a pattern for the test's output. */
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
-  ["lists, sorted sets and streams are not kept", /ERR (?:[LR]PUSH|Z[A-Z]+|X[A-Z]+) is not answered here/],
-  ["bits and the longest common part of two texts are not kept or looked for", /ERR [SG]ETBIT is not answered here|unknown command 'LCS'/],
+  ["lists, sorted sets and streams are not supported", /ERR (?:[LR]PUSH|Z[A-Z]+|X[A-Z]+) is not supported/],
+  ["bitmaps and LCS are not supported", /ERR [SG]ETBIT is not supported|unknown command 'LCS'/],
   [
-    "what is inside of Redis: OBJECT, DUMP, DEBUG, CONFIG SET",
+    "Redis internals: OBJECT, DUMP, DEBUG, CONFIG SET",
     /unknown command '(?:OBJECT|DUMP|DEBUG)'|no such variable|ERR CONFIG SET takes/,
   ],
-  ["fields and elements are UTF-8", /hashes and sets hold UTF-8 text here/],
+  ["fields and elements are UTF-8", /hashes and sets can only hold UTF-8 text/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
-  ["numbers that are added to go to 2^53 - 1", /the sum would be over 2\^53/],
+  ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],
   ["a key expires within a hundred years", /PEXPIREAT with big integer works/],
-  ["the refusal says more than that of Redis", /to (?:equal or )?match .*(?:ERR|value is|wrong number)/],
+  ["the error message is more detailed than in Redis", /to (?:equal or )?match .*(?:ERR|value is|wrong number)/],
 ];
 
-async function runSuite(say: (line: string) => void): Promise<boolean> {
-  await passOverSettings(sourceFolder()!);
+async function runSuite(print: (line: string) => void): Promise<boolean> {
+  await skipSetupSteps(sourceFolder()!);
   const failed = new Map<string, number>();
   let [passed, all, unexplained] = [0, 0, 0];
   for (const unit of UNITS) {
     const results = await runUnit(unit);
     const missed = results.filter(({ problem }) => problem !== undefined);
-    say(`  ${unit}: ${results.length - missed.length} of ${results.length} tests pass`);
+    print(`  ${unit}: ${results.length - missed.length} of ${results.length} tests pass`);
     passed += results.length - missed.length;
     all += results.length;
     for (const { name, problem } of missed) {
       const why = REASONS.find(([, found]) => found.test(`${name}: ${problem}`))?.[0];
       if (why !== undefined) failed.set(why, (failed.get(why) ?? 0) + 1);
-      else say(`  ✘ ${name}: ${problem}`);
+      else print(`  ✘ ${name}: ${problem}`);
       if (why === undefined) unexplained++;
     }
     if (results.length === 0) unexplained++;
   }
-  say(`  ${passed} of ${all} pass, ${((100 * passed) / all).toFixed(0)} %. Of the others:`);
-  for (const [why, count] of failed) say(`  ${String(count).padStart(4)}  ${why}`);
+  print(`  ${passed} of ${all} pass, ${((100 * passed) / all).toFixed(0)} %. Of the others:`);
+  for (const [why, count] of failed) print(`  ${String(count).padStart(4)}  ${why}`);
   return unexplained === 0;
 }
 
 interface Result {
   readonly name: string;
-  /** Undefined when it has passed. */
+  /** Undefined if the test passed. */
   readonly problem: string | undefined;
 }
 
@@ -85,7 +86,7 @@ function sourceFolder(): string | undefined {
   return name === undefined ? undefined : join(FOLDER, name);
 }
 
-/** By the ordinary client, with a list of sources of its own: that of the system stays as it is. */
+/** Uses apt with its own sources list, so that the system's list is not changed. */
 async function fetchSuite(): Promise<void> {
   if (sourceFolder() !== undefined) return;
   const lists = join(FOLDER, "lists");
@@ -101,10 +102,10 @@ async function fetchSuite(): Promise<void> {
 }
 
 /**
- * Two things that the suite does around its tests, and which say nothing of them: it clears functions, which a node does not have, and sets how Redis lays
- * out small values in its memory.
+ * Patches out two setup steps that do not affect the tests: flushing functions, which a node does not have, and configuring the memory
+ * encoding of small values.
  */
-async function passOverSettings(folder: string): Promise<void> {
+async function skipSetupSteps(folder: string): Promise<void> {
   const [server, helper] = [join(folder, "tests/support/server.tcl"), join(folder, "tests/test_helper.tcl")];
   await writeFile(server, readFileSync(server, "latin1").replace("    r function flush\n", ""), "latin1");
   const layout = "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset} $args]} { return {layout 0} }\n";
@@ -137,7 +138,7 @@ async function runUnit(unit: string): Promise<Result[]> {
   for await (const some of child.stdout as AsyncIterable<Buffer>) output += some.toString("latin1");
   clearTimeout(timer);
   await node.stop();
-  const late = { name: `${unit}: the end of it`, problem: `it took more than ${UNIT_MS_MAX / 1_000} s` };
+  const late = { name: `${unit}: completion`, problem: `it took more than ${UNIT_MS_MAX / 1_000} s` };
   return [...resultsIn(output, unit), ...(isLate ? [late] : [])];
 }
 

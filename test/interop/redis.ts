@@ -1,6 +1,6 @@
 /**
- * Clients of the Redis protocol, and libraries that stand on them, against a node. redis-cli says the same to a node and to Redis itself, and the answers have
- * to be the same.
+ * Redis clients, and libraries built on them, against a node. redis-cli sends the same commands to a node and to Redis, and the replies
+ * must match.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -11,7 +11,7 @@ import { freePorts } from "../support/nodes.ts";
 import { load, runChecks, startServer, type Check, type Section } from "./section.ts";
 
 export const section: Section = {
-  what: "clients of the Redis protocol",
+  what: "Redis clients",
   debian: {
     "redis-tools": ["redis-cli", "--version"],
     "redis-server": ["redis-server", "--version"],
@@ -28,10 +28,10 @@ export const section: Section = {
     "rate-limiter-flexible": "^11.4.0",
     bullmq: "^5.0.0",
   },
-  async run(say) {
+  async run(print) {
     const node = await startServer();
     try {
-      return await runChecks(checksOn(node), say);
+      return await runChecks(checksOn(node), print);
     } finally {
       await node.stop();
     }
@@ -41,18 +41,18 @@ export const section: Section = {
 function checksOn(node: RunningNode): Check[] {
   const url = `redis://127.0.0.1:${node.port}`;
   return [
-    { name: "redis-cli: the same answers as from Redis", run: () => compareWithRedis(node.port) },
+    { name: "redis-cli: the same replies as Redis", run: () => compareWithRedis(node.port) },
     { name: "Python's redis", run: () => runProgram("/usr/bin/python3", ["-c", PYTHON, String(node.port)]).then(() => undefined) },
-    { name: "ioredis: pipelines, transactions, scripts, streams of keys", run: () => withIoredis(url, useIoredis) },
-    { name: "node-redis: both versions of the protocol, channels", run: () => useNodeRedis(url) },
-    { name: "connect-redis: sessions of express", run: () => useSessions(url) },
-    { name: "cacheable and cache-manager, by @keyv/redis", run: () => useCaches(url) },
-    { name: "rate-limiter-flexible: by a script", run: () => withIoredis(url, useRateLimiter) },
-    { name: "BullMQ: is told that lists and streams are not kept", run: () => refuseQueue(node.port) },
+    { name: "ioredis: pipelines, transactions, scripts, scan streams", run: () => withIoredis(url, useIoredis) },
+    { name: "node-redis: RESP2, RESP3 and pub/sub", run: () => useNodeRedis(url) },
+    { name: "connect-redis: express sessions", run: () => useSessions(url) },
+    { name: "cacheable and cache-manager, through @keyv/redis", run: () => useCaches(url) },
+    { name: "rate-limiter-flexible: with a Lua script", run: () => withIoredis(url, useRateLimiter) },
+    { name: "BullMQ: gets an error for unsupported lists and streams", run: () => checkQueueIsRejected(node.port) },
   ];
 }
 
-/** Answers that are the same each time. Sets come in some order, so they are asked for one by one. */
+/** Commands with deterministic replies. Sets are unordered, so their elements are checked one by one. */
 const SAID = `
 SET a 1
 GET a
@@ -130,7 +130,7 @@ async function compareWithRedis(port: number): Promise<void> {
     const lines = SAID.trim().split("\n");
     const [ours, theirs] = [await ask(port, SAID), await ask(redisPort!, SAID)].map((text) => text.split("\n"));
     const other = theirs!.findIndex((line, i) => line !== ours![i]);
-    assert.equal(ours![other], theirs![other], `after ${lines.length} commands, line ${other + 1} of the answers`);
+    assert.equal(ours![other], theirs![other], `after ${lines.length} commands, line ${other + 1} of the replies`);
   } finally {
     redis.kill();
   }
@@ -152,7 +152,7 @@ assert p.get_message(timeout=5)["type"] == "subscribe"
 assert r.publish("news", "hi") == 1 and p.get_message(timeout=5)["data"] == "hi"
 `;
 
-/** The node is in this process, which must not wait for the program. Rejects with the end of what it says on stderr when it fails. */
+/** Asynchronous, because the node runs in this process. On failure, rejects with the end of the program's stderr. */
 async function runProgram(program: string, args: readonly string[], input = ""): Promise<string> {
   const child = spawn(program, args, { timeout: 60_000 });
   const text = async (stream: AsyncIterable<Buffer>): Promise<string> => {
@@ -179,8 +179,8 @@ async function withIoredis(url: string, use: (client: Redis) => Promise<void>): 
 
 async function useIoredis(client: Redis): Promise<void> {
   const answers = await client.pipeline().set("io", "1").incr("io").hincrby("io:h", "n", 5).exec();
-  assert.deepEqual(answers, [[null, "OK"], [null, 2], [null, 5]]); // prettier-ignore
-  assert.deepEqual(await client.multi().get("io").del("io").exec(), [[null, "2"], [null, 1]]); // prettier-ignore
+  assert.deepEqual(answers, [[null, "OK"], [null, 2], [null, 5]]);
+  assert.deepEqual(await client.multi().get("io").del("io").exec(), [[null, "2"], [null, 1]]);
   client.defineCommand("double", { numberOfKeys: 1, lua: "return redis.call('incrby', KEYS[1], redis.call('get', KEYS[1]))" });
   await client.set("io:d", 21);
   assert.equal(await (client as Redis & { double(key: string): Promise<number> }).double("io:d"), 42);
@@ -198,8 +198,8 @@ async function useNodeRedis(url: string): Promise<void> {
     for (const one of [client, listener]) await one.on("error", () => undefined).connect();
     assert.equal(await client.set("nr", "1", { expiration: { type: "EX", value: 10 } }), "OK");
     assert.equal(await client.incrByFloat("nr", 0.5).then(String), "1.5");
-    const heard = new Promise<string>((resolve) => void listener.subscribe("nr", resolve).then(() => client.publish("nr", "told")));
-    assert.equal(await heard, "told");
+    const received = new Promise<string>((resolve) => void listener.subscribe("nr", resolve).then(() => client.publish("nr", "told")));
+    assert.equal(await received, "told");
     await listener.unsubscribe("nr");
     for (const one of [client, listener]) await one.close();
   }
@@ -265,13 +265,13 @@ async function useRateLimiter(client: Redis): Promise<void> {
 }
 
 interface Queue {
-  on(event: "error", heard: () => void): void;
+  on(event: "error", received: () => void): void;
   add(name: string, data: object): Promise<unknown>;
   close(): Promise<void>;
 }
 
-/** Its jobs are lists, sorted sets and streams. */
-async function refuseQueue(port: number): Promise<void> {
+/** BullMQ stores its jobs in lists, sorted sets and streams. */
+async function checkQueueIsRejected(port: number): Promise<void> {
   const { Queue } = await load<{ readonly Queue: new (name: string, options: object) => Queue }>("bullmq");
   const queue = new Queue("mail", { connection: { host: "127.0.0.1", port } });
   queue.on("error", () => undefined);

@@ -1,5 +1,6 @@
 /**
- * What `npm run clients` is made of: a file for each dialect, which exports a `section`. Programs and libraries that nobody here wrote talk to real nodes.
+ * Shared code for `npm run clients`. Each protocol has a file that exports a `section`, which tests third-party programs against real
+ * nodes.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -13,17 +14,17 @@ import { needPackage } from "../torture/tools.ts";
 
 export interface Section {
   readonly what: string;
-  /** Debian packages, each with a command that succeeds when it is there. */
+  /** Debian packages, each with a command that succeeds if it is installed. */
   readonly debian: Readonly<Record<string, readonly [program: string, ...args: string[]]>>;
-  /** Packages of npm that are not needed for anything else, with their versions: they are installed into a temporary folder. */
+  /** npm packages, with versions, that only this section needs. They are installed into a temporary folder. */
   readonly npm: Readonly<Record<string, string>>;
-  /** Fetches what is no package. */
+  /** Fetches anything that is not a package. */
   readonly prepare?: () => Promise<void>;
-  /** Resolves with whether all was as it should be. */
-  readonly run: (say: (line: string) => void) => Promise<boolean>;
+  /** Resolves with true if all checks passed. */
+  readonly run: (print: (line: string) => void) => Promise<boolean>;
 }
 
-/** What is fetched stays here until the system clears it away. */
+/** Downloads stay here until the system cleans up its temporary files. */
 export const FETCHED = join(tmpdir(), "concord-clients");
 
 /** Throws, or rejects, when something is missing and cannot be installed. */
@@ -50,7 +51,7 @@ export async function load<T>(name: string): Promise<T> {
   return (await import(pathToFileURL(require.resolve(name)).href)) as T;
 }
 
-/** In memory, alone unless told otherwise, on a port of its own choice. */
+/** By default a single in-memory node on a free port. */
 export function startServer(options: Partial<ServeOptions> = {}): Promise<RunningNode> {
   return startNode({ port: 0, peers: [], log: { silent: true }, ...options });
 }
@@ -60,16 +61,16 @@ export interface Check {
   readonly run: () => Promise<void>;
 }
 
-/** Runs one after the other, also when some fail. */
-export async function runChecks(checks: readonly Check[], say: (line: string) => void): Promise<boolean> {
+/** Runs the checks in order, and continues after a failure. */
+export async function runChecks(checks: readonly Check[], print: (line: string) => void): Promise<boolean> {
   let isFine = true;
   for (const { name, run } of checks) {
     try {
       await run();
-      say(`  ✔ ${name}`);
+      print(`  ✔ ${name}`);
     } catch (error) {
       isFine = false;
-      say(`  ✘ ${name}: ${error instanceof Error ? error.message : String(error)}`);
+      print(`  ✘ ${name}: ${error instanceof Error ? error.message : String(error)}`);
     }
   }
   return isFine;

@@ -1,4 +1,4 @@
-/** Commands of channels: one that publishes, for everybody, and those of a connection that listens. */
+/** Pub/sub commands: PUBLISH, which every protocol can run, and the subscription commands of a Redis connection. */
 import { NO_KEYS, type Command } from "./command.ts";
 import { parseGlob } from "./glob.ts";
 import { Push, Refused, Several, type Reply } from "./reply.ts";
@@ -10,31 +10,31 @@ export const PUBLISH: Command = {
   count: [2, 2],
   effect: "write",
   keys: NO_KEYS,
-  about: "Tells a message to those who listen at any node, and counts those of this one",
-  // Both are views of the packet that they came in, and may wait for a slow peer.
+  about: "Sends a message to the subscribers on all nodes; returns the number on this node",
+  // Copied, because the arguments are views of a network packet and may be queued for a slow peer.
   run: ({ channels }, [channel, message]) => channels.publish({ channel: Buffer.from(channel!), message: Buffer.from(message!) }),
 };
 
-const WORDS = { channel: ["subscribe", "unsubscribe"], pattern: ["psubscribe", "punsubscribe"] } as const;
+const REPLY_KINDS = { channel: ["subscribe", "unsubscribe"], pattern: ["psubscribe", "punsubscribe"] } as const;
 
 export function subscribe(subscriptions: Subscriptions, kind: SubscriptionKind, names: readonly Buffer[]): Reply {
-  return new Several(names.map((name) => new Push([WORDS[kind][0], name, subscriptions.add(kind, name.toString("latin1"))])));
+  return new Several(names.map((name) => new Push([REPLY_KINDS[kind][0], name, subscriptions.add(kind, name.toString("latin1"))])));
 }
 
-/** Without names: from all. */
+/** Without names, removes every subscription of this kind. */
 export function unsubscribe(subscriptions: Subscriptions, kind: SubscriptionKind, names: readonly Buffer[]): Reply {
-  const given = names.length > 0 ? names : subscriptions.names(kind).map((name) => Buffer.from(name, "latin1"));
-  const word = WORDS[kind][1];
-  if (given.length === 0) return new Push([word, null, subscriptions.count]);
-  return new Several(given.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
+  const args = names.length > 0 ? names : subscriptions.names(kind).map((name) => Buffer.from(name, "latin1"));
+  const word = REPLY_KINDS[kind][1];
+  if (args.length === 0) return new Push([word, null, subscriptions.count]);
+  return new Several(args.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
 }
 
-export function tellOfChannels(channels: Channels, word: string, given: readonly Buffer[]): Reply {
-  if (word === "NUMPAT" && given.length === 0) return channels.patterns();
-  if (word === "NUMSUB") return given.flatMap((name) => [name, channels.listenersOf(name.toString("latin1"))]);
-  if (word !== "CHANNELS" || given.length > 1)
+export function tellOfChannels(channels: Channels, word: string, args: readonly Buffer[]): Reply {
+  if (word === "NUMPAT" && args.length === 0) return channels.patterns();
+  if (word === "NUMSUB") return args.flatMap((name) => [name, channels.listenersOf(name.toString("latin1"))]);
+  if (word !== "CHANNELS" || args.length > 1)
     throw new Refused(`ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`);
-  const glob = given.length === 0 ? undefined : parseGlob(given[0]!.toString("latin1"));
+  const glob = args.length === 0 ? undefined : parseGlob(args[0]!.toString("latin1"));
   return channels
     .channels()
     .filter((name) => glob?.matches(name) !== false)

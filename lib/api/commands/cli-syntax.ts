@@ -1,46 +1,46 @@
 /**
- * Commands as people type them, and answers as redis-cli shows them: `(integer) 1`, `"text"`, `1) "a"`.
+ * Runs typed command lines, and formats replies as redis-cli does: `(integer) 1`, `"text"`, `1) "a"`.
  *
- * What is shown is made of the bytes of an answer, so that it is the same whether the node is in this process or elsewhere.
+ * The formatter works on the encoded reply, so the output is the same for a node in this process and for a remote one.
  */
 import { isUtf8 } from "node:buffer";
 import { COMMANDS } from "./commands.ts";
-import { splitWords } from "../redis/reader.ts";
+import { splitWords } from "./split-words.ts";
 import { encodeReplies, Refused, refusedBy } from "./reply.ts";
 import type { CommandRunner } from "./runner.ts";
 
-/** In small letters. */
+/** In lower case. */
 export const TYPED_NAMES: readonly string[] = [...COMMANDS.keys()].map((name) => name.toLowerCase()).sort();
 
-/** The words of a line, which may be in quotes; undefined when a quote stays open. */
+/** Splits a line into words, which may be quoted. Returns undefined if a quote is not closed. */
 export function wordsOf(line: string): readonly Buffer[] | undefined {
   return splitWords(Buffer.from(line, "utf8").toString("latin1"));
 }
 
-/** Runs a line, and resolves with what is to be shown. */
+/** Runs a command line and resolves with the formatted reply. */
 export async function runTyped(runner: Pick<CommandRunner, "run">, line: string): Promise<string> {
-  const [name, ...given] = wordsOf(line) ?? [];
-  if (name === undefined) return shown(new Refused("ERR a quote stays open"));
+  const [name, ...args] = wordsOf(line) ?? [];
+  if (name === undefined) return formatReply(new Refused("ERR unbalanced quotes"));
   try {
-    return shown(await runner.run(name.toString("utf8"), given));
+    return formatReply(await runner.run(name.toString("utf8"), args));
   } catch (error) {
-    const refused = refusedBy(error);
-    if (refused === undefined) throw error;
-    return shown(refused);
+    const commandError = refusedBy(error);
+    if (commandError === undefined) throw error;
+    return formatReply(commandError);
   }
 }
 
-function shown(reply: Parameters<typeof encodeReplies>[0][number]): string {
+function formatReply(reply: Parameters<typeof encodeReplies>[0][number]): string {
   return showAnswer(encodeReplies([reply], 2))!.text;
 }
 
 export interface ShownAnswer {
   readonly text: string;
-  /** Where the next answer begins. */
+  /** The offset of the next reply. */
   readonly end: number;
 }
 
-/** Undefined while a part of the answer is missing. `bytes`: as RESP2 writes them. */
+/** Formats the RESP2 reply at offset `at`. Returns undefined if the reply is incomplete. */
 export function showAnswer(bytes: Buffer, at = 0): ShownAnswer | undefined {
   const lineEnd = bytes.indexOf("\r\n", at, "latin1");
   if (lineEnd < 0) return undefined;
@@ -51,12 +51,12 @@ export function showAnswer(bytes: Buffer, at = 0): ShownAnswer | undefined {
   if (sign === ":") return { text: `(integer) ${rest}`, end };
   const length = Number(rest);
   if (length < 0) return { text: "(nil)", end };
-  if (sign === "*") return showList(bytes, end, length);
+  if (sign === "*") return formatList(bytes, end, length);
   const after = end + length;
   return after + 2 > bytes.length ? undefined : { text: quoted(bytes.subarray(end, after)), end: after + 2 };
 }
 
-function showList(bytes: Buffer, start: number, length: number): ShownAnswer | undefined {
+function formatList(bytes: Buffer, start: number, length: number): ShownAnswer | undefined {
   const lines: string[] = [];
   let end = start;
   for (let i = 1; i <= length; i++) {
@@ -69,7 +69,7 @@ function showList(bytes: Buffer, start: number, length: number): ShownAnswer | u
   return { text: length === 0 ? "(empty array)" : lines.join("\n"), end };
 }
 
-/** A string that can be typed again: bytes that are no text as `\xff`. */
+/** Quotes a value so that it can be typed back in. Bytes that are not UTF-8 appear as `\xff`. */
 function quoted(bytes: Buffer): string {
   if (isUtf8(bytes)) return JSON.stringify(bytes.toString("utf8"));
   const text = JSON.stringify(bytes.toString("latin1"));

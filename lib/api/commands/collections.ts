@@ -1,9 +1,10 @@
 /**
- * Commands of hashes and sets. A hash is a JSON object that merges by its properties, a set is a JSON array that merges by its elements: what two nodes
- * change in one while they are apart is in both afterwards. Each write says so itself, and the key needs no merge policy. Where it has one that takes
- * something else, such as `max`, the store refuses.
+ * Hash and set commands. A hash is a JSON object that merges by property, and a set is a JSON array that merges by element, so concurrent
+ * changes on two nodes both survive. Each write carries its merge rule, so the key needs no merge policy. The store rejects the write if
+ * the key has an incompatible policy, such as `max`.
  *
- * One that is empty stays as `{}` or `[]` and counts as not there: a deletion would not tell the other nodes which parts went.
+ * An emptied collection is stored as `{}` or `[]` and treated as absent. Deleting the key would not show other nodes which parts were
+ * removed.
  */
 import { parsedLately } from "../../core/data/parse-cache.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
@@ -26,7 +27,7 @@ import { parseGlob } from "./glob.ts";
 import { OK, Pairs, Refused, type Reply } from "./reply.ts";
 import { keyOf, lettersOf, partOf, textOf, textOfPart, type Kind } from "./values.ts";
 
-/** Field → value, or element → element; both values as JSON text. */
+/** Maps a hash field to its value, or a set element to itself. The map's values are JSON text. */
 export type Parts = Map<string, string>;
 type ReadParts = ReadonlyMap<string, string>;
 type PartsKind = Exclude<Kind, "string">;
@@ -35,162 +36,162 @@ const POLICIES = { hash: "fields", set: "union" } as const;
 
 export const HASH_COMMANDS: readonly Command[] = [
   ...["HSET", "HMSET"].map((name) =>
-    changing("hash", name, "key field value [field value ...]", [3, MANY], "Writes fields", (fields, given) => {
-      if (given.length % 2 === 1)
-        throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: each field is followed by its value`);
+    writeCommand("hash", name, "key field value [field value ...]", [3, MANY], "Sets fields", (fields, args) => {
+      if (args.length % 2 === 1)
+        throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: each field needs a value`);
       let added = 0;
-      for (let i = 0; i < given.length; i += 2) {
-        const field = textOfPart(given[i]!);
+      for (let i = 0; i < args.length; i += 2) {
+        const field = textOfPart(args[i]!);
         if (!fields.has(field)) added++;
-        fields.set(field, partOf(given[i + 1]!));
+        fields.set(field, partOf(args[i + 1]!));
       }
       return name === "HSET" ? added : OK;
     }),
   ),
-  changing("hash", "HSETNX", "key field value", [3, 3], "Writes a field if it is not there", (fields, [field, value]) => {
+  writeCommand("hash", "HSETNX", "key field value", [3, 3], "Sets a field if it does not exist", (fields, [field, value]) => {
     const name = textOfPart(field!);
     if (fields.has(name)) return 0;
     fields.set(name, partOf(value!));
     return 1;
   }),
-  changing("hash", "HDEL", "key field [field ...]", [2, MANY], "Deletes fields", deleteParts),
-  reading("hash", "HGET", "key field", [2, 2], "Gives a field", (fields, [field]) => lettersAt(fields, field!)),
-  reading("hash", "HMGET", "key field [field ...]", [2, MANY], "Gives fields", (fields, given) =>
-    given.map((field) => lettersAt(fields, field)),
+  writeCommand("hash", "HDEL", "key field [field ...]", [2, MANY], "Deletes fields", deleteParts),
+  readCommand("hash", "HGET", "key field", [2, 2], "Returns the value of a field", (fields, [field]) => fieldValue(fields, field!)),
+  readCommand("hash", "HMGET", "key field [field ...]", [2, MANY], "Returns the values of several fields", (fields, args) =>
+    args.map((field) => fieldValue(fields, field)),
   ),
-  reading(
+  readCommand(
     "hash",
     "HGETALL",
     "key",
     [1, 1],
-    "Gives all fields",
+    "Returns all fields",
     (fields) => new Map([...fields].map(([name, json]) => [name, lettersOf(json)])),
   ),
-  reading("hash", "HKEYS", "key", [1, 1], "Gives the names of all fields", (fields) => [...fields.keys()]),
-  reading("hash", "HVALS", "key", [1, 1], "Gives the values of all fields", (fields) => [...fields.values()].map(lettersOf)),
-  reading("hash", "HLEN", "key", [1, 1], "Counts the fields", (fields) => fields.size),
-  reading("hash", "HEXISTS", "key field", [2, 2], "Says whether a field is there", (fields, [field]) =>
+  readCommand("hash", "HKEYS", "key", [1, 1], "Returns the names of all fields", (fields) => [...fields.keys()]),
+  readCommand("hash", "HVALS", "key", [1, 1], "Returns the values of all fields", (fields) => [...fields.values()].map(lettersOf)),
+  readCommand("hash", "HLEN", "key", [1, 1], "Counts the fields", (fields) => fields.size),
+  readCommand("hash", "HEXISTS", "key field", [2, 2], "Checks whether a field exists", (fields, [field]) =>
     Number(fields.has(textOfPart(field!))),
   ),
-  reading("hash", "HSTRLEN", "key field", [2, 2], "Counts the bytes of a field", (fields, [field]) =>
-    Buffer.byteLength(lettersAt(fields, field!) ?? ""),
+  readCommand("hash", "HSTRLEN", "key field", [2, 2], "Returns the length of a field's value in bytes", (fields, [field]) =>
+    Buffer.byteLength(fieldValue(fields, field!) ?? ""),
   ),
-  reading("hash", "HRANDFIELD", "key [count [WITHVALUES]]", [1, 3], "Gives some fields", (fields, [count, option]) => {
+  readCommand("hash", "HRANDFIELD", "key [count [WITHVALUES]]", [1, 3], "Returns random fields", (fields, [count, option]) => {
     if (option !== undefined && wordOf(option) !== "WITHVALUES") throw syntaxError("HRANDFIELD takes WITHVALUES");
     const picked = pick(fields, count);
     if (count === undefined) return picked[0] ?? null;
     return option === undefined ? picked : new Pairs(picked.map((name) => [name, lettersOf(fields.get(name)!)] as const));
   }),
-  scanning("hash", "HSCAN", ([name, json]) => [name, lettersOf(json)]),
+  scanCommand("hash", "HSCAN", ([name, json]) => [name, lettersOf(json)]),
 ];
 
 export const SET_COMMANDS: readonly Command[] = [
-  changing("set", "SADD", "key element [element ...]", [2, MANY], "Adds elements", (elements, given) => {
+  writeCommand("set", "SADD", "key element [element ...]", [2, MANY], "Adds elements", (elements, args) => {
     const before = elements.size;
-    for (const one of given) if (!elements.has(textOfPart(one))) elements.set(textOfPart(one), partOf(one));
+    for (const element of args) if (!elements.has(textOfPart(element))) elements.set(textOfPart(element), partOf(element));
     return elements.size - before;
   }),
-  changing("set", "SREM", "key element [element ...]", [2, MANY], "Removes elements", deleteParts),
-  changing("set", "SPOP", "key [count]", [1, 2], "Removes some elements and gives them", (elements, [count]) => {
+  writeCommand("set", "SREM", "key element [element ...]", [2, MANY], "Removes elements", deleteParts),
+  writeCommand("set", "SPOP", "key [count]", [1, 2], "Removes and returns random elements", (elements, [count]) => {
     if (count !== undefined && wholeNumber(count) < 0) throw new Refused("ERR value is out of range, must be positive");
     const picked = pick(elements, count);
-    for (const one of picked) elements.delete(one);
+    for (const element of picked) elements.delete(element);
     return count === undefined ? (picked[0] ?? null) : new Set(picked);
   }),
-  reading("set", "SRANDMEMBER", "key [count]", [1, 2], "Gives some elements", (elements, [count]) => {
+  readCommand("set", "SRANDMEMBER", "key [count]", [1, 2], "Returns random elements", (elements, [count]) => {
     const picked = pick(elements, count);
     return count === undefined ? (picked[0] ?? null) : picked;
   }),
-  reading("set", "SMEMBERS", "key", [1, 1], "Gives all elements", (elements) => new Set(elements.keys())),
-  reading("set", "SCARD", "key", [1, 1], "Counts the elements", (elements) => elements.size),
-  reading("set", "SISMEMBER", "key element", [2, 2], "Says whether an element is there", (elements, [one]) =>
-    Number(elements.has(textOfPart(one!))),
+  readCommand("set", "SMEMBERS", "key", [1, 1], "Returns all elements", (elements) => new Set(elements.keys())),
+  readCommand("set", "SCARD", "key", [1, 1], "Counts the elements", (elements) => elements.size),
+  readCommand("set", "SISMEMBER", "key element", [2, 2], "Checks whether an element is in the set", (elements, [element]) =>
+    Number(elements.has(textOfPart(element!))),
   ),
-  reading("set", "SMISMEMBER", "key element [element ...]", [2, MANY], "Says which elements are there", (elements, given) =>
-    given.map((one) => Number(elements.has(textOfPart(one)))),
+  readCommand("set", "SMISMEMBER", "key element [element ...]", [2, MANY], "Checks which elements are in the set", (elements, args) =>
+    args.map((element) => Number(elements.has(textOfPart(element)))),
   ),
-  combining("SUNION", "Gives what is in any of the sets", (sets) => sets.flatMap((set) => [...set])),
-  combining("SINTER", "Gives what is in all of the sets", ([first, ...others]) =>
-    [...first!].filter((one) => others.every((set) => set.has(one))),
+  setOperation("SUNION", "Returns the union of the sets", (sets) => sets.flatMap((set) => [...set])),
+  setOperation("SINTER", "Returns the intersection of the sets", ([first, ...others]) =>
+    [...first!].filter((element) => others.every((set) => set.has(element))),
   ),
-  combining("SDIFF", "Gives what is in the first set alone", ([first, ...others]) =>
-    [...first!].filter((one) => !others.some((set) => set.has(one))),
+  setOperation("SDIFF", "Returns the elements that are only in the first set", ([first, ...others]) =>
+    [...first!].filter((element) => !others.some((set) => set.has(element))),
   ),
   {
     name: "SINTERCARD",
-    takes: "count key [key ...] [LIMIT most]",
+    takes: "count key [key ...] [LIMIT limit]",
     count: [2, MANY],
     effect: "read",
     keys: NO_KEYS,
-    about: "Counts what is in all of the sets",
-    run({ values }, [count, ...given]) {
-      const keys = given.slice(0, wholeNumber(count!));
-      const [option, most, ...others] = given.slice(keys.length);
+    about: "Counts the elements in the intersection of the sets",
+    run({ values }, [count, ...args]) {
+      const keys = args.slice(0, wholeNumber(count!));
+      const [option, max, ...others] = args.slice(keys.length);
       if (keys.length === 0 || wholeNumber(count!) !== keys.length)
         throw new Refused("ERR numkeys should be greater than 0 and not over the number of keys");
-      if (others.length > 0 || (option !== undefined && (wordOf(option) !== "LIMIT" || most === undefined)))
+      if (others.length > 0 || (option !== undefined && (wordOf(option) !== "LIMIT" || max === undefined)))
         throw syntaxError("SINTERCARD takes LIMIT");
-      const limit = most === undefined ? 0 : wholeNumber(most);
+      const limit = max === undefined ? 0 : wholeNumber(max);
       if (limit < 0) throw new Refused("ERR LIMIT can't be negative");
       const [first, ...rest] = keys.map((key) => readParts(values, "set", keyOf(key), values.get(key)));
-      const shared = [...first!.keys()].filter((one) => rest.every((set) => set.has(one))).length;
+      const shared = [...first!.keys()].filter((element) => rest.every((set) => set.has(element))).length;
       return limit === 0 ? shared : Math.min(limit, shared);
     },
   },
-  scanning("set", "SSCAN", ([name]) => [name]),
+  scanCommand("set", "SSCAN", ([name]) => [name]),
 ];
 
-function reading(
+function readCommand(
   kind: PartsKind,
   name: string,
   takes: string,
   count: Command["count"],
   about: string,
-  read: (parts: ReadParts, given: readonly Buffer[]) => Reply,
+  read: (parts: ReadParts, args: readonly Buffer[]) => Reply,
 ): Command {
-  const run = ({ values }: Store, [key, ...given]: readonly Buffer[]): Reply =>
-    read(readParts(values, kind, keyOf(key!), values.get(key!)), given);
+  const run = ({ values }: Store, [key, ...args]: readonly Buffer[]): Reply =>
+    read(readParts(values, kind, keyOf(key!), values.get(key!)), args);
   return { name, takes, count, effect: "read", keys: ONE_KEY, about, run };
 }
 
-/** `change` changes the parts themselves. */
-function changing(
+/** `change` modifies the parts in place. */
+function writeCommand(
   kind: PartsKind,
   name: string,
   takes: string,
   count: Command["count"],
   about: string,
-  change: (parts: Parts, given: readonly Buffer[]) => Reply,
+  change: (parts: Parts, args: readonly Buffer[]) => Reply,
 ): Command {
   const effect: Effect = "change";
-  const run = ({ values, changes }: Store, [first, ...given]: readonly Buffer[]): Promise<Reply> =>
-    changes.change(first!, (held, key) => {
-      const before = readParts(values, kind, key, held);
+  const run = ({ values, changes }: Store, [first, ...args]: readonly Buffer[]): Promise<Reply> =>
+    changes.change(first!, (current, key) => {
+      const before = readParts(values, kind, key, current);
       const parts = new Map(before);
-      const reply = change(parts, given);
+      const reply = change(parts, args);
       if (parts.size === before.size && [...parts].every(([part, json]) => before.get(part) === json)) return { reply };
       return {
-        write: { value: Buffer.from(textFor(kind, parts), "utf8"), contentType: "", parts: POLICIES[kind], ...keepTime(held) },
+        write: { value: Buffer.from(textFor(kind, parts), "utf8"), contentType: "", parts: POLICIES[kind], ...keepTime(current) },
         reply,
       };
     });
   return { name, takes, count, effect, keys: ONE_KEY, about, run };
 }
 
-function combining(name: string, about: string, combine: (sets: readonly ReadonlySet<string>[]) => readonly string[]): Command {
+function setOperation(name: string, about: string, combine: (sets: readonly ReadonlySet<string>[]) => readonly string[]): Command {
   const run = ({ values }: Store, keys: readonly Buffer[]): Reply =>
     new Set(combine(keys.map((key) => new Set(readParts(values, "set", keyOf(key), values.get(key)).keys()))));
   return { name, takes: "key [key ...]", count: [1, MANY], effect: "read", keys: ALL_KEYS, about, run };
 }
 
-/** All parts in one answer, as Redis does with small ones. */
-function scanning(kind: PartsKind, name: string, tell: (part: readonly [name: string, json: string]) => readonly string[]): Command {
-  return reading(
+/** Returns all parts in one reply, as Redis does for small collections. */
+function scanCommand(kind: PartsKind, name: string, toReply: (part: readonly [name: string, json: string]) => readonly string[]): Command {
+  return readCommand(
     kind,
     name,
     "key cursor [MATCH pattern] [COUNT count]",
     [2, 6],
-    "Gives all parts, and the cursor 0",
+    "Returns all fields or elements, with cursor 0",
     (parts, [, ...options]) => {
       let matches = (_name: string): boolean => true;
       for (let at = 0; at < options.length; at += 2) {
@@ -199,24 +200,24 @@ function scanning(kind: PartsKind, name: string, tell: (part: readonly [name: st
           throw syntaxError(`${name} takes MATCH and COUNT, each with a value`);
         if (word === "MATCH") ({ matches } = parseGlob(value.toString("utf8")));
       }
-      return ["0", [...parts].filter(([part]) => matches(part)).flatMap(tell)];
+      return ["0", [...parts].filter(([part]) => matches(part)).flatMap(toReply)];
     },
   );
 }
 
-/** A copy, to be changed. Throws Refused when the key holds something else. */
-export function partsIn(values: Store["values"], kind: PartsKind, key: string, held: KvValue | undefined): Parts {
-  return new Map(readParts(values, kind, key, held));
+/** Returns a copy that the caller may modify. Throws CommandError if the key holds another type. */
+export function partsIn(values: Store["values"], kind: PartsKind, key: string, current: KvValue | undefined): Parts {
+  return new Map(readParts(values, kind, key, current));
 }
 
-function readParts(values: Store["values"], kind: PartsKind, key: string, held: KvValue | undefined): ReadParts {
-  if (held === undefined) return new Map();
-  const parts = values.kindOf(key, held) === kind ? parseParts(held.value) : undefined;
+function readParts(values: Store["values"], kind: PartsKind, key: string, current: KvValue | undefined): ReadParts {
+  if (current === undefined) return new Map();
+  const parts = values.kindOf(key, current) === kind ? parseParts(current.value) : undefined;
   if (parts === undefined) throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
   return parts;
 }
 
-/** Of a JSON object or array. */
+/** Parses a JSON object or array. */
 const parseParts = parsedLately((value): ReadParts | undefined => {
   const checked = validateJson(textOf(value));
   if (!checked.ok) return undefined;
@@ -228,24 +229,24 @@ export function textFor(kind: PartsKind, parts: Parts): string {
   return `{${[...parts].map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;
 }
 
-function lettersAt(parts: ReadParts, name: Buffer): string | null {
+function fieldValue(parts: ReadParts, name: Buffer): string | null {
   const json = parts.get(textOfPart(name));
   return json === undefined ? null : lettersOf(json);
 }
 
-function deleteParts(parts: Parts, given: readonly Buffer[]): number {
-  return given.filter((name) => parts.delete(textOfPart(name))).length;
+function deleteParts(parts: Parts, args: readonly Buffer[]): number {
+  return args.filter((name) => parts.delete(textOfPart(name))).length;
 }
 
-/** One, or so many different ones; of a negative count so many that may be the same. */
+/** Picks one random part, or `count` distinct ones. A negative count allows repeats. */
 function pick(parts: ReadParts, count: Buffer | undefined): string[] {
   const names = [...parts.keys()];
   const wanted = count === undefined ? 1 : wholeNumber(count);
-  const anyOf = (from: number): number => from + Math.floor(Math.random() * (names.length - from));
-  if (wanted < 0) return names.length === 0 ? [] : Array.from({ length: Math.min(-wanted, PICKED_MAX) }, () => names[anyOf(0)]!);
+  const randomIndex = (from: number): number => from + Math.floor(Math.random() * (names.length - from));
+  if (wanted < 0) return names.length === 0 ? [] : Array.from({ length: Math.min(-wanted, PICKED_MAX) }, () => names[randomIndex(0)]!);
   const left = Math.min(wanted, names.length);
   for (let i = 0; i < left; i++) {
-    const other = anyOf(i);
+    const other = randomIndex(i);
     [names[i], names[other]] = [names[other]!, names[i]!];
   }
   return names.slice(0, left);

@@ -1,6 +1,5 @@
 /**
- * What a command is: its name, what it takes, whether it reads or writes, and what it does. It knows nothing of connections, so that other faces can
- * run the same commands.
+ * The Command type, and helpers that parse arguments. Commands do not depend on connections, so Redis, gRPC and the console can share them.
  */
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Changes } from "./transactions/changes.ts";
@@ -13,8 +12,9 @@ import type { Scripts } from "./scripting/scripts.ts";
 import type { Values } from "./values.ts";
 
 /**
- * `read`: answers from what is durable. `write`: hands the node a write as soon as it is called, so that several can be on their way.
- * `change`: reads, and writes what comes of it.
+ * - `read`: replies from durable state.
+ * - `write`: submits its write as soon as it is called, so several can be pipelined.
+ * - `change`: read-modify-write.
  */
 export type Effect = "read" | "write" | "change";
 
@@ -26,25 +26,25 @@ export interface Store {
   readonly channels: Channels;
   readonly keyEvents: KeyEvents;
   readonly scripts: Scripts;
-  /** By the time that all nodes share. */
+  /** Cluster time. */
   readonly nowMs: () => number;
 }
 
 export interface Command {
-  /** In capitals. */
+  /** In upper case. */
   readonly name: string;
-  /** What follows the name, as people write it down. */
+  /** The arguments, in the notation of a manual. */
   readonly takes: string;
-  /** How many arguments that can be. */
-  readonly count: readonly [least: number, most: number];
+  /** The allowed number of arguments. */
+  readonly count: readonly [min: number, max: number];
   readonly effect: Effect;
-  /** Where its keys stand among the arguments, as COMMAND tells it: the first, the last, and how far apart. */
+  /** The positions of the keys among the arguments, as COMMAND reports them. */
   readonly keys: readonly [first: number, last: number, step: number];
   readonly about: string;
-  /** It may look at any key, and so cannot be a part of a transaction, which knows what it has read. */
+  /** The command may read any key. It cannot run in a transaction, which must know its read set. */
   readonly looksAtAll?: boolean;
-  /** Throws, and rejects with, what `refusedBy` knows. */
-  run(store: Store, given: readonly Buffer[]): Reply | Promise<Reply>;
+  /** Throws or rejects with errors that `toCommandError` can convert. */
+  run(store: Store, args: readonly Buffer[]): Reply | Promise<Reply>;
 }
 
 export const MANY = Infinity;
@@ -53,11 +53,11 @@ export const ONE_KEY = [1, 1, 1] as const;
 export const ALL_KEYS = [1, -1, 1] as const;
 
 /** The keys among a command's arguments. */
-export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name" | "keys">, given: readonly Buffer[]): readonly Buffer[] {
+export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name" | "keys">, args: readonly Buffer[]): readonly Buffer[] {
   // A script is followed by the number of its keys.
-  if (name.startsWith("EVAL")) return given.slice(2, 2 + Math.max(0, Number(String(given[1])) || 0));
+  if (name.startsWith("EVAL")) return args.slice(2, 2 + Math.max(0, Number(String(args[1])) || 0));
   if (first === 0) return [];
-  return given.slice(first - 1, last < 0 ? given.length : last).filter((_, i) => i % step === 0);
+  return args.slice(first - 1, last < 0 ? args.length : last).filter((_, i) => i % step === 0);
 }
 
 export function syntaxError(problem: string): Refused {
@@ -65,55 +65,55 @@ export function syntaxError(problem: string): Refused {
 }
 
 /** Throws Refused. */
-export function wholeNumber(given: Buffer): number {
-  const text = given.toString("latin1");
+export function wholeNumber(arg: Buffer): number {
+  const text = arg.toString("latin1");
   const number = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new Refused("ERR value is not an integer or out of range: whole numbers go to 2^53 - 1 here");
+  throw new Refused("ERR value is not an integer or out of range: the maximum is 2^53 - 1");
 }
 
 /** Throws Refused. */
 export function checkCount(
-  { name, count: [least, most], takes }: Pick<Command, "name" | "count" | "takes">,
-  given: readonly unknown[],
+  { name, count: [min, max], takes }: Pick<Command, "name" | "count" | "takes">,
+  args: readonly unknown[],
 ): void {
-  if (given.length >= least && given.length <= most) return;
+  if (args.length >= min && args.length <= max) return;
   throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${takes}`.trimEnd());
 }
 
-/** An option's name. */
-export function wordOf(given: Buffer | undefined): string {
-  return given === undefined ? "" : given.toString("latin1").toUpperCase();
+/** An option name in upper case. */
+export function wordOf(arg: Buffer | undefined): string {
+  return arg === undefined ? "" : arg.toString("latin1").toUpperCase();
 }
 
-/** What never expires counts as the longest time. */
-export function mayExpire(option: string, heldMs: number | undefined, ttlMs: number): boolean {
-  if (option === "NX") return heldMs === undefined;
-  if (option === "XX") return heldMs !== undefined;
-  if (option === "GT") return ttlMs > (heldMs ?? Infinity);
-  return option !== "LT" || ttlMs < (heldMs ?? Infinity);
+/** Evaluates NX, XX, GT or LT. A key without expiry counts as having an infinite TTL. */
+export function mayExpire(option: string, currentTtlMs: number | undefined, ttlMs: number): boolean {
+  if (option === "NX") return currentTtlMs === undefined;
+  if (option === "XX") return currentTtlMs !== undefined;
+  if (option === "GT") return ttlMs > (currentTtlMs ?? Infinity);
+  return option !== "LT" || ttlMs < (currentTtlMs ?? Infinity);
 }
 
 /** Options that are followed by a time. */
 export const TIMES: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
 
-/** As long as the store takes (node/kv.ts). */
+/** The store's own limit (lib/cluster/node/kv.ts). */
 const TTL_MS_MAX = 100 * 366 * 86_400_000;
 
-/** Milliseconds from now. Throws Refused. */
-export function timeToLive(unit: string, given: Buffer | undefined, nowMs: number, command: string): number {
-  if (given === undefined) throw syntaxError(`${unit} is followed by a time`);
-  // What is no number at all is said to be none.
-  const [large, sign] = /^(-?)\d{17,19}$/.exec(given.toString("latin1")) ?? [];
-  const number = large === undefined ? wholeNumber(given) : sign === "-" ? -Infinity : Infinity;
+/** Returns milliseconds from now. Throws CommandError. */
+export function timeToLive(unit: string, arg: Buffer | undefined, nowMs: number, command: string): number {
+  if (arg === undefined) throw syntaxError(`${unit} needs a time`);
+  // An integer beyond 2^53 is still valid in Redis, so it must not get the "not an integer" error.
+  const [large, sign] = /^(-?)\d{17,19}$/.exec(arg.toString("latin1")) ?? [];
+  const number = large === undefined ? wholeNumber(arg) : sign === "-" ? -Infinity : Infinity;
   const ms = unit.startsWith("P") ? number : number * 1000;
   const ttlMs = unit.endsWith("AT") ? ms - nowMs : ms;
   if (ttlMs <= TTL_MS_MAX) return ttlMs;
-  throw new Refused(`ERR invalid expire time in '${command.toLowerCase()}' command: a hundred years are the most`);
+  throw new Refused(`ERR invalid expire time in '${command.toLowerCase()}' command: the maximum is 100 years`);
 }
 
-/** For a write that leaves the key's TTL alone. */
-export function keepTime(held: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
-  const keptExpiryMs = held?.expiresAtMs ?? 0;
-  return held?.expiresInMs === undefined ? { keptExpiryMs } : { keptExpiryMs, ttlMs: Math.max(1, held.expiresInMs) };
+/** Write options that keep the key's current TTL. */
+export function keepTime(current: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
+  const keptExpiryMs = current?.expiresAtMs ?? 0;
+  return current?.expiresInMs === undefined ? { keptExpiryMs } : { keptExpiryMs, ttlMs: Math.max(1, current.expiresInMs) };
 }

@@ -1,4 +1,4 @@
-/** The one table of commands. */
+/** The command table that Redis, gRPC and the console share. */
 import type { Command } from "./command.ts";
 import { PUBLISH } from "./channels-commands.ts";
 import { FIELD_TIME_COMMANDS } from "./field-expiry.ts";
@@ -9,7 +9,7 @@ import { scriptCommands } from "./scripting/commands.ts";
 import { SEVERAL_COMMANDS } from "./multi-key.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 
-/** By name, in capitals. */
+/** By upper-case name. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [
     ...STRING_COMMANDS,

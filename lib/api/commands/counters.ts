@@ -1,8 +1,8 @@
 /**
- * INCR and its kin: each caller is told a number of its own, though the node adds what came together in one write.
+ * INCR and related commands. Concurrent increments of one key are combined into one write, but each caller still gets a distinct result.
  *
- * What is added at other nodes is in the numbers as soon as it is here; two nodes that are asked at the same moment may tell the same one. In the end
- * all of it is in the sum.
+ * Increments from other nodes count as soon as they arrive, so two nodes may return the same number at the same moment. The final sum
+ * includes every increment.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
@@ -12,11 +12,11 @@ import { Refused } from "./reply.ts";
 import { lettersOf, textOf } from "./values.ts";
 
 export interface Counters {
-  /** The sum with this in it. Rejects with Refused when the key holds no whole number. */
+  /** Resolves with the new value. Rejects with CommandError if the key does not hold an integer. */
   add(key: string, by: number): Promise<number>;
-  /** The same with fractions. */
+  /** Like `add`, for decimal numbers. */
   addDecimal(key: string, by: Decimal): Promise<Decimal>;
-  /** The same for a field of a hash. */
+  /** Like `addDecimal`, for a field of a hash. */
   addToField(key: string, field: string, by: Decimal): Promise<Decimal>;
 }
 
@@ -43,54 +43,54 @@ export function createCounters(kv: Kv): Counters {
     const all = additions.map(({ by }) => by).reduce(addDecimals);
     await kv.write([{ key, value: undefined, increment: textOfDecimal(all) }]);
     const value = kv.get(key);
-    tellSums(value === undefined ? all : numberOf(textOf(value.value)), all, additions);
+    resolveRunningSums(value === undefined ? all : numberOf(textOf(value.value)), all, additions);
   };
 
   const addToFields = async (key: string, additions: readonly FieldAddition[]): Promise<void> => {
     const fields = new Map<string, FieldAddition[]>();
     for (const addition of additions) fields.set(addition.field, [...(fields.get(addition.field) ?? []), addition]);
-    const sums = new Map([...fields].map(([field, its]) => [field, its.map(({ by }) => by).reduce(addDecimals)]));
+    const sums = new Map([...fields].map(([field, fieldAdditions]) => [field, fieldAdditions.map(({ by }) => by).reduce(addDecimals)]));
     await kv.write([{ key, value: undefined, increments: new Map([...sums].map(([field, sum]) => [field, textOfDecimal(sum)])) }]);
-    const held = fieldsOf(kv.get(key));
-    for (const [field, its] of fields) {
-      const json = held.get(field);
-      tellSums(json === undefined ? sums.get(field)! : numberOf(lettersOf(json)), sums.get(field)!, its);
+    const stored = fieldsOf(kv.get(key));
+    for (const [field, fieldAdditions] of fields) {
+      const json = stored.get(field);
+      resolveRunningSums(json === undefined ? sums.get(field)! : numberOf(lettersOf(json)), sums.get(field)!, fieldAdditions);
     }
   };
 
-  const plain = gather(addAll, NO_INTEGER);
-  const exact = gather(addExactly, NO_FLOAT);
-  const inHash = gather(addToFields, NO_FLOAT);
+  const addInteger = batchByKey(addAll, NO_INTEGER);
+  const addDecimal = batchByKey(addExactly, NO_FLOAT);
+  const addToField = batchByKey(addToFields, NO_FLOAT);
   return {
-    add: (key, by) => new Promise((resolve, reject) => plain(key, { by, resolve, reject })),
-    addDecimal: (key, by) => new Promise((resolve, reject) => exact(key, { by, resolve, reject })),
-    addToField: (key, field, by) => new Promise((resolve, reject) => inHash(key, { field, by, resolve, reject })),
+    add: (key, by) => new Promise((resolve, reject) => addInteger(key, { by, resolve, reject })),
+    addDecimal: (key, by) => new Promise((resolve, reject) => addDecimal(key, { by, resolve, reject })),
+    addToField: (key, field, by) => new Promise((resolve, reject) => addToField(key, { field, by, resolve, reject })),
   };
 }
 
-/** Carries out one addition to a key after the other; those that come meanwhile go together. */
-function gather<One extends Pick<Addition<never>, "reject">>(
+/** Allows one write per key at a time. Increments that arrive during a write are combined into the next one. */
+function batchByKey<One extends Pick<Addition<never>, "reject">>(
   addAll: (key: string, additions: readonly One[]) => Promise<void>,
-  sentence: string,
+  errorText: string,
 ): (key: string, addition: One) => void {
-  /** Of keys that are being written: what is to be added next. */
+  /** For each key with a write in flight, the increments for its next write. */
   const waiting = new Map<string, One[]>();
 
-  const addOrRefuse = async (key: string, additions: readonly One[]): Promise<void> => {
+  const addOrReject = async (key: string, additions: readonly One[]): Promise<void> => {
     try {
       await addAll(key, additions);
     } catch (error) {
-      // One of them may be what is wrong with all. After any other failure they may be stored.
-      const isRefused = error instanceof ConcordError && error.code === "invalid";
-      if (isRefused && additions.length > 1) for (const one of additions) await addOrRefuse(key, [one]);
-      else for (const { reject } of additions) reject(isRefused ? notAdded(error, sentence) : error);
+      // One invalid increment fails the whole batch, so retry them singly. After any other error the batch may have been stored.
+      const isInvalid = error instanceof ConcordError && error.code === "invalid";
+      if (isInvalid && additions.length > 1) for (const one of additions) await addOrReject(key, [one]);
+      else for (const { reject } of additions) reject(isInvalid ? notAdded(error, errorText) : error);
     }
   };
 
-  const work = async (key: string): Promise<void> => {
+  const drain = async (key: string): Promise<void> => {
     for (let next = waiting.get(key)!; next.length > 0; next = waiting.get(key)!) {
       waiting.set(key, []);
-      await addOrRefuse(key, next);
+      await addOrReject(key, next);
     }
     waiting.delete(key);
   };
@@ -99,11 +99,11 @@ function gather<One extends Pick<Addition<never>, "reject">>(
     const others = waiting.get(key);
     if (others !== undefined) return void others.push(addition);
     waiting.set(key, [addition]);
-    void work(key);
+    void drain(key);
   };
 }
 
-function tellSums(after: Decimal, all: Decimal, additions: readonly Addition<Decimal>[]): void {
+function resolveRunningSums(after: Decimal, all: Decimal, additions: readonly Addition<Decimal>[]): void {
   let sum = addDecimals(after, negative(all));
   for (const { by, resolve } of additions) resolve((sum = addDecimals(sum, by)));
 }
@@ -116,10 +116,10 @@ function fieldsOf(value: KvValue | undefined): ReadonlyMap<string, string> {
   return (value && membersOf(textOf(value.value))) ?? new Map<string, string>();
 }
 
-/** Clients look for the sentences of Redis. */
+/** Clients match on these Redis error texts. */
 const NO_INTEGER = "value is not an integer or out of range";
 const NO_FLOAT = "value is not a valid float";
 
-function notAdded({ message }: Error, sentence: string): Refused {
-  return new Refused(`ERR ${message.startsWith("the sum") ? "increment or decrement would overflow" : sentence}: ${message}`);
+function notAdded({ message }: Error, errorText: string): Refused {
+  return new Refused(`ERR ${message.startsWith("the sum") ? "increment or decrement would overflow" : errorText}: ${message}`);
 }

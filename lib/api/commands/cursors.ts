@@ -1,14 +1,14 @@
-/** Cursors of SCAN: clients take them for numbers, and the store goes on after a key. The last some thousands are known. */
+/** SCAN cursors. Clients expect numbers, but the store resumes after a key, so the most recent cursors are mapped to keys. */
 import { Refused } from "./reply.ts";
 
 export interface Cursors {
-  /** The number that stands for "after this key"; 0 for the end. */
+  /** Returns a cursor that means "after this key", or "0" at the end of the scan. */
   give(after: string | undefined): string;
-  /** Undefined for the beginning. Throws Refused for one that is not known. */
+  /** Returns the key to resume after; undefined for "0". Throws CommandError for an unknown cursor. */
   take(cursor: string): string | undefined;
 }
 
-const KNOWN_MAX = 10_000;
+const CURSORS_MAX = 10_000;
 
 export function createCursors(): Cursors {
   const known = new Map<string, string>();
@@ -16,14 +16,14 @@ export function createCursors(): Cursors {
   return {
     give(after) {
       if (after === undefined) return "0";
-      if (known.size >= KNOWN_MAX) known.delete(known.keys().next().value!);
+      if (known.size >= CURSORS_MAX) known.delete(known.keys().next().value!);
       known.set(String(++last), after);
       return String(last);
     },
     take(cursor) {
       if (cursor === "0") return undefined;
       const after = known.get(cursor);
-      if (after === undefined) throw new Refused("ERR invalid cursor: this node does not know it (any more); begin again with 0");
+      if (after === undefined) throw new Refused("ERR invalid cursor: it has expired or came from another node; start again with 0");
       return after;
     },
   };

@@ -1,9 +1,9 @@
 /**
- * Fields of a hash that expire. The time belongs to the write that put the field there, and so goes to all nodes and merges with it: of two writes of one field
- * the later decides over its value and its time.
+ * Expiry of single hash fields. The expiry is part of the write that set the field, so it replicates and merges with that write: the later
+ * of two writes decides both the value and the expiry.
  */
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
-import { keepTime, MANY, mayExpire, ONE_KEY, syntaxError, timeToLive, TIMES, wholeNumber, wordOf, type Command, type Store } from "./command.ts"; // prettier-ignore
+import { keepTime, MANY, mayExpire, ONE_KEY, syntaxError, timeToLive, TIMES, wholeNumber, wordOf, type Command, type Store } from "./command.ts";
 import { partsIn, textFor, type Parts } from "./collections.ts";
 import { Refused, type Reply } from "./reply.ts";
 import { keyOf, partOf, textOfPart } from "./values.ts";
@@ -20,76 +20,76 @@ export const FIELD_TIME_COMMANDS: readonly Command[] = [
     count: [5, MANY],
     effect: "change",
     keys: ONE_KEY,
-    about: "Writes fields that expire",
-    run: setWithTime,
+    about: "Sets fields with an expiry",
+    run: setWithExpiry,
   },
-  expiring("HEXPIRE", "seconds", "EX"),
-  expiring("HPEXPIRE", "milliseconds", "PX"),
-  expiring("HEXPIREAT", "seconds", "EXAT"),
-  expiring("HPEXPIREAT", "milliseconds", "PXAT"),
+  expireCommand("HEXPIRE", "seconds", "EX"),
+  expireCommand("HPEXPIRE", "milliseconds", "PX"),
+  expireCommand("HEXPIREAT", "seconds", "EXAT"),
+  expireCommand("HPEXPIREAT", "milliseconds", "PXAT"),
   {
     name: "HPERSIST",
     takes: "key FIELDS count field [field ...]",
     count: [4, MANY],
     effect: "change",
     keys: ONE_KEY,
-    about: "Lets fields stay for ever: -1 for one that does, -2 without the field",
-    run: (store, [key, ...given]) =>
-      changeFields(store, key!, (fields, held) => {
+    about: "Removes the expiry of fields; -1 if a field has none, -2 if it does not exist",
+    run: (store, [key, ...args]) =>
+      changeFields(store, key!, (fields, current) => {
         const ttls: Ttls = new Map();
-        const reply = namesIn(given).map((name) => {
+        const reply = parseFieldNames(args).map((name) => {
           if (!fields.has(name)) return -2;
-          if (held?.partsExpireAtMs?.has(name) !== true) return -1;
+          if (current?.partsExpireAtMs?.has(name) !== true) return -1;
           ttls.set(name, undefined);
           return 1;
         });
         return { ttls, reply };
       }),
   },
-  telling("HTTL", "Tells the seconds that are left to fields", (atMs, nowMs) => Math.round((atMs - nowMs) / 1000)),
-  telling("HPTTL", "Tells the milliseconds that are left to fields", (atMs, nowMs) => Math.ceil(atMs - nowMs)),
-  telling("HEXPIRETIME", "Tells when fields expire, in seconds since 1970", (atMs) => Math.round(atMs / 1000)),
-  telling("HPEXPIRETIME", "Tells when fields expire, in milliseconds since 1970", (atMs) => atMs),
+  ttlCommand("HTTL", "Returns the TTL of fields in seconds", (atMs, nowMs) => Math.round((atMs - nowMs) / 1000)),
+  ttlCommand("HPTTL", "Returns the TTL of fields in milliseconds", (atMs, nowMs) => Math.ceil(atMs - nowMs)),
+  ttlCommand("HEXPIRETIME", "Returns the expiry of fields in Unix seconds", (atMs) => Math.round(atMs / 1000)),
+  ttlCommand("HPEXPIRETIME", "Returns the expiry of fields in Unix milliseconds", (atMs) => atMs),
 ];
 
 interface Changed {
-  /** Of fields that get a time, or are to have none. */
+  /** The new TTL of each affected field; undefined removes its expiry. */
   readonly ttls: Ttls;
   readonly reply: Reply;
 }
 
-/** `change` changes the fields themselves. */
-function changeFields(store: Store, given: Buffer, change: (fields: Parts, held: KvValue | undefined) => Changed): Promise<Reply> {
-  return store.changes.change(given, (held, key) => {
-    const fields = partsIn(store.values, "hash", key, held);
+/** `change` modifies the fields in place. */
+function changeFields(store: Store, rawKey: Buffer, change: (fields: Parts, current: KvValue | undefined) => Changed): Promise<Reply> {
+  return store.changes.change(rawKey, (current, key) => {
+    const fields = partsIn(store.values, "hash", key, current);
     const before = textFor("hash", fields);
-    const { ttls, reply } = change(fields, held);
+    const { ttls, reply } = change(fields, current);
     const after = textFor("hash", fields);
     if (after === before && ttls.size === 0) return { reply };
     const value = Buffer.from(after, "utf8");
-    const write: Omit<KvOperation, "key"> = { value, contentType: "", parts: "fields", partTtlsMs: ttls, ...keepTime(held) };
+    const write: Omit<KvOperation, "key"> = { value, contentType: "", parts: "fields", partTtlsMs: ttls, ...keepTime(current) };
     return { write, reply };
   });
 }
 
-function setWithTime(store: Store, [key, ...given]: readonly Buffer[]): Promise<Reply> {
-  const at = given.findIndex((word) => wordOf(word) === "FIELDS");
-  const [options, count, pairs] = [given.slice(0, Math.max(0, at)), given[at + 1], given.slice(at + 2)];
+function setWithExpiry(store: Store, [key, ...args]: readonly Buffer[]): Promise<Reply> {
+  const at = args.findIndex((word) => wordOf(word) === "FIELDS");
+  const [options, count, pairs] = [args.slice(0, Math.max(0, at)), args[at + 1], args.slice(at + 2)];
   if (at < 0 || pairs.length === 0 || pairs.length !== 2 * wholeNumber(count ?? Buffer.from("x")))
-    throw syntaxError("HSETEX has FIELDS, the number of fields, and each field with its value");
+    throw syntaxError("HSETEX needs FIELDS, the number of fields, and a value for each field");
   const condition = ["FNX", "FXX"].includes(wordOf(options[0])) ? wordOf(options[0]) : undefined;
   const [unit, time, ...more] = condition === undefined ? options : options.slice(1);
   const word = wordOf(unit);
   if (more.length > 0 || (unit !== undefined && word !== "KEEPTTL" && !TIMES.includes(word)))
-    throw syntaxError("HSETEX takes FNX or FXX, and one time");
+    throw syntaxError("HSETEX takes FNX or FXX, and one expiry option");
   const nowMs = store.nowMs();
   const ttlMs = TIMES.includes(word) ? timeToLive(word, time, nowMs, "HSETEX") : undefined;
-  return changeFields(store, key!, (fields, held) => {
+  return changeFields(store, key!, (fields, current) => {
     const ttls: Ttls = new Map();
     const names = pairs.filter((_, i) => i % 2 === 0).map(textOfPart);
     if (condition !== undefined && names.some((name) => fields.has(name) !== (condition === "FXX"))) return { ttls, reply: 0 };
     names.forEach((name, i) => {
-      const keptMs = word === "KEEPTTL" ? held?.partsExpireAtMs?.get(name) : undefined;
+      const keptMs = word === "KEEPTTL" ? current?.partsExpireAtMs?.get(name) : undefined;
       const leftMs = keptMs === undefined ? ttlMs : keptMs - nowMs;
       if (leftMs !== undefined && leftMs <= 0) return void fields.delete(name);
       fields.set(name, partOf(pairs[2 * i + 1]!));
@@ -99,27 +99,27 @@ function setWithTime(store: Store, [key, ...given]: readonly Buffer[]): Promise<
   });
 }
 
-function expiring(name: string, time: string, unit: string): Command {
+function expireCommand(name: string, time: string, unit: string): Command {
   return {
     name,
     takes: `key ${time} [NX | XX | GT | LT] FIELDS count field [field ...]`,
     count: [5, MANY],
     effect: "change",
     keys: ONE_KEY,
-    about: "Sets when fields expire: 2 for one that is gone at once, 0 if it was not to be changed, -2 without the field",
-    run(store, [key, given, ...rest]) {
+    about: "Sets the expiry of fields; 2 if a field is deleted at once, 0 if the condition fails, -2 if it does not exist",
+    run(store, [key, amount, ...rest]) {
       const nowMs = store.nowMs();
-      const ttlMs = timeToLive(unit, given, nowMs, name);
+      const ttlMs = timeToLive(unit, amount, nowMs, name);
       const condition = CONDITIONS.includes(wordOf(rest[0])) ? wordOf(rest[0]) : undefined;
-      const names = namesIn(condition === undefined ? rest : rest.slice(1));
-      return changeFields(store, key!, (fields, held) => {
+      const names = parseFieldNames(condition === undefined ? rest : rest.slice(1));
+      return changeFields(store, key!, (fields, current) => {
         const ttls: Ttls = new Map();
-        const reply = names.map((one) => {
-          if (!fields.has(one)) return -2;
-          const atMs = held?.partsExpireAtMs?.get(one);
+        const reply = names.map((field) => {
+          if (!fields.has(field)) return -2;
+          const atMs = current?.partsExpireAtMs?.get(field);
           if (condition !== undefined && !mayExpire(condition, atMs === undefined ? undefined : atMs - nowMs, ttlMs)) return 0;
-          if (ttlMs > 0) ttls.set(one, ttlMs);
-          else fields.delete(one);
+          if (ttlMs > 0) ttls.set(field, ttlMs);
+          else fields.delete(field);
           return ttlMs > 0 ? 1 : 2;
         });
         return { ttls, reply };
@@ -128,28 +128,28 @@ function expiring(name: string, time: string, unit: string): Command {
   };
 }
 
-function telling(name: string, about: string, tell: (atMs: number, nowMs: number) => number): Command {
+function ttlCommand(name: string, about: string, convert: (atMs: number, nowMs: number) => number): Command {
   return {
     name,
     takes: "key FIELDS count field [field ...]",
     count: [4, MANY],
     effect: "read",
     keys: ONE_KEY,
-    about: `${about}: -1 for one that never does, -2 without the field`,
-    run({ values, nowMs }, [key, ...given]) {
-      const held = values.get(key!);
-      const fields = partsIn(values, "hash", keyOf(key!), held);
-      const expiries = held?.partsExpireAtMs;
-      return namesIn(given).map((one) => {
-        const atMs = expiries?.get(one);
-        return fields.has(one) ? (atMs === undefined ? -1 : tell(atMs, nowMs())) : -2;
+    about: `${about}; -1 if a field has no expiry, -2 if it does not exist`,
+    run({ values, nowMs }, [key, ...args]) {
+      const current = values.get(key!);
+      const fields = partsIn(values, "hash", keyOf(key!), current);
+      const expiries = current?.partsExpireAtMs;
+      return parseFieldNames(args).map((field) => {
+        const atMs = expiries?.get(field);
+        return fields.has(field) ? (atMs === undefined ? -1 : convert(atMs, nowMs())) : -2;
       });
     },
   };
 }
 
-/** What follows FIELDS. Throws Refused. */
-function namesIn([word, count, ...names]: readonly Buffer[]): readonly string[] {
+/** Parses `FIELDS count field ...`. Throws CommandError. */
+function parseFieldNames([word, count, ...names]: readonly Buffer[]): readonly string[] {
   if (wordOf(word) !== "FIELDS") throw new Refused("ERR Mandatory argument FIELDS is missing or not at the right position");
   if (count === undefined || wholeNumber(count) !== names.length || names.length === 0)
     throw new Refused("ERR The `numfields` parameter must match the number of arguments");

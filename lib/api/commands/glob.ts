@@ -1,14 +1,14 @@
-/** Patterns of KEYS and SCAN: `*`, `?`, `[a-c]`, `[^x]`, and `\` before a character that means itself. */
+/** Redis glob patterns: `*`, `?`, `[a-c]`, `[^x]`, and `\` to escape a character. */
 
 export interface Glob {
-  /** All that match begin with it. */
+  /** Every match starts with this prefix. */
   readonly prefix: string;
   readonly matches: (text: string) => boolean;
 }
 
 type Part = "any" | ((character: string) => boolean);
 
-/** Each star is tried at most once for each character, so no pattern takes longer than its length times that of the text. */
+/** Each star is tried at most once per character, so matching takes O(pattern length × text length). */
 export function parseGlob(pattern: string): Glob {
   const parts = partsOf([...pattern]);
   const [prefix = ""] = /^[^*?[\\]*/.exec(pattern) ?? [];

@@ -1,4 +1,4 @@
-/** Commands of keys, whatever they hold: when they expire, and which there are. */
+/** Commands for keys of any type: deletion, expiry and listing. */
 import type { KvValue } from "../../core/interface/kv.ts";
 import {
   ALL_KEYS,
@@ -18,40 +18,40 @@ import { OK, Refused, Status, type Reply } from "./reply.ts";
 import { keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
-  deleting("DEL"),
-  deleting("UNLINK"),
-  counting("EXISTS"),
-  counting("TOUCH"),
+  deleteCommand("DEL"),
+  deleteCommand("UNLINK"),
+  existsCommand("EXISTS"),
+  existsCommand("TOUCH"),
   {
     name: "TYPE",
     takes: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: "Says what a key holds: string, hash, set or none",
+    about: "Returns the type of a key: string, hash, set or none",
     run({ values }, [key]) {
-      const held = values.get(key!);
-      return new Status(held === undefined ? "none" : values.kindOf(keyOf(key!), held));
+      const current = values.get(key!);
+      return new Status(current === undefined ? "none" : values.kindOf(keyOf(key!), current));
     },
   },
-  expiring("EXPIRE", "seconds", "EX"),
-  expiring("PEXPIRE", "milliseconds", "PX"),
-  expiring("EXPIREAT", "seconds", "EXAT"),
-  expiring("PEXPIREAT", "milliseconds", "PXAT"),
-  telling("TTL", "Tells the seconds that are left", ({ expiresInMs }) => Math.round(expiresInMs! / 1000)),
-  telling("PTTL", "Tells the milliseconds that are left", ({ expiresInMs }) => Math.ceil(expiresInMs!)),
-  telling("EXPIRETIME", "Tells when it expires, in seconds since 1970", ({ expiresAtMs }) => Math.round(expiresAtMs / 1000)),
-  telling("PEXPIRETIME", "Tells when it expires, in milliseconds since 1970", ({ expiresAtMs }) => expiresAtMs),
+  expireCommand("EXPIRE", "seconds", "EX"),
+  expireCommand("PEXPIRE", "milliseconds", "PX"),
+  expireCommand("EXPIREAT", "seconds", "EXAT"),
+  expireCommand("PEXPIREAT", "milliseconds", "PXAT"),
+  ttlCommand("TTL", "Returns the TTL in seconds", ({ expiresInMs }) => Math.round(expiresInMs! / 1000)),
+  ttlCommand("PTTL", "Returns the TTL in milliseconds", ({ expiresInMs }) => Math.ceil(expiresInMs!)),
+  ttlCommand("EXPIRETIME", "Returns the expiry in Unix seconds", ({ expiresAtMs }) => Math.round(expiresAtMs / 1000)),
+  ttlCommand("PEXPIRETIME", "Returns the expiry in Unix milliseconds", ({ expiresAtMs }) => expiresAtMs),
   {
     name: "PERSIST",
     takes: "key",
     count: [1, 1],
     effect: "change",
     keys: ONE_KEY,
-    about: "Lets a key stay for ever",
+    about: "Removes the expiry of a key",
     run: ({ changes }, [key]) =>
-      changes.change(key!, (held) =>
-        held?.expiresInMs === undefined ? { reply: 0 } : { write: { value: undefined, touch: true }, reply: 1 },
+      changes.change(key!, (current) =>
+        current?.expiresInMs === undefined ? { reply: 0 } : { write: { value: undefined, touch: true }, reply: 1 },
       ),
   },
   {
@@ -61,7 +61,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: NO_KEYS,
     looksAtAll: true,
-    about: "Gives some keys, and a cursor for the next",
+    about: "Returns a page of keys and the next cursor",
     run: scan,
   },
   {
@@ -71,7 +71,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: NO_KEYS,
     looksAtAll: true,
-    about: "Gives all keys that match",
+    about: "Returns all keys that match",
     run: allKeys,
   },
   {
@@ -91,8 +91,8 @@ export const KEY_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: NO_KEYS,
     looksAtAll: true,
-    about: "Gives some key, not each as often as the others",
-    run: someKey,
+    about: "Returns a random key; the distribution is not uniform",
+    run: randomKey,
   },
   {
     name: "TIME",
@@ -100,7 +100,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
-    about: "Tells the time by which keys expire: seconds since 1970, and microseconds",
+    about: "Returns the cluster time, which expiry uses: Unix seconds and microseconds",
     run: ({ nowMs }) => [String(Math.floor(nowMs() / 1000)), String(Math.floor((nowMs() % 1000) * 1000))],
   },
   {
@@ -109,44 +109,44 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [2, 4],
     effect: "read",
     keys: [2, 2, 1],
-    about: "Tells how many bytes a key and its value have",
+    about: "Returns the size of a key and its value in bytes",
     run({ values }, [what, key, ...options]) {
       if (wordOf(what) !== "USAGE" || (options.length > 0 && (wordOf(options[0]) !== "SAMPLES" || options.length !== 2)))
         throw syntaxError("MEMORY takes USAGE key [SAMPLES count]");
-      const held = values.get(key!);
-      return held === undefined ? null : key!.length + held.value.length;
+      const current = values.get(key!);
+      return current === undefined ? null : key!.length + current.value.length;
     },
   },
-  flushing("FLUSHDB"),
-  flushing("FLUSHALL"),
+  flushCommand("FLUSHDB"),
+  flushCommand("FLUSHALL"),
 ];
 
-/** Keys of one look, after which others have their turn. */
+/** Keys read at a time, before yielding to other clients. */
 const PAGE_KEYS = 1_000;
 
-/** More belong into SCAN. */
+/** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
 
-function counting(name: string): Command {
+function existsCommand(name: string): Command {
   return {
     name,
     takes: "key [key ...]",
     count: [1, MANY],
     effect: "read",
     keys: ALL_KEYS,
-    about: "Counts the keys that are there",
+    about: "Counts how many of the keys exist",
     run: ({ values }, keys) => keys.filter((key) => values.get(key) !== undefined).length,
   };
 }
 
-function deleting(name: string): Command {
+function deleteCommand(name: string): Command {
   return {
     name,
     takes: "key [key ...]",
     count: [1, MANY],
     effect: "write",
     keys: ALL_KEYS,
-    about: "Deletes keys and counts those that were there",
+    about: "Deletes keys and returns how many existed",
     async run({ values }, keys) {
       const { changed } = await values.kv.write(keys.map((key) => ({ key: keyOf(key), value: undefined })));
       return changed.filter(Boolean).length;
@@ -154,7 +154,7 @@ function deleting(name: string): Command {
   };
 }
 
-function flushing(name: string): Command {
+function flushCommand(name: string): Command {
   return {
     name,
     takes: "[ASYNC | SYNC]",
@@ -162,7 +162,7 @@ function flushing(name: string): Command {
     effect: "change",
     keys: NO_KEYS,
     looksAtAll: true,
-    about: "Deletes all keys that this node holds, and so they go everywhere",
+    about: "Deletes all keys that this node holds; the deletions replicate",
     async run({ values: { kv } }, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(wordOf(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
       let after: string | undefined;
@@ -176,23 +176,23 @@ function flushing(name: string): Command {
   };
 }
 
-function telling(name: string, about: string, tell: (value: KvValue) => number): Command {
+function ttlCommand(name: string, about: string, convert: (value: KvValue) => number): Command {
   return {
     name,
     takes: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: `${about}: -1 when it never does, -2 without the key`,
+    about: `${about}; -1 if the key has no expiry, -2 if it does not exist`,
     run({ values }, [key]) {
-      const held = values.get(key!);
-      if (held === undefined) return -2;
-      return held.expiresInMs === undefined ? -1 : tell(held);
+      const current = values.get(key!);
+      if (current === undefined) return -2;
+      return current.expiresInMs === undefined ? -1 : convert(current);
     },
   };
 }
 
-function expiring(name: string, time: string, unit: string): Command {
+function expireCommand(name: string, time: string, unit: string): Command {
   return {
     name,
     takes: `key ${time} [NX | XX | GT | LT]`,
@@ -200,8 +200,8 @@ function expiring(name: string, time: string, unit: string): Command {
     effect: "change",
     keys: ONE_KEY,
     about: "Sets when a key expires",
-    run({ changes, nowMs }, [key, given, ...options]) {
-      const ttlMs = timeToLive(unit, given, nowMs(), name);
+    run({ changes, nowMs }, [key, amount, ...options]) {
+      const ttlMs = timeToLive(unit, amount, nowMs(), name);
       const words = options.map(wordOf);
       const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
       if (unknown !== undefined) throw new Refused(`ERR Unsupported option ${unknown.slice(0, 40)}`);
@@ -209,8 +209,8 @@ function expiring(name: string, time: string, unit: string): Command {
       if (words.includes("NX") && words.some((word) => word !== "NX")) {
         throw new Refused("ERR NX and XX, GT or LT options at the same time are not compatible");
       }
-      return changes.change(key!, (held) => {
-        if (held === undefined || !words.every((word) => mayExpire(word, held.expiresInMs, ttlMs))) return { reply: 0 };
+      return changes.change(key!, (current) => {
+        if (current === undefined || !words.every((word) => mayExpire(word, current.expiresInMs, ttlMs))) return { reply: 0 };
         return { write: ttlMs > 0 ? { value: undefined, touch: true, ttlMs } : { value: undefined }, reply: 1 };
       });
     },
@@ -223,13 +223,13 @@ function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[
   let kind: string | undefined;
   for (let at = 0; at < options.length; at += 2) {
     const [word, value] = [wordOf(options[at]), options[at + 1]];
-    if (value === undefined) throw syntaxError(`${word.slice(0, 40)} is followed by a value`);
+    if (value === undefined) throw syntaxError(`${word.slice(0, 40)} needs a value`);
     if (word === "MATCH") glob = parseGlob(value.toString("utf8"));
     else if (word === "COUNT") limit = wholeNumber(value);
     else if (word === "TYPE") kind = value.toString("latin1").toLowerCase();
     else throw syntaxError("SCAN takes MATCH, COUNT and TYPE");
   }
-  if (limit < 1) throw syntaxError("COUNT is 1 or more");
+  if (limit < 1) throw syntaxError("COUNT must be at least 1");
   const after = cursors.take(cursor!.toString("latin1"));
   const page = values.kv.list({
     limit: Math.min(limit, PAGE_KEYS),
@@ -256,8 +256,8 @@ async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise
   return keys;
 }
 
-/** One of those that follow a place between the first key and the last. */
-function someKey({ values: { kv } }: Store): Reply {
+/** Picks a random position between the first and the last key, then one of the keys that follow it. */
+function randomKey({ values: { kv } }: Store): Reply {
   const first = kv.list({ limit: 1 }).entries[0]?.key;
   const last = kv.list({ limit: 1, reverse: true }).entries[0]?.key;
   if (first === undefined || last === undefined) return null;

@@ -1,4 +1,4 @@
-/** Commands that read some keys and write another: each is one batch on this node. */
+/** Commands that read some keys and write another. Each runs as one transaction on this node. */
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ALL_KEYS, MANY, syntaxError, wordOf, type Command, type Store } from "./command.ts";
 import { SET_COMMANDS } from "./collections.ts";
@@ -15,7 +15,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     count: [2, 5],
     effect: "change",
     keys: TWO_KEYS,
-    about: "Writes what a key holds to another one",
+    about: "Copies the value of a key to another key",
     run(store, [source, destination, ...options]) {
       const words = options.map(wordOf);
       const replaces = words.includes("REPLACE");
@@ -30,7 +30,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     count: [2, 2],
     effect: "change",
     keys: TWO_KEYS,
-    about: "Writes what a key holds to another one, and deletes it",
+    about: "Renames a key",
     run: (store, [key, other]) =>
       runTogether(
         store,
@@ -47,7 +47,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     count: [2, 2],
     effect: "change",
     keys: TWO_KEYS,
-    about: "The same, if this node holds nothing under the new name",
+    about: "Renames a key if the new name does not exist on this node",
     run: (store, [key, other]) => runTogether(store, (draft) => rename(draft, key!, other!, false), [key!, other!]),
   },
   {
@@ -56,7 +56,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     count: [3, 3],
     effect: "change",
     keys: TWO_KEYS,
-    about: "Takes an element out of a set and puts it into another one",
+    about: "Moves an element from one set to another",
     run: (store, [source, destination, element]) =>
       runTogether(
         store,
@@ -72,19 +72,19 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
         [source!, destination!],
       ),
   },
-  storing("SUNIONSTORE", "SUNION"),
-  storing("SINTERSTORE", "SINTER"),
-  storing("SDIFFSTORE", "SDIFF"),
+  storeCommand("SUNIONSTORE", "SUNION"),
+  storeCommand("SINTERSTORE", "SINTER"),
+  storeCommand("SDIFFSTORE", "SDIFF"),
 ];
 
-function storing(name: string, from: string): Command {
+function storeCommand(name: string, from: string): Command {
   return {
     name,
     takes: "destination key [key ...]",
     count: [2, MANY],
     effect: "change",
     keys: ALL_KEYS,
-    about: `Writes what ${from} gives to a key, and counts it`,
+    about: `Stores the result of ${from} in a key and returns its size`,
     run: (store, [destination, ...keys]) =>
       runTogether(
         store,
@@ -99,32 +99,32 @@ function storing(name: string, from: string): Command {
   };
 }
 
-async function runOn(store: Store, name: string, ...given: readonly Buffer[]): Promise<Reply> {
-  return SET_COMMANDS.find((command) => command.name === name)!.run(store, given);
+async function runOn(store: Store, name: string, ...args: readonly Buffer[]): Promise<Reply> {
+  return SET_COMMANDS.find((command) => command.name === name)!.run(store, args);
 }
 
 async function copy({ values }: Store, source: Buffer, destination: Buffer, replaces: boolean): Promise<number> {
-  const held = values.get(source);
+  const stored = values.get(source);
   if (source.equals(destination)) throw new Refused("ERR source and destination objects are the same");
-  if (held === undefined || (!replaces && values.get(destination) !== undefined)) return 0;
-  await write(values, keyOf(source), keyOf(destination), held);
+  if (stored === undefined || (!replaces && values.get(destination) !== undefined)) return 0;
+  await write(values, keyOf(source), keyOf(destination), stored);
   return 1;
 }
 
 async function rename({ values }: Store, key: Buffer, other: Buffer, replaces: boolean): Promise<number> {
-  const held = values.get(key);
-  if (held === undefined) throw new Refused("ERR no such key");
+  const stored = values.get(key);
+  if (stored === undefined) throw new Refused("ERR no such key");
   if (key.equals(other)) return Number(replaces);
   if (!replaces && values.get(other) !== undefined) return 0;
-  await write(values, keyOf(key), keyOf(other), held);
+  await write(values, keyOf(key), keyOf(other), stored);
   await values.kv.write([{ key: keyOf(key), value: undefined }]);
   return 1;
 }
 
 const PARTS = { hash: "fields", set: "union", string: undefined } as const;
 
-async function write(values: Store["values"], from: string, to: string, held: KvValue): Promise<void> {
-  const { value, contentType, expiresInMs } = held;
-  const parts = PARTS[values.kindOf(from, held)];
+async function write(values: Store["values"], from: string, to: string, stored: KvValue): Promise<void> {
+  const { value, contentType, expiresInMs } = stored;
+  const parts = PARTS[values.kindOf(from, stored)];
   await values.kv.write([{ key: to, value, contentType, parts, ttlMs: expiresInMs === undefined ? undefined : Math.max(1, expiresInMs) }]);
 }

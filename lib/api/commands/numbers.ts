@@ -1,6 +1,6 @@
 /**
- * Commands that add to numbers. What two nodes add while they are apart is added up on both afterwards: the store is told how much comes to it, and not what
- * the sum is.
+ * Increment commands. The store records the increment instead of the sum, so concurrent increments on two nodes both count after they
+ * merge.
  */
 import { decimalOf, PLACES_MAX, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
 import { membersOf } from "../../core/json/json-parts.ts";
@@ -9,19 +9,19 @@ import { Refused } from "./reply.ts";
 import { keyOf, lettersOf, textOf, textOfPart, type Kind } from "./values.ts";
 
 export const NUMBER_COMMANDS: readonly Command[] = [
-  counting("INCR", 1),
-  counting("DECR", -1),
-  counting("INCRBY", 1, "increment"),
-  counting("DECRBY", -1, "decrement"),
+  incrementCommand("INCR", 1),
+  incrementCommand("DECR", -1),
+  incrementCommand("INCRBY", 1, "increment"),
+  incrementCommand("DECRBY", -1, "decrement"),
   {
     name: "INCRBYFLOAT",
     takes: "key increment",
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
-    about: "Adds a number that may have a fraction; nothing of it is rounded",
+    about: "Adds a decimal number, without rounding",
     run: (store, [key, by]) =>
-      ofKind("string", store, key!, async () => textOfDecimal(await store.counters.addDecimal(keyOf(key!), floatOf(by!)))),
+      runIfKind("string", store, key!, async () => textOfDecimal(await store.counters.addDecimal(keyOf(key!), floatOf(by!)))),
   },
   {
     name: "HINCRBY",
@@ -29,12 +29,12 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
-    about: "Adds to a field, as all nodes may at once",
+    about: "Increments a field; increments from all nodes add up",
     run(store, [key, field, by]) {
       const added = { units: BigInt(wholeNumber(by!)), places: 0 };
-      return ofKind("hash", store, key!, async () => {
-        const held = fieldIn(store, key!, field!);
-        if (held !== undefined && decimalOf(held)?.places !== 0) throw new Refused("ERR hash value is not an integer");
+      return runIfKind("hash", store, key!, async () => {
+        const current = fieldIn(store, key!, field!);
+        if (current !== undefined && decimalOf(current)?.places !== 0) throw new Refused("ERR hash value is not an integer");
         return Number(textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), added)));
       });
     },
@@ -45,26 +45,26 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
-    about: "Adds a number that may have a fraction to a field",
+    about: "Adds a decimal number to a field",
     run: (store, [key, field, by]) =>
-      ofKind("hash", store, key!, async () => {
-        const held = fieldIn(store, key!, field!);
-        if (held !== undefined && decimalOf(held) === undefined) throw new Refused("ERR hash value is not a float");
+      runIfKind("hash", store, key!, async () => {
+        const current = fieldIn(store, key!, field!);
+        if (current !== undefined && decimalOf(current) === undefined) throw new Refused("ERR hash value is not a float");
         return textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), floatOf(by!)));
       }),
   },
 ];
 
-function counting(name: string, sign: 1 | -1, by?: string): Command {
+function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
   return {
     name,
     takes: by === undefined ? "key" : `key ${by}`,
     count: by === undefined ? [1, 1] : [2, 2],
     effect: "change",
     keys: ONE_KEY,
-    about: sign === 1 ? "Adds to a number, as all nodes may at once" : "Takes from a number, as all nodes may at once",
-    run: (store, [key, much]) => {
-      const added = sign * (much === undefined ? 1 : wholeNumber(much));
+    about: sign === 1 ? "Increments a number; changes from all nodes add up" : "Decrements a number; changes from all nodes add up",
+    run: (store, [key, amount]) => {
+      const added = sign * (amount === undefined ? 1 : wholeNumber(amount));
       return store.counters.add(keyOf(key!), added).catch((error: unknown) => {
         checkKind("string", store, key!);
         throw error;
@@ -73,28 +73,28 @@ function counting(name: string, sign: 1 | -1, by?: string): Command {
   };
 }
 
-async function ofKind<T>(kind: Kind, store: Store, key: Buffer, run: () => Promise<T>): Promise<T> {
+async function runIfKind<T>(kind: Kind, store: Store, key: Buffer, run: () => Promise<T>): Promise<T> {
   checkKind(kind, store, key);
   return run();
 }
 
 /** Throws Refused. */
 function checkKind(kind: Kind, { values }: Store, key: Buffer): void {
-  const held = values.get(key);
-  if (held !== undefined && values.kindOf(keyOf(key), held) !== kind)
+  const current = values.get(key);
+  if (current !== undefined && values.kindOf(keyOf(key), current) !== kind)
     throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
 }
 
 function fieldIn({ values }: Store, key: Buffer, field: Buffer): string | undefined {
-  const held = values.get(key);
-  const json = held && membersOf(textOf(held.value))?.get(textOfPart(field));
+  const current = values.get(key);
+  const json = current && membersOf(textOf(current.value))?.get(textOfPart(field));
   return json === undefined ? undefined : lettersOf(json);
 }
 
 /** Throws Refused. */
-function floatOf(given: Buffer): Decimal {
-  // `.5`, `+5` and `5.` are numbers to Redis.
-  const text = given
+function floatOf(arg: Buffer): Decimal {
+  // Redis accepts `.5`, `+5` and `5.` as numbers.
+  const text = arg
     .toString("latin1")
     .replace(/^\+/, "")
     .replace(/^(-?)\./, "$10.")
@@ -102,5 +102,5 @@ function floatOf(given: Buffer): Decimal {
   const number = decimalOf(text);
   if (number !== undefined) return number;
   if (/^-?(?:inf(?:inity)?|nan)$/i.test(text)) throw new Refused("ERR value is NaN or Infinity: no sum would produce a number");
-  throw new Refused(`ERR value is not a valid float: it has ${PLACES_MAX} places after the point at most`);
+  throw new Refused(`ERR value is not a valid float: at most ${PLACES_MAX} decimal places are allowed`);
 }

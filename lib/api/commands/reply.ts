@@ -1,10 +1,10 @@
 /**
- * What a command answers, and its bytes in both versions of the protocol: RESP2, which every client speaks, and RESP3, which a client asks for with
- * HELLO 3 and which has forms of its own for nothing, for maps and for sets.
+ * Reply types, and their encoding in RESP2 and RESP3. Every client supports RESP2. RESP3 is selected with HELLO 3, and adds types for null,
+ * maps and sets.
  */
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 
-/** Letters without a length, such as OK. */
+/** A simple string, such as OK. */
 export class Status {
   readonly text: string;
 
@@ -13,7 +13,7 @@ export class Status {
   }
 }
 
-/** Two by two: RESP3 has an array for each pair, RESP2 one for all. */
+/** RESP3 encodes each pair as an array. RESP2 uses one flat array. */
 export class Pairs {
   readonly pairs: readonly (readonly [string, string])[];
 
@@ -22,7 +22,7 @@ export class Pairs {
   }
 }
 
-/** What a client is told without having asked just now. */
+/** An out-of-band message, such as a pub/sub message. */
 export class Push {
   readonly parts: readonly Reply[];
 
@@ -31,7 +31,7 @@ export class Push {
   }
 }
 
-/** Several answers to one command. */
+/** Several replies to one command. */
 export class Several {
   readonly replies: readonly Reply[];
 
@@ -45,10 +45,10 @@ export const NULL_ARRAY = new Status("null array");
 
 export const OK = new Status("OK");
 
-/** Thrown or answered. The first word tells programs what kind it is, the rest tells people what to do. */
+/** An error reply, thrown or returned. The first word of the message is a code for programs, such as ERR or WRONGTYPE. */
 export class Refused extends Error {}
 
-/** A string is sent as its UTF-8 bytes. Null: there is nothing. */
+/** A string is sent as UTF-8. */
 export type Reply =
   | null
   | number
@@ -65,8 +65,8 @@ export type Reply =
 
 export type Protocol = 2 | 3;
 
-/** What Redis calls these, where it has a word that clients look for. */
-const WORDS: { readonly [code in ErrorCode]?: string } = {
+/** The Redis error prefixes that clients recognise. Other errors use ERR. */
+const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
   "disk-full": "MISCONF",
   "storage-failed": "MISCONF",
   overloaded: "BUSY",
@@ -77,19 +77,19 @@ const WORDS: { readonly [code in ErrorCode]?: string } = {
 /** Undefined for an error that is not meant for the client. */
 export function refusedBy(error: unknown): Refused | undefined {
   if (error instanceof Refused) return error;
-  return error instanceof ConcordError ? new Refused(`${WORDS[error.code] ?? "ERR"} ${error.message}`) : undefined;
+  return error instanceof ConcordError ? new Refused(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }
 
-/** One for all connections. What large answers make it grow to is given back. */
-const kept = Buffer.allocUnsafeSlow(512 * 1024);
-let scratch = kept;
+/** One encoding buffer for all connections. A large reply gets a temporary larger buffer. */
+const sharedBuffer = Buffer.allocUnsafeSlow(512 * 1024);
+let scratch = sharedBuffer;
 let at = 0;
 
 export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Buffer {
   at = 0;
   for (const reply of replies) write(reply, protocol);
   const bytes = Buffer.from(scratch.subarray(0, at));
-  scratch = kept;
+  scratch = sharedBuffer;
   return bytes;
 }
 
@@ -102,7 +102,7 @@ function write(reply: Reply, protocol: Protocol): void {
   if (typeof reply === "number") return writeLine(`:${Math.abs(reply) > Number.MAX_SAFE_INTEGER ? BigInt(reply) : reply}`);
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
-  // A line end in it would begin another answer.
+  // A line break in the message would start another reply.
   if (reply instanceof Refused) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);
   if (reply instanceof Several) return reply.replies.forEach((one) => write(one, protocol));
   if (reply instanceof Push) {
@@ -148,7 +148,7 @@ function writeBytes(bytes: Uint8Array): void {
   endLine();
 }
 
-/** Of a length. */
+/** Digits in a length. */
 const DIGITS_MAX = 16;
 
 function writeDigits(number: number): void {

@@ -1,7 +1,8 @@
 /**
- * One command of the table, for whoever has a Kv and no connection of Redis: gRPC's RunCommand, and the console.
+ * Runs single commands without a Redis connection, for gRPC's RunCommand and the console.
  *
- * A node has one of these, and all its faces share it. Changes of one key take turns by it, and of those who count each is told a number of its own.
+ * All protocols of a node share one runner and its Store. This serialises read-modify-write commands on a key, and gives each INCR a
+ * distinct result.
  */
 import type { Kv } from "../../core/interface/kv.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
@@ -23,21 +24,18 @@ export interface RunnerDeps {
   /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
   readonly reserve?: Reserve;
   readonly policies: Policies;
-  /** By the time that all nodes share. */
+  /** Cluster time. */
   readonly nowMs: () => number;
-  /** Takes what is published to the other nodes. */
+  /** Forwards a published message to the other nodes. */
   readonly toPeers: (publication: Publication) => void;
 }
 
 export interface CommandRunner {
   readonly store: Store;
-  /** What a token has to allow for it; undefined when there is no such command. In any case of letters. */
+  /** The token role that a command needs; undefined for an unknown command. The name is case-insensitive. */
   roleFor(name: string): "ro" | "rw" | undefined;
-  /**
-   * Runs `HSET` with `["user:7", "name", "Ann"]`. Rejects with Refused for what clients are to be told; its message begins with a word for programs, such as
-   * ERR or WRONGTYPE.
-   */
-  run(name: string, given: readonly (string | Uint8Array)[]): Promise<Reply>;
+  /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
+  run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
 }
 
 export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: RunnerDeps): CommandRunner {
@@ -53,12 +51,12 @@ export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: R
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";
     },
-    async run(name, given) {
+    async run(name, args) {
       const command = COMMANDS.get(name.toUpperCase());
       if (command === undefined) throw new Refused(whyUnknown(name.toUpperCase()));
-      checkCount(command, given);
+      checkCount(command, args);
       try {
-        return await command.run(store, given.map(bytesOf));
+        return await command.run(store, args.map(bytesOf));
       } catch (error) {
         throw refusedBy(error) ?? error;
       }
@@ -66,6 +64,6 @@ export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: R
   };
 }
 
-function bytesOf(given: string | Uint8Array): Buffer {
-  return typeof given === "string" ? Buffer.from(given, "utf8") : Buffer.from(given.buffer, given.byteOffset, given.byteLength);
+function bytesOf(arg: string | Uint8Array): Buffer {
+  return typeof arg === "string" ? Buffer.from(arg, "utf8") : Buffer.from(arg.buffer, arg.byteOffset, arg.byteLength);
 }

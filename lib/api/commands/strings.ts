@@ -1,4 +1,4 @@
-/** Commands of strings and counters. */
+/** String commands. */
 import type { Condition } from "../../core/data/condition.ts";
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
 import { wasWritten } from "./transactions/changes.ts";
@@ -19,7 +19,7 @@ import {
 import { OK, Refused, type Reply } from "./reply.ts";
 import { bytesOf, keyOf } from "./values.ts";
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 export const STRING_COMMANDS: readonly Command[] = [
   {
@@ -28,7 +28,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: "Gives the value of a key",
+    about: "Returns the value of a key",
     run: ({ values }, [key]) => read(values.kv.get(keyOf(key!))),
   },
   {
@@ -38,17 +38,17 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "write",
     keys: ONE_KEY,
     about: "Writes a value",
-    run: (store, given) => (given.length === 2 ? setPlainly(store, given[0]!, given[1]!) : setAsAsked(store, given)),
+    run: (store, args) => (args.length === 2 ? setWithoutOptions(store, args[0]!, args[1]!) : setWithOptions(store, args)),
   },
-  setting("SETEX", "key seconds value", "EX"),
-  setting("PSETEX", "key milliseconds value", "PX"),
+  setExpiringCommand("SETEX", "key seconds value", "EX"),
+  setExpiringCommand("PSETEX", "key milliseconds value", "PX"),
   {
     name: "SETNX",
     takes: "key value",
     count: [2, 2],
     effect: "write",
     keys: ONE_KEY,
-    about: "Writes a value if this node holds none",
+    about: "Writes a value if the key does not exist on this node",
     run: async ({ values }, [key, value]) => Number(await wasWritten(values.kv, [{ ...values.stringAt(key!, value!), condition: ABSENT }])),
   },
   {
@@ -57,9 +57,9 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
-    about: "Writes a value and gives the one before",
+    about: "Writes a value and returns the previous one",
     run: ({ values, changes }, [key, value]) =>
-      changes.change(key!, (held, name) => ({ write: values.stringAt(key!, value!), reply: readToChange(values, name, held) })),
+      changes.change(key!, (current, name) => ({ write: values.stringAt(key!, value!), reply: readToChange(values, name, current) })),
   },
   {
     name: "GETDEL",
@@ -67,9 +67,9 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "change",
     keys: ONE_KEY,
-    about: "Gives the value and deletes the key",
+    about: "Returns the value and deletes the key",
     run: ({ values, changes }, [key]) =>
-      changes.change(key!, (held, name) => ({ write: held && { value: undefined }, reply: readToChange(values, name, held) })),
+      changes.change(key!, (current, name) => ({ write: current && { value: undefined }, reply: readToChange(values, name, current) })),
   },
   {
     name: "GETEX",
@@ -77,7 +77,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [1, 3],
     effect: "change",
     keys: ONE_KEY,
-    about: "Gives the value and sets when it expires",
+    about: "Returns the value and sets when it expires",
     run: getAndTouch,
   },
   {
@@ -86,7 +86,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [1, MANY],
     effect: "read",
     keys: ALL_KEYS,
-    about: "Gives the values of several keys",
+    about: "Returns the values of several keys",
     run: ({ values }, keys) => keys.map((key) => read(values.kv.get(keyOf(key)))),
   },
   {
@@ -95,9 +95,9 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [2, MANY],
     effect: "write",
     keys: [1, -1, 2],
-    about: "Writes several values, together on this node",
-    async run({ values }, given) {
-      await values.kv.write(pairsOf(given).map(([key, value]) => values.stringAt(key, value)));
+    about: "Writes several values, atomically on this node",
+    async run({ values }, args) {
+      await values.kv.write(pairsOf(args).map(([key, value]) => values.stringAt(key, value)));
       return OK;
     },
   },
@@ -107,9 +107,9 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [2, MANY],
     effect: "write",
     keys: [1, -1, 2],
-    about: "Writes several values if this node holds none of the keys",
-    async run({ values }, given) {
-      const operations = pairsOf(given).map(([key, value]) => ({ ...values.stringAt(key, value), condition: ABSENT }));
+    about: "Writes several values if none of the keys exists on this node",
+    async run({ values }, args) {
+      const operations = pairsOf(args).map(([key, value]) => ({ ...values.stringAt(key, value), condition: ABSENT }));
       return Number(await wasWritten(values.kv, operations));
     },
   },
@@ -119,8 +119,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: "Counts the bytes of a value",
-    run: ({ values }, [key]) => (read(values.kv.get(keyOf(key!))) ?? NOTHING).length,
+    about: "Returns the length of a value in bytes",
+    run: ({ values }, [key]) => (read(values.kv.get(keyOf(key!))) ?? EMPTY).length,
   },
   {
     name: "GETRANGE",
@@ -128,12 +128,12 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [3, 3],
     effect: "read",
     keys: ONE_KEY,
-    about: "Gives a part of a value, both ends included; negative ones count from its end",
+    about: "Returns a substring; both offsets are inclusive, and negative ones count from the end",
     run({ values }, [key, start, end]) {
-      const bytes = read(values.kv.get(keyOf(key!))) ?? NOTHING;
+      const bytes = read(values.kv.get(keyOf(key!))) ?? EMPTY;
       const [from, to] = [wholeNumber(start!), wholeNumber(end!)];
-      const placeOf = (at: number): number => (at < 0 ? Math.max(0, bytes.length + at) : at);
-      return from < 0 && to < from ? NOTHING : bytes.subarray(placeOf(from), placeOf(to) + 1);
+      const indexOf = (at: number): number => (at < 0 ? Math.max(0, bytes.length + at) : at);
+      return from < 0 && to < from ? EMPTY : bytes.subarray(indexOf(from), indexOf(to) + 1);
     },
   },
   {
@@ -142,18 +142,18 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
-    about: "Writes over a part of a value; what lies before it is filled with zeros",
+    about: "Overwrites part of a value, padding with zero bytes if needed",
     run({ values, changes }, [key, offset, part]) {
       const start = wholeNumber(offset!);
       if (start < 0) throw new Refused("ERR offset is out of range");
       if (start + part!.length > RANGE_END_MAX) throw new Refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-      return changes.change(key!, (held, name) => {
-        const before = readToChange(values, name, held) ?? NOTHING;
+      return changes.change(key!, (current, name) => {
+        const before = readToChange(values, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };
         const whole = Buffer.alloc(Math.max(before.length, start + part!.length));
         whole.set(before);
         whole.set(part!, start);
-        return { write: { ...values.stringAt(key!, whole), ...keepTime(held) }, reply: whole.length };
+        return { write: { ...values.stringAt(key!, whole), ...keepTime(current) }, reply: whole.length };
       });
     },
   },
@@ -163,16 +163,16 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
-    about: "Writes the value with more behind it",
+    about: "Appends to a value",
     run: ({ values, changes }, [key, more]) =>
-      changes.change(key!, (held, name) => {
-        const whole = Buffer.concat([readToChange(values, name, held) ?? NOTHING, more!]);
-        return { write: { ...values.stringAt(key!, whole), ...keepTime(held) }, reply: whole.length };
+      changes.change(key!, (current, name) => {
+        const whole = Buffer.concat([readToChange(values, name, current) ?? EMPTY, more!]);
+        return { write: { ...values.stringAt(key!, whole), ...keepTime(current) }, reply: whole.length };
       }),
   },
 ];
 
-/** No node takes a larger value. */
+/** The largest value that any node accepts. */
 const RANGE_END_MAX = 8 * 1024 * 1024;
 
 const ABSENT: Condition = { kind: "absent" };
@@ -182,14 +182,16 @@ function read(value: KvValue | undefined): Uint8Array | null {
   return value === undefined ? null : bytesOf(value);
 }
 
-/** Refuses to overwrite a hash or a set as a string, unless the key's merge policy made it one: there SET stores JSON, too. */
+/**
+ * Rejects a string command on a hash or a set, unless the key's merge policy gave it that type. Under such a policy SET stores JSON too.
+ */
 function readToChange(values: Store["values"], key: string, value: KvValue | undefined): Uint8Array | null {
   if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
     throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
   return read(value);
 }
 
-async function setPlainly({ values }: Store, key: Buffer, value: Buffer): Promise<Reply> {
+async function setWithoutOptions({ values }: Store, key: Buffer, value: Buffer): Promise<Reply> {
   await values.kv.write([values.stringAt(key, value)]);
   return OK;
 }
@@ -197,54 +199,54 @@ async function setPlainly({ values }: Store, key: Buffer, value: Buffer): Promis
 interface SetOptions {
   readonly ttlMs: number | undefined;
   readonly condition: Condition | undefined;
-  readonly givesOld: boolean;
-  readonly keepsTime: boolean;
+  readonly returnsOld: boolean;
+  readonly keepsTtl: boolean;
 }
 
-function setOptions(given: readonly Buffer[], nowMs: number): SetOptions {
+function setOptions(args: readonly Buffer[], nowMs: number): SetOptions {
   let ttlMs: number | undefined;
   const words = new Set<string>();
-  for (let at = 2; at < given.length; at++) {
-    const word = wordOf(given[at]);
+  for (let at = 2; at < args.length; at++) {
+    const word = wordOf(args[at]);
     if (TIMES.includes(word)) {
-      ttlMs = timeToLive(word, given[++at], nowMs, "SET");
-      if (wholeNumber(given[at]!) <= 0) throw new Refused("ERR invalid expire time in 'set' command");
+      ttlMs = timeToLive(word, args[++at], nowMs, "SET");
+      if (wholeNumber(args[at]!) <= 0) throw new Refused("ERR invalid expire time in 'set' command");
     } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word))
-      throw syntaxError(`SET knows no option ${JSON.stringify(word.slice(0, 40))}`);
+      throw syntaxError(`SET has no option ${JSON.stringify(word.slice(0, 40))}`);
     words.add(word);
   }
-  const keepsTime = words.has("KEEPTTL");
-  if (words.has("NX") && words.has("XX")) throw syntaxError("NX and XX exclude each other");
-  if (TIMES.filter((word) => words.has(word)).length + Number(keepsTime) > 1) throw syntaxError("one time can be given");
+  const keepsTtl = words.has("KEEPTTL");
+  if (words.has("NX") && words.has("XX")) throw syntaxError("NX and XX cannot be combined");
+  if (TIMES.filter((word) => words.has(word)).length + Number(keepsTtl) > 1) throw syntaxError("only one expiry option is allowed");
   const condition = words.has("NX") ? ABSENT : words.has("XX") ? PRESENT : undefined;
-  return { ttlMs, condition, givesOld: words.has("GET"), keepsTime };
+  return { ttlMs, condition, returnsOld: words.has("GET"), keepsTtl };
 }
 
-/** What has expired already is deleted, or never written. */
-function timed(write: Omit<KvOperation, "key">, ttlMs: number | undefined): Omit<KvOperation, "key"> {
+/** An expiry in the past turns the write into a delete. */
+function withTtl(write: Omit<KvOperation, "key">, ttlMs: number | undefined): Omit<KvOperation, "key"> {
   if (ttlMs === undefined) return write;
   return ttlMs > 0 ? { ...write, ttlMs } : { value: undefined };
 }
 
-async function setAsAsked({ values, changes, nowMs }: Store, given: readonly Buffer[]): Promise<Reply> {
-  const [key, value] = given as readonly [Buffer, Buffer];
-  const { ttlMs, condition, givesOld, keepsTime } = setOptions(given, nowMs());
-  const write = timed(values.stringAt(key, value), ttlMs);
-  if (!givesOld && !keepsTime) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
-  return changes.change(key, (held, name) => {
-    const isMet = condition === undefined || (condition === PRESENT) === (held !== undefined);
-    const reply = givesOld ? readToChange(values, name, held) : isMet ? OK : null;
-    return { write: isMet ? { ...write, ...(keepsTime ? keepTime(held) : {}) } : undefined, reply };
+async function setWithOptions({ values, changes, nowMs }: Store, args: readonly Buffer[]): Promise<Reply> {
+  const [key, value] = args as readonly [Buffer, Buffer];
+  const { ttlMs, condition, returnsOld, keepsTtl } = setOptions(args, nowMs());
+  const write = withTtl(values.stringAt(key, value), ttlMs);
+  if (!returnsOld && !keepsTtl) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
+  return changes.change(key, (current, name) => {
+    const isMet = condition === undefined || (condition === PRESENT) === (current !== undefined);
+    const reply = returnsOld ? readToChange(values, name, current) : isMet ? OK : null;
+    return { write: isMet ? { ...write, ...(keepsTtl ? keepTime(current) : {}) } : undefined, reply };
   });
 }
 
-/** GET and KEEPTTL read what the writes before them have left. */
-export function effectOf({ name, effect }: Command, given: readonly Buffer[]): Effect {
-  if (name !== "SET" || given.length === 2) return effect;
-  return given.slice(2).some((option) => ["GET", "KEEPTTL"].includes(wordOf(option))) ? "change" : effect;
+/** SET with GET or KEEPTTL reads the key, so it must wait for earlier writes. */
+export function effectOf({ name, effect }: Command, args: readonly Buffer[]): Effect {
+  if (name !== "SET" || args.length === 2) return effect;
+  return args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(wordOf(option))) ? "change" : effect;
 }
 
-function setting(name: string, takes: string, unit: string): Command {
+function setExpiringCommand(name: string, takes: string, unit: string): Command {
   return {
     name,
     takes,
@@ -252,7 +254,7 @@ function setting(name: string, takes: string, unit: string): Command {
     effect: "write",
     keys: ONE_KEY,
     about: "Writes a value that expires",
-    run: (store, [key, time, value]) => setAsAsked(store, [key!, value!, Buffer.from(unit), time!]),
+    run: (store, [key, time, value]) => setWithOptions(store, [key!, value!, Buffer.from(unit), time!]),
   };
 }
 
@@ -263,14 +265,14 @@ function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: rea
     throw syntaxError("GETEX takes EX, PX, EXAT or PXAT with a time, or PERSIST");
   const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, nowMs(), "GETEX");
   if (ttlMs !== undefined && wholeNumber(time!) <= 0) throw new Refused("ERR invalid expire time in 'getex' command");
-  return changes.change(key!, (held, name) => {
+  return changes.change(key!, (current, name) => {
     const write = ttlMs !== undefined && ttlMs <= 0 ? { value: undefined } : { value: undefined, touch: true, ttlMs };
-    const isUnchanged = held === undefined || option === undefined || (persists && held.expiresInMs === undefined);
-    return { write: isUnchanged ? undefined : write, reply: readToChange(values, name, held) };
+    const isUnchanged = current === undefined || option === undefined || (persists && current.expiresInMs === undefined);
+    return { write: isUnchanged ? undefined : write, reply: readToChange(values, name, current) };
   });
 }
 
-function pairsOf(given: readonly Buffer[]): (readonly [key: Buffer, value: Buffer])[] {
-  if (given.length % 2 === 1) throw new Refused("ERR wrong number of arguments for 'mset' command: each key is followed by its value");
-  return given.flatMap((key, i) => (i % 2 === 0 ? [[key, given[i + 1]!] as const] : []));
+function pairsOf(args: readonly Buffer[]): (readonly [key: Buffer, value: Buffer])[] {
+  if (args.length % 2 === 1) throw new Refused("ERR wrong number of arguments for 'mset' command: each key needs a value");
+  return args.flatMap((key, i) => (i % 2 === 0 ? [[key, args[i + 1]!] as const] : []));
 }

@@ -1,13 +1,13 @@
-/** Commands of Redis that are not answered here, each group with the reason and with what to do instead. */
+/** Redis commands that Concord does not support, with the reason and an alternative for each group. */
 
-const LISTS = "a list has no merge that keeps the order of both sides: use a set, or a key for each element with SCAN";
-const SORTED_SETS = "sorted sets are not merged here: write the rank into the key, and list keys in order with GET /v1/kv";
-const STREAMS = "streams are not kept here: write a key for each event, and follow them with GET /v1/watch";
-const SHARDS = "channels are not spread over shards here: use the command without the S";
-const FUNCTIONS = "functions are not kept here: send the script with EVAL";
-const BITS = "bits are not merged here: use a set";
+const LISTS = "lists cannot be merged without losing their order: use a set, or one key per element with SCAN";
+const SORTED_SETS = "sorted sets have no merge rule: put the rank in the key, and list the keys in order with GET /v1/kv";
+const STREAMS = "there are no streams: write one key per event, and follow them with GET /v1/watch";
+const SHARDS = "channels are not sharded: use the command without the S";
+const FUNCTIONS = "functions are not stored: send the script with EVAL";
+const BITS = "bitmaps have no merge rule: use a set";
 
-const WHY: readonly (readonly [names: RegExp, why: string])[] = [
+const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^(?:[LR]PUSHX?|[LR]POP|B[LR]POP|B?LMOVE|B?RPOPLPUSH|B?LMPOP|L(?:RANGE|LEN|INDEX|INSERT|POS|REM|SET|TRIM)|SORT(?:_RO)?)$/, LISTS],
   [/^(?:Z[A-Z]+|BZ[A-Z]+|GEO[A-Z_]+)$/, SORTED_SETS],
   [/^X[A-Z]+$/, STREAMS],
@@ -18,9 +18,9 @@ const WHY: readonly (readonly [names: RegExp, why: string])[] = [
 
 /** The error for a command that is not in the table. */
 export function whyUnknown(name: string): string {
-  const why = WHY.find(([names]) => names.test(name))?.[1];
+  const why = REASONS.find(([names]) => names.test(name))?.[1];
   const shown = name.slice(0, 40);
   return why === undefined
-    ? `ERR unknown command '${shown}': COMMAND lists those that there are`
-    : `ERR ${shown} is not answered here: ${why}`;
+    ? `ERR unknown command '${shown}': COMMAND lists the supported commands`
+    : `ERR ${shown} is not supported: ${why}`;
 }

@@ -1,8 +1,8 @@
 /**
- * Strings of Redis as values of the store, and back, so that both faces read what the other has written.
+ * Converts between Redis strings and stored values, so that Redis and HTTP clients can read each other's writes.
  *
- * SET stores whole numbers as JSON numbers, which increments of all nodes add up to; other UTF-8 as text/plain; anything else as bytes. GET gives the
- * letters of a JSON string, the text of other JSON, and bytes as they are.
+ * SET stores an integer as a JSON number, which all nodes can increment. It stores other UTF-8 as text/plain, and anything else as bytes.
+ * GET returns the content of a JSON string, the text of other JSON, and bytes unchanged.
  */
 import { isUtf8 } from "node:buffer";
 import { keyToBytes } from "../../core/data/layout.ts";
@@ -14,20 +14,20 @@ import { Refused } from "./reply.ts";
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
 
-/** Hashes and sets are entries whose policy merges them by their parts. */
+/** Hashes and sets are entries that merge by field or by element. */
 export type Kind = "string" | "hash" | "set";
 
 export interface Values {
   readonly kv: Kv;
-  /** The same over another one. */
+  /** Returns the same view over another Kv, such as a draft. */
   on(kv: Kv): Values;
-  /** Undefined when the key is not there, or holds a hash or a set without anything in it. */
+  /** Returns undefined if the key is absent or holds an empty hash or set. */
   get(key: Buffer): KvValue | undefined;
-  /** The same for a value that was already read. */
+  /** Like `get`, for a value that was already read. */
   unlessEmpty(key: string, value: KvValue | undefined): KvValue | undefined;
   kindOf(key: string, value: KvValue): Kind;
   policyOf(key: string): PolicyName;
-  /** What is to be written for a string. */
+  /** Builds the write that stores a string. */
   stringAt(key: Buffer, bytes: Buffer): StringWrite;
 }
 
@@ -52,20 +52,20 @@ export function createValues(kv: Kv, policies: Policies): Values {
     if (isWholeNumber(bytes)) return { key, value: bytes, contentType: "", validated: true };
     if (!isUtf8(bytes)) return { key, value: bytes, contentType: BYTES };
     const policy = policyOf(key);
-    // The other policies take JSON alone, and say what they need of a text.
+    // The other policies only accept JSON, and report their own error for plain text.
     const isJson = policy !== "latest" && policy !== "siblings" && validateJson(bytes.toString("utf8")).ok;
     return { key, value: bytes, contentType: isJson ? "" : TEXT };
   };
 
   return {
     kv,
-    stringAt: (given, bytes) => stringFor(keyOf(given), bytes),
+    stringAt: (arg, bytes) => stringFor(keyOf(arg), bytes),
     on: (other) => createValues(other, policies),
     policyOf,
     kindOf,
     unlessEmpty,
-    get(given) {
-      const key = keyOf(given);
+    get(arg) {
+      const key = keyOf(arg);
       return unlessEmpty(key, kv.get(key));
     },
   };
@@ -73,14 +73,14 @@ export function createValues(kv: Kv, policies: Policies): Values {
 
 const [QUOTE, OPEN_OBJECT, OPEN_ARRAY] = [0x22, 0x7b, 0x5b];
 
-/** The store's keys are text. Throws Refused. */
-export function keyOf(given: Buffer): string {
-  const key = given.toString("utf8");
-  if (key.includes("\ufffd") && !isUtf8(given)) throw new Refused("ERR a key is UTF-8 text here: write other bytes as hex or base64");
+/** Keys must be UTF-8. Throws CommandError. */
+export function keyOf(arg: Buffer): string {
+  const key = arg.toString("utf8");
+  if (key.includes("\ufffd") && !isUtf8(arg)) throw new Refused("ERR keys must be UTF-8 text: encode other bytes as hex or base64");
   return key;
 }
 
-/** The bytes that GET gives. */
+/** The bytes that GET returns. */
 export function bytesOf({ contentType, value }: Pick<KvValue, "contentType" | "value">): Uint8Array {
   if (contentType !== "" || value[0] !== QUOTE) return value;
   return Buffer.from(lettersOf(textOf(value)), "utf8");
@@ -90,29 +90,29 @@ export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString("utf8");
 }
 
-/** A JSON string as its letters, other JSON as its text. */
+/** Unquotes a JSON string. Other JSON is returned unchanged. */
 export function lettersOf(json: string): string {
   if (!json.startsWith('"')) return json;
   return json.endsWith('"') && !json.includes("\\") ? json.slice(1, -1) : (JSON.parse(json) as string);
 }
 
-/** The text as a part of a hash or a set: a number, if it is one that comes out again as it went in, or a string. Throws Refused. */
-export function partOf(given: Buffer): string {
-  if (isWholeNumber(given)) return given.toString("latin1");
-  if (!isUtf8(given))
-    throw new Refused("ERR hashes and sets hold UTF-8 text here: write other bytes as hex or base64, or to a key of their own");
-  return JSON.stringify(given.toString("utf8"));
+/** Encodes a field value or set element as JSON: a number if it round-trips exactly, otherwise a string. Throws CommandError. */
+export function partOf(arg: Buffer): string {
+  if (isWholeNumber(arg)) return arg.toString("latin1");
+  if (!isUtf8(arg))
+    throw new Refused("ERR hashes and sets can only hold UTF-8 text: encode other bytes as hex or base64, or store them in their own key");
+  return JSON.stringify(arg.toString("utf8"));
 }
 
-/** A field's name, or an element. Throws Refused for what is no text. */
-export function textOfPart(given: Buffer): string {
-  return lettersOf(partOf(given));
+/** Decodes a field name or set element. Throws CommandError if it is not UTF-8. */
+export function textOfPart(arg: Buffer): string {
+  return lettersOf(partOf(arg));
 }
 
 /** 2^53 has sixteen digits. */
 const DIGITS_MAX = 15;
 
-/** Written as JSON writes it, and small enough to be counted with. */
+/** True for an integer in JSON notation that is small enough to increment exactly. */
 function isWholeNumber(bytes: Buffer): boolean {
   const first = bytes[0] === 0x2d ? 1 : 0;
   const digits = bytes.length - first;

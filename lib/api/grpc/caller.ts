@@ -1,10 +1,10 @@
-/** What methods ask about whoever calls them. */
+/** The per-call context that gRPC methods use for authorisation and for limiting unread responses. */
 import { createContextKey } from "@connectrpc/connect";
 
 export interface Caller {
-  /** Whoever gets as far as a method may read. Throws ConnectError. */
+  /** Read access has already been checked when a method runs. Throws ConnectError. */
   mustBeAllowed(effect: "read" | "write"): void;
-  /** To be told of large values before they are sent: clients may not read them. Throws ConnectError. */
+  /** Call before sending a value, to charge it to the budget for unread responses. Throws ConnectError. */
   willSend(bytes: Uint8Array): void;
 }
 

@@ -1,4 +1,4 @@
-/** `clusterpb.ClusterNode`: the one table of commands (redis/commands.ts), one by one or many on a call, and a heartbeat. */
+/** The `clusterpb.ClusterNode` service: a heartbeat, and the shared command table through unary or streaming calls. */
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import type { Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
@@ -10,19 +10,19 @@ import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";
 import { untilAborted } from "./until-aborted.ts";
 
-/** With these words begins what is no fault of the command: a client tries again, or elsewhere. */
-const PASSING = /^(LOADING|BUSY|MISCONF) /;
+/** Transient errors. They become UNAVAILABLE, so that the client retries or tries another node. */
+const TRANSIENT = /^(LOADING|BUSY|MISCONF) /;
 
 export function createClusterNode({ kv, commands, stopping }: GrpcDeps): ServiceImpl<typeof ClusterNode> {
-  const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<Answered> => {
+  const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<CommandResult> => {
     caller.mustBeAllowed(commands.roleFor(command) === "rw" ? "write" : "read");
     try {
-      const answered = answerOf(await runCommand(commands, command, key === "" ? args : [key, ...args]));
-      if (answered.result?.case === "value") caller.willSend(answered.result.value);
-      return answered;
+      const response = toResult(await runCommand(commands, command, key === "" ? args : [key, ...args]));
+      if (response.result?.case === "value") caller.willSend(response.result.value);
+      return response;
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      if (PASSING.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
+      if (TRANSIENT.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
       return { errorMessage: error.message };
     }
   };
@@ -40,7 +40,7 @@ export function createClusterNode({ kv, commands, stopping }: GrpcDeps): Service
   };
 }
 
-interface Answered {
+interface CommandResult {
   readonly result?:
     | { readonly case: "value"; readonly value: Uint8Array }
     | { readonly case: "number"; readonly value: bigint }
@@ -49,19 +49,19 @@ interface Answered {
   readonly errorMessage?: string;
 }
 
-type Given = readonly (string | Uint8Array)[];
+type Args = readonly (string | Uint8Array)[];
 
 /** This service has two forms that Redis lacks: `HSET key field value seconds`, where 0 means no expiry, and `HDEL key` for the whole hash. */
-function runCommand(commands: CommandRunner, command: string, given: Given): Promise<Reply> {
+function runCommand(commands: CommandRunner, command: string, args: Args): Promise<Reply> {
   const name = command.toUpperCase();
-  const [key, field, value, seconds] = given;
-  if (name === "HDEL" && given.length === 1) return deleteHash(commands.store, Buffer.from(key!));
-  if (name !== "HSET" || given.length !== 4) return commands.run(command, given);
+  const [key, field, value, seconds] = args;
+  if (name === "HDEL" && args.length === 1) return deleteHash(commands.store, Buffer.from(key!));
+  if (name !== "HSET" || args.length !== 4) return commands.run(command, args);
   const expiry = /^0+$/.test(Buffer.from(seconds!).toString("latin1")) ? [] : ["EX", seconds!];
   return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!]);
 }
 
-/** Returns the number of fields, as HDEL does. HLEN refuses a key of another type. */
+/** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */
 async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
   const body = async (draft: Store): Promise<Reply> => {
     const count = await COMMANDS.get("HLEN")!.run(draft, [key]);
@@ -75,7 +75,7 @@ async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
   }
 }
 
-function answerOf(reply: Reply): Answered {
+function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};
   if (reply instanceof Refused) return { errorMessage: reply.message };
   if (typeof reply === "number") return { result: { case: "number", value: BigInt(reply) } };
@@ -97,7 +97,7 @@ function partsOf(reply: Reply): readonly Reply[] | undefined {
   return Symbol.iterator in reply ? [...(reply as Iterable<Reply>)] : undefined;
 }
 
-/** A list in a list is told as JSON. */
+/** A nested list is encoded as JSON. */
 function bytesIn(reply: Reply): Uint8Array {
   if (reply instanceof Uint8Array) return reply;
   if (reply instanceof Status) return Buffer.from(reply.text);

@@ -1,4 +1,4 @@
-/** What gRPC needs of a node, and what of it is loaded by the first call. */
+/** What the gRPC services need from a node, and the interface of their lazily loaded part. */
 import type { Access } from "../http/access.ts";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
 import type { Meter } from "../../net/listener/meter.ts";
@@ -9,13 +9,13 @@ import type { CommandRunner } from "../commands/runner.ts";
 export interface GrpcDeps {
   readonly kv: Kv;
   readonly commands: CommandRunner;
-  /** Undefined lets everybody in. */
+  /** Undefined disables access control. */
   readonly access: Access | undefined;
-  /** Clients wait here until the node has met its peers. */
+  /** Calls wait until the node has contacted its peers. */
   readonly gate: { readonly isOpen: boolean; readonly opened: Promise<void> };
   readonly meter: Meter;
   readonly log: Log;
-  /** Why no client should be sent here; undefined when the node is ready. */
+  /** Why the node is not ready for clients; undefined when it is. */
   readonly notReady: () => string | undefined;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
@@ -24,6 +24,6 @@ export interface GrpcDeps {
 
 export interface Calls {
   has(path: string): boolean;
-  /** `path` is one that there is. */
+  /** `has(path)` must be true. */
   answer(path: string, incoming: Http2Request, outgoing: Http2Response): void;
 }

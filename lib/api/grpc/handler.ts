@@ -1,6 +1,7 @@
 /**
- * Calls of gRPC on their way in: whoever may not ask, or asks too much, is refused here. What carries them out, with its library, is loaded by the first call, so that a node
- * that nobody calls starts as soon as it did.
+ * The entry point for gRPC calls. It rejects calls during overload, and counts calls for metrics.
+ *
+ * The services and their library are loaded by the first call, so they add nothing to startup time.
  */
 import { CALL_CODES, refuseCall, type TakeCall } from "../../net/listener/http2/calls.ts";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
@@ -8,7 +9,7 @@ import type { Calls, GrpcDeps } from "./deps.ts";
 
 export interface GrpcDoor {
   readonly take: TakeCall;
-  /** Calls that are over, by method and code. */
+  /** Finished calls, by method and status code. */
   readonly counts: readonly CallCount[];
 }
 
@@ -18,14 +19,14 @@ export interface CallCount {
   count: number;
 }
 
-/** Names of codes as metrics have them. */
+/** Status code names, as used in metric labels. */
 const CODES = [
   ...["OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED"],
   ...["RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"],
   "UNAUTHENTICATED",
 ];
 
-/** It is answered however many others wait. */
+/** Served even during overload. */
 const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
 
 export function createGrpcDoor(deps: GrpcDeps): GrpcDoor {
@@ -49,27 +50,27 @@ export function createGrpcDoor(deps: GrpcDeps): GrpcDoor {
     if (known === undefined) counts.push({ method, code, count: 1 });
     else known.count++;
   };
-  const begin = (incoming: Http2Request, outgoing: Http2Response, found: Calls): void => {
+  const dispatch = (incoming: Http2Request, outgoing: Http2Response, found: Calls): void => {
     const path = pathOf(incoming);
     if (found.has(path)) return found.answer(path, incoming, outgoing);
-    refuseCall(outgoing, CALL_CODES.unimplemented, `there is no method ${JSON.stringify(path)} here; server reflection lists them`);
+    refuseCall(outgoing, CALL_CODES.unimplemented, `unknown method ${JSON.stringify(path)}; use server reflection to list the methods`);
   };
   return {
     counts,
-    take(incoming, outgoing, isTooMuch) {
+    take(incoming, outgoing, isOverloaded) {
       outgoing.stream.once("close", () => count(pathOf(incoming), outgoing));
-      if (isTooMuch && pathOf(incoming) !== HEALTH_CHECK)
+      if (isOverloaded && pathOf(incoming) !== HEALTH_CHECK)
         return refuseCall(outgoing, CALL_CODES.unavailable, "too many requests; try again");
       if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
         outgoing.setHeader("grpc-accept-encoding", "identity");
         return refuseCall(outgoing, CALL_CODES.unimplemented, "compression is not supported: the only encoding is identity");
       }
-      if (calls !== undefined) return begin(incoming, outgoing, calls);
+      if (calls !== undefined) return dispatch(incoming, outgoing, calls);
       load().then(
-        (loaded) => begin(incoming, outgoing, loaded),
+        (loaded) => dispatch(incoming, outgoing, loaded),
         (error: unknown) => {
           deps.log.write("error", `gRPC cannot be served: ${String(error)}`);
-          refuseCall(outgoing, CALL_CODES.unavailable, "an internal error; the node's log says more");
+          refuseCall(outgoing, CALL_CODES.unavailable, "internal error; see the node's log");
         },
       );
     },

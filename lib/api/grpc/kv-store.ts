@@ -1,4 +1,4 @@
-/** `kvstore.KvStore`: texts under keys, with their versions and vector clocks. */
+/** The `kvstore.KvStore` service: string values with versions and vector clocks. */
 import { isUtf8 } from "node:buffer";
 import type { ServiceImpl } from "@connectrpc/connect";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
@@ -12,11 +12,11 @@ import { clocksOf, timeNs } from "./vector-clock.ts";
 
 const BYTES = "application/octet-stream";
 
-/** The client is at fault, and finds it in the answer. All else is a status of gRPC, so that clients try again, or elsewhere. */
-const ANSWERED: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "condition-failed", "not-allowed"]);
+/** Reported in the response's `error_message`. Other errors become a gRPC status, so that clients retry or try another node. */
+const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "condition-failed", "not-allowed"]);
 
-/** So long the names of the nodes are not asked for again. */
-const NAMES_MS = 1_000;
+/** How long the list of node names is cached. */
+const NAMES_CACHE_MS = 1_000;
 
 export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands">): ServiceImpl<typeof KvStore> {
   let names: readonly string[] = [];
@@ -24,11 +24,11 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
   const nodeNames = (): readonly string[] => {
     if (performance.now() < namesUntilMs) return names;
     const { name, peers } = kv.status();
-    namesUntilMs = performance.now() + NAMES_MS;
+    namesUntilMs = performance.now() + NAMES_CACHE_MS;
     return (names = [name, ...peers.map((peer) => peer.name).filter((one) => one !== "")]);
   };
 
-  /** As the base protocol stores a text, or what the key's merge policy takes. */
+  /** Text is stored as a JSON string, as in the base protocol, unless the key's merge policy needs parsed JSON. */
   const contentFor = (key: string, text: string, data: Uint8Array): Pick<KvOperation, "value" | "contentType" | "validated"> => {
     if (data.length > 0) return { value: data, contentType: BYTES };
     const policy = commands.store.values.policyOf(key);
@@ -39,24 +39,24 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
   return {
     async put({ key, value, data }, { values }) {
       values.get(CALLER).mustBeAllowed("write");
-      if (data.length > 0 && value !== "") return { errorMessage: "a value is a text or data, not both" };
+      if (data.length > 0 && value !== "") return { errorMessage: "set either value or data, not both" };
       try {
         await kv.write([{ key, ...contentFor(key, value, data) }]);
         return { success: true };
       } catch (error) {
-        if (error instanceof ConcordError && ANSWERED.has(error.code)) return { errorMessage: error.message };
+        if (error instanceof ConcordError && CLIENT_ERRORS.has(error.code)) return { errorMessage: error.message };
         throw error;
       }
     },
 
     get({ key }, { values }) {
-      const shown = kv.get(key);
-      if (shown === undefined) return { errorMessage: "key not found" };
-      // What was made of several values has seen them all.
-      const held = shown.rule === "latest" || shown.rule === "siblings" ? kv.siblings(key) : [shown];
-      const clocks = clocksOf(held, nodeNames());
+      const resolved = kv.get(key);
+      if (resolved === undefined) return { errorMessage: "key not found" };
+      // A merged value has seen all of its siblings, so it is a single version.
+      const stored = resolved.rule === "latest" || resolved.rule === "siblings" ? kv.siblings(key) : [resolved];
+      const clocks = clocksOf(stored, nodeNames());
       return {
-        versions: held.map((version, i) => {
+        versions: stored.map((version, i) => {
           values.get(CALLER).willSend(version.value);
           const entries = [...clocks[i]!].map(([nodeId, counter]) => ({ nodeId, counter }));
           return { ...contentOf(version), vectorClock: { entries }, timestamp: timeNs(version), writerNodeId: version.writer };

@@ -1,6 +1,4 @@
-/**
- * The services of gRPC, on connect-node. Each method says who may call it, and is a few lines over `Kv` or the one table of commands.
- */
+/** Routes gRPC calls to the services with connect-node, and applies authorisation, limits and error mapping. */
 import type { DescService } from "@bufbuild/protobuf";
 import { Code, ConnectError, createConnectRouter, createContextValues, type Interceptor, type ServiceImpl } from "@connectrpc/connect";
 import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
@@ -22,17 +20,17 @@ import { createHealth } from "./health.ts";
 import { createKvStore } from "./kv-store.ts";
 import { createReflection } from "./reflection.ts";
 
-/** Beside a value: its key, and what is around them. */
-const AROUND_BYTES = 64 * 1024;
+/** Allowance for the key and the other fields of a message, in addition to the value. */
+const OVERHEAD_BYTES = 64 * 1024;
 
-/** What gRPC's clients take by default. */
+/** The default message limit of gRPC clients. */
 const MESSAGE_BYTES_MIN = 4 * 1024 * 1024;
 
-/** Requests that are being read, all together. */
+/** Total for all requests that are being read. */
 const READING_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Calls that stay open. A fourth of all, so that they cannot shut everybody else out. */
-const CONVERSATIONS_MAX = 200;
+/** Streaming calls get a quarter of the request limit, so that they cannot lock out other clients. */
+const STREAMS_MAX = 200;
 
 /** They hold no data, so they need no token and answer before the node is ready. grpcurl uses reflection to call the health check. */
 const OPEN_SERVICES: readonly DescService[] = [Health, ServerReflection, ServerReflectionAlpha];
@@ -48,21 +46,21 @@ export function createCalls(deps: GrpcDeps): Calls {
   const { valueBytesMax, meter, gate } = deps;
   const unread = new UnreadBudget();
   const reading = { bytes: 0 };
-  let conversations = 0;
+  let streams = 0;
   const router = createConnectRouter({
     connect: false,
     grpcWeb: false,
-    // No limit on what arrives bounds what it unpacks to.
+    // A limit on compressed bytes would not bound the decompressed size.
     acceptCompression: [],
-    readMaxBytes: Math.max(MESSAGE_BYTES_MIN, valueBytesMax + AROUND_BYTES),
-    interceptors: [tellErrors(deps)],
+    readMaxBytes: Math.max(MESSAGE_BYTES_MIN, valueBytesMax + OVERHEAD_BYTES),
+    interceptors: [mapErrors(deps)],
   });
   router.service(KvStore, createKvStore(deps));
   router.service(ClusterNode, createClusterNode(deps));
   router.service(Health, createHealth(deps), OPEN_LIMITS);
   const serverReflectionInfo = createReflection(SERVICES);
   router.service(ServerReflection, { serverReflectionInfo }, OPEN_LIMITS);
-  // The same messages by other names.
+  // v1alpha has the same messages under other names.
   router.service(ServerReflectionAlpha, { serverReflectionInfo } as unknown as ServiceImpl<typeof ServerReflectionAlpha>, OPEN_LIMITS);
   const handlers = new Map(
     router.handlers.map((handler) => [handler.requestPath, { handler, route: meter.route("POST", handler.requestPath) }]),
@@ -75,8 +73,8 @@ export function createCalls(deps: GrpcDeps): Calls {
       const isConversation = handler.method.methodKind !== "unary";
       Object.assign(outgoing, { route, isConversation });
       if (isConversation) {
-        conversations++;
-        outgoing.stream.once("close", () => conversations--);
+        streams++;
+        outgoing.stream.once("close", () => streams--);
       }
       const caller = callerOf(deps, unread, incoming, outgoing);
       const request = universalRequestFromNodeRequest(incoming, outgoing, undefined, createContextValues().set(CALLER, caller));
@@ -84,18 +82,18 @@ export function createCalls(deps: GrpcDeps): Calls {
       const body = isConversation ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
       const begin = async (): Promise<void> => {
         const isOpen = OPEN_SERVICES.includes(handler.service);
-        const problem = conversations > CONVERSATIONS_MAX ? OVERFULL : isOpen ? undefined : whyNot(caller);
+        const problem = streams > STREAMS_MAX ? TOO_MANY_STREAMS : isOpen ? undefined : readAccessError(caller);
         if (problem === undefined && !isOpen && !gate.isOpen) await gate.opened;
-        const answered = await handler({ ...request, body: problem === undefined ? body : failing(problem) });
-        await universalResponseToNodeResponse({ ...answered, body: withReadableMessage(answered) }, outgoing);
+        const response = await handler({ ...request, body: problem === undefined ? body : failing(problem) });
+        await universalResponseToNodeResponse({ ...response, body: withReadableMessage(response) }, outgoing);
       };
-      // What goes wrong here is a client that has gone.
+      // This only fails if the client has disconnected.
       begin().catch(() => outgoing.stream.close());
     },
   };
 }
 
-/** In the order in which they are listed. */
+/** In the order in which reflection lists them. */
 const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
 
 function clampDeadline(headers: Headers): void {
@@ -107,7 +105,7 @@ function clampDeadline(headers: Headers): void {
 function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {
   return {
     mustBeAllowed(effect) {
-      if (incoming.headers.origin !== undefined) throw new ConnectError("pages in browsers may not call this", Code.PermissionDenied);
+      if (incoming.headers.origin !== undefined) throw new ConnectError("calls from web pages are not allowed", Code.PermissionDenied);
       const why = access?.whyNot(incoming as unknown as IncomingMessage, effect);
       if (why !== undefined) throw new ConnectError(why.problem, why.status === 401 ? Code.Unauthenticated : Code.PermissionDenied);
     },
@@ -121,7 +119,7 @@ function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Req
   };
 }
 
-/** The library writes "%3A" for a colon, and some clients do not read that. */
+/** The library encodes a colon as "%3A", which some clients do not decode. */
 async function* withReadableMessage({ body, trailer }: UniversalServerResponse): AsyncIterable<Uint8Array> {
   // In chunks, so that the listener can tell a slow reader from a stalled one.
   for await (const bytes of body ?? []) for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
@@ -143,10 +141,10 @@ async function* counted(body: AsyncIterable<Uint8Array>, reading: { bytes: numbe
   }
 }
 
-const OVERFULL = new ConnectError(`${CONVERSATIONS_MAX} calls are kept open already; try again`, Code.Unavailable);
+const TOO_MANY_STREAMS = new ConnectError(`${STREAMS_MAX} streaming calls are already open; try again`, Code.Unavailable);
 
-/** Known before a byte of the request is read. */
-function whyNot(caller: Caller): unknown {
+/** Checked before any of the request body is read. */
+function readAccessError(caller: Caller): unknown {
   try {
     caller.mustBeAllowed("read");
     return undefined;
@@ -169,22 +167,22 @@ const CODES: { readonly [code in ErrorCode]?: Code } = {
   "disk-full": Code.ResourceExhausted,
 };
 
-/** What the store refuses becomes a status of gRPC; what should not happen is for the log. */
-function tellErrors({ log }: GrpcDeps): Interceptor {
-  const told = (error: unknown): ConnectError => {
+/** Maps store errors to gRPC statuses, and logs unexpected errors. */
+function mapErrors({ log }: GrpcDeps): Interceptor {
+  const toConnectError = (error: unknown): ConnectError => {
     if (error instanceof ConnectError) return error;
     if (error instanceof ConcordError) return new ConnectError(error.message, CODES[error.code] ?? Code.Unavailable);
     log.write(
       "error",
-      `a call failed in a way that it should not: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
+      `a gRPC call failed unexpectedly: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
     );
-    return new ConnectError("an internal error; the node's log says more", Code.Internal);
+    return new ConnectError("internal error; see the node's log", Code.Internal);
   };
   return (next) => async (request) => {
     try {
       return await next(request);
     } catch (error) {
-      throw told(error);
+      throw toConnectError(error);
     }
   };
 }

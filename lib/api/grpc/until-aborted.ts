@@ -1,7 +1,7 @@
-/** For calls that their clients keep open: when the node stops, they are told to go on elsewhere. */
+/** Ends streaming calls during shutdown, with a status that sends the client to another node. */
 import { Code, ConnectError } from "@connectrpc/connect";
 
-/** What comes, until the signal is aborted. Then it throws. */
+/** Yields the items until the signal is aborted, then throws. */
 export async function* untilAborted<T>(items: AsyncIterable<T>, signal: AbortSignal): AsyncIterable<T> {
   let stop: () => void = () => undefined;
   const stopped = new Promise<undefined>((resolve) => (stop = () => resolve(undefined)));
@@ -14,7 +14,7 @@ export async function* untilAborted<T>(items: AsyncIterable<T>, signal: AbortSig
       if (next.done === true) return;
       yield next.value;
     }
-    throw new ConnectError("this node is stopping; ask another one", Code.Unavailable);
+    throw new ConnectError("this node is stopping; try another node", Code.Unavailable);
   } finally {
     signal.removeEventListener("abort", stop);
   }

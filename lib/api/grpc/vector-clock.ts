@@ -1,21 +1,22 @@
 /**
- * Vector clocks for clients that compare versions by them: one counter for each node.
+ * Derives vector clocks for clients that compare versions with them.
  *
- * What was written knows what it has replaced; how many writes of each node that were, is not kept with it. But the time of a write is later than that of all that it has seen
- * (core/data/time.ts). So times can stand for counters: a version has seen what any node wrote before it, except for the versions that stand beside it.
+ * A stored value does not record how many writes of each node it has seen. But its timestamp is later than that of every write it has seen
+ * (lib/core/data/time.ts), so timestamps can serve as counters: a version is taken to have seen every earlier write, except its siblings.
  *
- * Nodes that have not heard of each other's last writes may each call theirs the newer one. When they have, both versions are there, and neither clock is ahead.
+ * Two nodes that have not yet exchanged their latest writes may each report their own as newer. After the exchange both versions are
+ * present, and their clocks are concurrent.
  */
 import type { KvValue } from "../../core/interface/kv.ts";
 
 type Written = Pick<KvValue, "writer" | "writtenMs" | "writtenTick">;
 
-/** In nanoseconds since 1970; no two writes of one node have the same. */
+/** Unix time in nanoseconds, unique among the writes of one node. */
 export function timeNs({ writtenMs, writtenTick = 0 }: Written): bigint {
   return BigInt(writtenMs) * 1_000_000n + BigInt(writtenTick);
 }
 
-/** Of each version of a key. `names`: the nodes that there are. */
+/** Returns one clock for each version of a key. `names` are the known nodes. */
 export function clocksOf(versions: readonly Written[], names: readonly string[]): ReadonlyMap<string, bigint>[] {
   const sorted = [...new Set([...names, ...versions.map(({ writer }) => writer)])].sort();
   return versions.map((version) => new Map(sorted.map((name) => [name, seenOf(name, version, versions)])));

@@ -1,10 +1,10 @@
 /**
- * Who listens to which channels at this node, and what is published for them: by clients of this node, by other nodes, and of keys that change.
+ * The pub/sub subscriptions of this node. Messages come from local clients, from other nodes, and from keyspace notifications.
  *
- * A message reaches those who listen when it comes, at all nodes that are up, once. Nobody keeps it. Who takes his messages too slowly is cut off, as
- * with Redis, because a list of what he has missed would be kept otherwise.
+ * Delivery is at most once, to the current subscribers on all nodes that are up. Messages are not stored. As in Redis, a subscriber that
+ * reads too slowly is disconnected, because its backlog would grow without limit.
  *
- * Names are bytes here, one a character (latin1): two names are the same, and a pattern matches, as with Redis.
+ * Names have one character per byte (latin1), so comparison and pattern matching work on bytes, as in Redis.
  */
 import { parseGlob, type Glob } from "../commands/glob.ts";
 import { encodeReplies, Push, Refused, type Protocol, type Reply } from "../commands/reply.ts";
@@ -21,21 +21,21 @@ export interface Publication {
 }
 
 export interface Channels {
-  /** Tells those who listen here, whom it counts, and the other nodes. */
+  /** Delivers locally and forwards to the other nodes. Returns the number of local subscribers. */
   publish(publication: Publication): number;
-  /** Tells those who listen here, and counts them. */
+  /** Delivers to local subscribers only, and returns their number. */
   tell(publication: Publication): number;
-  /** How many would be told here. */
+  /** How many local subscribers would receive a message on this channel. */
   reach(channel: Uint8Array): number;
-  /** What one client listens to, until it is closed. */
-  open(listener: Listener): Subscriptions;
-  /** Called when somebody begins to listen where nobody did, and when the last one ends. */
+  /** Creates the subscription set of one client. */
+  open(subscriber: Listener): Subscriptions;
+  /** Called when a channel or pattern gets its first subscriber or loses its last. */
   onChange(changed: () => void): void;
-  /** Names of channels that somebody listens to. */
+  /** The channels that have subscribers. */
   channels(): readonly string[];
   listenersOf(channel: string): number;
   patterns(): number;
-  /** Whether a name that begins so may reach anybody. */
+  /** Whether any subscription could match a channel name with this prefix. */
   isHeard(prefix: string): boolean;
 }
 
@@ -43,66 +43,66 @@ export type SubscriptionKind = "channel" | "pattern";
 
 export interface Subscriptions {
   readonly count: number;
-  /** How many there are then. Throws Refused. */
+  /** Returns the new number of subscriptions. Throws CommandError. */
   add(kind: SubscriptionKind, name: string): number;
   remove(kind: SubscriptionKind, name: string): number;
   names(kind: SubscriptionKind): readonly string[];
   close(): void;
 }
 
-/** Of one client. */
+/** Per client. */
 const SUBSCRIPTIONS_MAX = 10_000;
 
 interface Pattern {
   readonly glob: Glob;
-  readonly listeners: Set<Listener>;
+  readonly subscribers: Set<Listener>;
 }
 
-/** `toPeers`: takes a publication to the other nodes. */
+/** `toPeers` forwards a published message to the other nodes. */
 export function createChannels(toPeers: (publication: Publication) => void): Channels {
   const channels = new Map<string, Set<Listener>>();
   const patterns = new Map<string, Pattern>();
   const changed: (() => void)[] = [];
 
-  const listenersAt = (kind: SubscriptionKind, name: string): Set<Listener> | undefined =>
-    kind === "channel" ? channels.get(name) : patterns.get(name)?.listeners;
+  const subscribersAt = (kind: SubscriptionKind, name: string): Set<Listener> | undefined =>
+    kind === "channel" ? channels.get(name) : patterns.get(name)?.subscribers;
 
-  const begin = (kind: SubscriptionKind, name: string): Set<Listener> => {
-    const listeners = new Set<Listener>();
-    if (kind === "channel") channels.set(name, listeners);
-    else patterns.set(name, { glob: parseGlob(name), listeners });
-    return listeners;
+  const register = (kind: SubscriptionKind, name: string): Set<Listener> => {
+    const subscribers = new Set<Listener>();
+    if (kind === "channel") channels.set(name, subscribers);
+    else patterns.set(name, { glob: parseGlob(name), subscribers });
+    return subscribers;
   };
 
-  const tell = ({ channel, message }: Publication): number => {
+  const deliver = ({ channel, message }: Publication): number => {
     const name = latin1Of(channel);
-    let told = tellAll(channels.get(name), ["message", channel, message]);
-    for (const [pattern, { glob, listeners }] of patterns)
-      if (glob.matches(name)) told += tellAll(listeners, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
-    return told;
+    let receivers = sendToAll(channels.get(name), ["message", channel, message]);
+    for (const [pattern, { glob, subscribers }] of patterns)
+      if (glob.matches(name)) receivers += sendToAll(subscribers, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
+    return receivers;
   };
 
-  const open = (listener: Listener): Subscriptions => {
+  const open = (subscriber: Listener): Subscriptions => {
     const own = { channel: new Set<string>(), pattern: new Set<string>() };
-    // `count` is kept, and no getter: it is read before every command.
+    // `count` is a plain field because it is read before every command.
     const recount = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
     const subscriptions: Subscriptions & { count: number } = {
       count: 0,
       add(kind, name) {
         if (own[kind].has(name)) return recount();
-        if (recount() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client listens to ${SUBSCRIPTIONS_MAX} channels and patterns at most`);
+        if (recount() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
         own[kind].add(name);
-        const there = listenersAt(kind, name);
-        (there ?? begin(kind, name)).add(listener);
-        if (there === undefined) for (const told of changed) told();
+        const existing = subscribersAt(kind, name);
+        (existing ?? register(kind, name)).add(subscriber);
+        if (existing === undefined) for (const callback of changed) callback();
         return recount();
       },
       remove(kind, name) {
-        const listeners = own[kind].delete(name) ? listenersAt(kind, name) : undefined;
-        listeners?.delete(listener);
-        if (listeners?.size !== 0) return recount();
+        const subscribers = own[kind].delete(name) ? subscribersAt(kind, name) : undefined;
+        subscribers?.delete(subscriber);
+        if (subscribers?.size !== 0) return recount();
         (kind === "channel" ? channels : patterns).delete(name);
-        for (const told of changed) told();
+        for (const callback of changed) callback();
         return recount();
       },
       names: (kind) => [...own[kind]],
@@ -114,20 +114,20 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
   };
 
   return {
-    tell,
+    tell: deliver,
     open,
     publish(publication) {
       toPeers(publication);
-      return tell(publication);
+      return deliver(publication);
     },
-    onChange: (told) => void changed.push(told),
+    onChange: (callback) => void changed.push(callback),
     channels: () => [...channels.keys()],
     listenersOf: (channel) => channels.get(channel)?.size ?? 0,
     patterns: () => patterns.size,
     reach(channel) {
       const name = latin1Of(channel);
       const all = [...patterns.values()].filter(({ glob }) => glob.matches(name));
-      return all.reduce((sum, { listeners }) => sum + listeners.size, channels.get(name)?.size ?? 0);
+      return all.reduce((sum, { subscribers }) => sum + subscribers.size, channels.get(name)?.size ?? 0);
     },
     isHeard(prefix) {
       for (const name of channels.keys()) if (name.startsWith(prefix)) return true;
@@ -137,16 +137,16 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
   };
 }
 
-function tellAll(listeners: ReadonlySet<Listener> | undefined, parts: readonly Reply[]): number {
-  if (listeners === undefined) return 0;
+function sendToAll(subscribers: ReadonlySet<Listener> | undefined, parts: readonly Reply[]): number {
+  if (subscribers === undefined) return 0;
   const encoded = new Map<Protocol, Buffer>();
-  for (const listener of listeners) {
-    const { protocol } = listener;
+  for (const subscriber of subscribers) {
+    const { protocol } = subscriber;
     let bytes = encoded.get(protocol);
     if (bytes === undefined) encoded.set(protocol, (bytes = encodeReplies([new Push(parts)], protocol)));
-    listener.tell(bytes);
+    subscriber.tell(bytes);
   }
-  return listeners.size;
+  return subscribers.size;
 }
 
 function latin1Of({ buffer, byteOffset, byteLength }: Uint8Array): string {

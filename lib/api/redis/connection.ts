@@ -1,8 +1,8 @@
 /**
- * One client's connection: commands in, answers out, in the order in which they came.
+ * One Redis client connection. Replies are sent in the order of the commands.
  *
- * A client may send ahead. Writes then go to the node one after the other without waiting, so that a hundred of them share one write to the disk; a
- * command that reads begins when the writes before it are durable, and sees them.
+ * Pipelined writes are submitted without waiting for each other, so they share a group commit. A command that reads waits until the writes
+ * before it are durable, and so sees them.
  */
 import type { Socket } from "node:net";
 import type { Log } from "../../core/ports.ts";
@@ -20,25 +20,25 @@ import { createWritten, type Written } from "./wait.ts";
 
 export type Role = "metrics" | "ro" | "rw";
 
-/** As of now: the token file may change. */
+/** The current tokens. The token file may change at any time. */
 export interface Tokens {
   roleOf(token: string): Role | undefined;
 }
 
 /** The same rules as over HTTP. */
 export interface ConnectionAccess {
-  /** Undefined where clients need none. */
+  /** Undefined if clients need no token. */
   readonly tokens: (() => Tokens | undefined) | undefined;
-  /** Why whoever is at the other end is not answered at all. */
+  /** The reason to reject this connection, if any. */
   whyNot(socket: Socket): string | undefined;
   onRefused(from: string, problem: string): void;
 }
 
-/** Commands since the start; those that were refused are counted in both. */
+/** Commands since startup. A failed command is counted under its kind and also in `refused`. */
 export interface CommandCounts {
   read: number;
   write: number;
-  /** Of the connection or the node, and those that are not there. */
+  /** Session commands and unknown commands. */
   other: number;
   refused: number;
 }
@@ -46,9 +46,9 @@ export interface CommandCounts {
 export interface ConnectionDeps {
   readonly counts: CommandCounts;
   readonly store: Store;
-  /** Undefined lets everybody in. */
+  /** Undefined disables access control. */
   readonly access: ConnectionAccess | undefined;
-  /** Clients wait here until the node has met its peers. */
+  /** Commands wait until the node has contacted its peers. */
   readonly gate: { readonly isOpen: boolean; readonly opened: Promise<void> };
   readonly about: AboutNode;
   readonly log: Log;
@@ -56,7 +56,7 @@ export interface ConnectionDeps {
 }
 
 /** A slot in the queue of replies; undefined while its command is running. */
-interface Place {
+interface ReplySlot {
   reply: Reply | undefined;
 }
 
@@ -65,33 +65,33 @@ const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMA
 /** Session commands that MULTI queues. */
 const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH"]);
 
-/** Commands of the table that touch no key. */
+/** Commands of the shared table that touch no key. */
 const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "TIME"]);
 
-/** What a page in a browser would have sent, if it had got here: a request, whose body may hold commands. */
-const OF_HTTP = new Set(["POST", "HOST:"]);
+/** These words start lines of an HTTP request. A web page could send one with Redis commands in its body. */
+const HTTP_WORDS = new Set(["POST", "HOST:"]);
 
-/** Before a token was shown: room for it, and for little else. */
-const FIRST_LIMITS: ReaderLimits = { argumentsMax: 10, bytesMax: 16 * 1024 };
+/** Before authentication: just enough for AUTH or HELLO. */
+const UNAUTHENTICATED_LIMITS: ReaderLimits = { argumentsMax: 10, bytesMax: 16 * 1024 };
 
-/** Answers that may wait on one connection. */
-const PLACES_MAX = 1_000;
+/** Pending replies per connection. */
+const SLOTS_MAX = 1_000;
 
-/** As long as one client keeps the others waiting, and how often that is looked at. */
+/** How long one client may run before yielding, and after how many commands the time is checked. */
 const SLICE_MS = 2;
-const LOOK_EVERY = 32;
+const CLOCK_CHECK_EVERY = 32;
 
-/** Bytes of answers after which they are sent, and the client has to take them before it gets more. */
+/** Buffered replies are flushed at this size, so that backpressure from the socket takes effect. */
 const REPLY_BYTES_MAX = 256 * 1024;
 
-const PARTING_MS = 500;
+const LINGER_MS = 500;
 
-const ONLY_LISTENS =
-  "a client that listens to channels may send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, or take version 3 of the protocol (HELLO 3)";
+const SUBSCRIBED_MODE_HINT =
+  "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
 
-const INTERNAL = new Refused("ERR an internal error; the node's log says more");
+const INTERNAL = new Refused("ERR internal error; see the node's log");
 
-/** Messages of channels that a client has not taken yet: one that is slower is cut off. */
+/** A subscriber with more unread bytes than this is disconnected. */
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
 
 export class Connection implements Session, Listener {
@@ -103,22 +103,22 @@ export class Connection implements Session, Listener {
   readonly #socket: Socket;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
-  readonly #written: Written;
+  readonly #writeTracker: Written;
   #token: string | undefined;
   #role: Role | undefined;
-  /** Those that said so. */
-  #knownBy: Tokens | undefined;
+  /** The token set from which `#role` was derived. */
+  #roleSource: Tokens | undefined;
   #replies: Reply[] = [];
   #replyBytes = 0;
-  readonly #places: Place[] = [];
-  /** Read, and begins when nothing before it is under way. */
+  readonly #slots: ReplySlot[] = [];
+  /** A parsed command that waits for the running commands to finish. */
   #next: readonly Buffer[] | undefined;
-  /** The command under way is to be over before the next begins. */
-  #isAlone = false;
+  /** The running command must finish before the next one starts. */
+  #isExclusive = false;
   /** The last SELECT named a database that does not exist. A client that ignores the error must not touch database 0 instead. */
   #hasNoDatabase = false;
   #isEnding = false;
-  #isLast = false;
+  #isInputClosed = false;
   #isWorking = false;
   #isScheduled = false;
 
@@ -132,8 +132,8 @@ export class Connection implements Session, Listener {
       this.subscriptions.close();
       this.transaction.unwatch();
     });
-    this.#written = createWritten(deps.store.values.kv);
-    this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : FIRST_LIMITS);
+    this.#writeTracker = createWritten(deps.store.values.kv);
+    this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : UNAUTHENTICATED_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
     socket.on("drain", () => this.#work());
   }
@@ -150,12 +150,12 @@ export class Connection implements Session, Listener {
     return this.#deps.store.keyEvents;
   }
 
-  /** Half a command has come, and nothing else keeps the rest. */
+  /** The connection is only waiting for the rest of a partly received command. */
   get isStalled(): boolean {
-    return this.#places.length === 0 && this.#next === undefined && this.#reader.isInside;
+    return this.#slots.length === 0 && this.#next === undefined && this.#reader.isInside;
   }
 
-  /** A token is needed, and none was shown. */
+  /** A token is required, and the client has not sent one. */
   get isStranger(): boolean {
     return this.#deps.access?.tokens !== undefined && this.#token === undefined;
   }
@@ -176,27 +176,27 @@ export class Connection implements Session, Listener {
     if (access?.tokens === undefined) {
       // Like Redis, whose default user accepts any password until one is set.
       if (namesUser) return;
-      throw new Refused("ERR AUTH <password> called without any password configured for the default user: this node takes no tokens");
+      throw new Refused("ERR AUTH <password> called without any password configured for the default user: this node does not use tokens");
     }
     const tokens = access.tokens();
-    const role = readerIn(tokens, token);
+    const role = dataRoleOf(tokens, token);
     if (role === undefined) {
-      access.onRefused(this.#socket.remoteAddress ?? "a closed connection", "the token is not one of this node's");
-      throw new Refused("WRONGPASS invalid username-password pair: the token is not one of this node's token file");
+      access.onRefused(this.#socket.remoteAddress ?? "a closed connection", "the token is not in this node's token file");
+      throw new Refused("WRONGPASS invalid username-password pair: the token is not in this node's token file");
     }
-    [this.#token, this.#role, this.#knownBy] = [token, role, tokens];
+    [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
     this.#reader.limits = limits;
   }
 
   waitFor(peers: number, timeoutMs: number): Promise<number> {
-    return this.#written.waitFor(peers, timeoutMs);
+    return this.#writeTracker.waitFor(peers, timeoutMs);
   }
 
-  /** Ends a client whose token has been taken away: it may only listen, and ask nothing any more. */
+  /** Disconnects the client if its token was revoked. A subscriber may never send another command that would be checked. */
   lookAgain(): void {
     const tokens = this.#deps.access?.tokens;
-    if (tokens === undefined || this.#token === undefined || readerIn(tokens(), this.#token) !== undefined) return;
-    this.#socket.end("-NOAUTH the token is not one of this node's any more\r\n", () => this.#socket.destroy());
+    if (tokens === undefined || this.#token === undefined || dataRoleOf(tokens(), this.#token) !== undefined) return;
+    this.#socket.end("-NOAUTH the token has been revoked\r\n", () => this.#socket.destroy());
   }
 
   checkKnown(): void {
@@ -207,17 +207,17 @@ export class Connection implements Session, Listener {
     this.#checkRole("write");
   }
 
-  /** A message of a channel. */
+  /** Sends a pub/sub message. */
   tell(bytes: Buffer): void {
     if (this.#isEnding || !this.#socket.writable) return;
     try {
       this.#checkRole("read");
       if (this.#socket.writableLength > UNREAD_BYTES_MAX)
-        throw new Refused(`it has ${UNREAD_BYTES_MAX} bytes of messages to read, and does not`);
+        throw new Refused(`it has more than ${UNREAD_BYTES_MAX} bytes of unread messages`);
     } catch (error) {
       this.#deps.log.write(
         "warn",
-        `a client that listens to channels was cut off: ${error instanceof Error ? error.message : String(error)}`,
+        `disconnected a subscriber: ${error instanceof Error ? error.message : String(error)}`,
       );
       return void this.#socket.destroy();
     }
@@ -231,47 +231,47 @@ export class Connection implements Session, Listener {
     this.#work();
   }
 
-  /** The client sends no more: what it has sent is still carried out. */
+  /** The client has closed its side. Commands that it has already sent still run. */
   finish(): void {
-    this.#isLast = true;
+    this.#isInputClosed = true;
     this.#work();
   }
 
-  /** Carries out what has come, as far as that may begin now. */
+  /** Runs the received commands that can start now. */
   #work(): void {
     if (this.#isWorking || this.#socket.destroyed) return;
     this.#isWorking = true;
-    const hasMore = this.#carryOut();
+    const hasMore = this.#runCommands();
     this.#isWorking = false;
     this.#flush();
-    if (this.#places.length === 0 && (this.#isEnding || (this.#isLast && !hasMore))) this.#part();
-    // What is not read yet is kept by the system, and by the client.
+    if (this.#slots.length === 0 && (this.#isEnding || (this.#isInputClosed && !hasMore))) this.#closeGracefully();
+    // Backpressure: unread input stays in the kernel's buffers and with the client.
     else if (hasMore) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
 
-  /** The last answer is to arrive, so what the client still sends is read and thrown away for a moment. */
-  #part(): void {
-    if (!this.#socket.writableEnded) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), PARTING_MS).unref());
+  /** Reads and discards input for a moment before closing, so that a TCP reset does not destroy the last reply. */
+  #closeGracefully(): void {
+    if (!this.#socket.writableEnded) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
     this.#isEnding = true;
     this.#socket.resume();
   }
 
-  /** Returns whether something is left that could not begin. */
-  #carryOut(): boolean {
+  /** Returns true if a command could not start yet. */
+  #runCommands(): boolean {
     let untilMs = Infinity;
     for (let begun = 1; !this.#isEnding; begun++) {
       if (this.#mustWait()) return true;
-      const given = this.#next ?? this.#read();
+      const args = this.#next ?? this.#read();
       this.#next = undefined;
-      if (given === undefined) return false;
-      if (!this.#begin(given)) {
-        this.#next = given;
+      if (args === undefined) return false;
+      if (!this.#begin(args)) {
+        this.#next = args;
         return true;
       }
-      // Most packets hold one command: for those the clock is not read.
+      // Most packets hold one command, which needs no clock read.
       if (begun === 2) untilMs = performance.now() + SLICE_MS;
-      if (begun % LOOK_EVERY === 0 && performance.now() > untilMs) {
+      if (begun % CLOCK_CHECK_EVERY === 0 && performance.now() > untilMs) {
         setImmediate(() => this.#work());
         return true;
       }
@@ -281,87 +281,87 @@ export class Connection implements Session, Listener {
 
   #mustWait(): boolean {
     if (this.#replyBytes > REPLY_BYTES_MAX) this.#flush();
-    return this.#isAlone || this.#places.length >= PLACES_MAX || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
+    return this.#isExclusive || this.#slots.length >= SLOTS_MAX || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
   }
 
   #read(): readonly Buffer[] | undefined {
     try {
       return this.#reader.next();
     } catch (error) {
-      // Where the next command begins is not known any more.
-      this.#answer(this.#refusal(error));
+      // After a protocol error, the start of the next command cannot be found.
+      this.#reply(this.#errorReply(error));
       this.#isEnding = true;
       return undefined;
     }
   }
 
-  /** False when it has to wait for what is under way. */
-  #begin([word, ...given]: readonly Buffer[]): boolean {
+  /** Returns false if the command must wait for the running ones. */
+  #begin([word, ...args]: readonly Buffer[]): boolean {
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
-    if (name === "SELECT") this.#hasNoDatabase = given.length !== 1 || !/^-?0+$/.test(given[0]!.toString("latin1"));
-    if (this.transaction.isOpen && SESSION_TABLE.get(name)?.isOfTransactions !== true && !OF_HTTP.has(name)) {
-      this.#queue(name, command, given);
+    if (name === "SELECT") this.#hasNoDatabase = args.length !== 1 || !/^-?0+$/.test(args[0]!.toString("latin1"));
+    if (this.transaction.isOpen && SESSION_TABLE.get(name)?.isOfTransactions !== true && !HTTP_WORDS.has(name)) {
+      this.#queue(name, command, args);
       return true;
     }
-    if (this.protocol === 2 && this.subscriptions.count > 0 && SESSION_TABLE.get(name)?.isOfListeners !== true && !OF_HTTP.has(name)) {
-      this.#answer(this.#refusal(new Refused(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${ONLY_LISTENS}`)));
+    if (this.protocol === 2 && this.subscriptions.count > 0 && SESSION_TABLE.get(name)?.isOfListeners !== true && !HTTP_WORDS.has(name)) {
+      this.#reply(this.#errorReply(new Refused(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
       return true;
     }
-    const effect = command === undefined ? "read" : effectOf(command, given);
+    const effect = command === undefined ? "read" : effectOf(command, args);
     const mayPipeline = effect === "write" && !this.#deps.store.changes.isReserving;
-    if (!mayPipeline && this.#places.length > 0) return false;
+    if (!mayPipeline && this.#slots.length > 0) return false;
     try {
-      const reply = command === undefined ? this.#runForSession(name, given) : this.#run(command, given);
-      if (!(reply instanceof Promise)) this.#answer(reply);
+      const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, args);
+      if (!(reply instanceof Promise)) this.#reply(reply);
       else this.#await(reply, effect !== "write");
     } catch (error) {
-      this.#answer(this.#refusal(error));
+      this.#reply(this.#errorReply(error));
     }
     return true;
   }
 
   /** Between MULTI and EXEC. */
-  #queue(name: string, command: Command | undefined, given: readonly Buffer[]): void {
+  #queue(name: string, command: Command | undefined, args: readonly Buffer[]): void {
     try {
       const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
-        checkCount(session, given);
-        return this.#answer(this.transaction.queue({ ...session, run: (_, kept) => session.run(this, kept) }, given));
+        checkCount(session, args);
+        return this.#reply(this.transaction.queue({ ...session, run: (_, queuedArgs) => session.run(this, queuedArgs) }, args));
       }
       if (command === undefined)
-        throw new Refused(SESSION_TABLE.has(name) ? `ERR ${name} cannot be a part of a transaction` : whyUnknown(name));
-      if (command.looksAtAll === true) throw new Refused(`ERR ${name} looks at all keys and cannot be a part of a transaction`);
-      this.#admit(command, given);
-      this.#answer(this.transaction.queue(command, given));
+        throw new Refused(SESSION_TABLE.has(name) ? `ERR ${name} is not allowed in a transaction` : whyUnknown(name));
+      if (command.looksAtAll === true) throw new Refused(`ERR ${name} reads all keys, so it is not allowed in a transaction`);
+      this.#admit(command, args);
+      this.#reply(this.transaction.queue(command, args));
     } catch (error) {
       this.transaction.break();
-      this.#answer(this.#refusal(error));
+      this.#reply(this.#errorReply(error));
     }
   }
 
-  #run(command: Command, given: readonly Buffer[]): Reply | Promise<Reply> {
-    this.#admit(command, given);
-    return command.run(this.#deps.store, given);
+  #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+    this.#admit(command, args);
+    return command.run(this.#deps.store, args);
   }
 
   /** Counts a data command, and throws Refused unless this connection may run it. */
-  #admit(command: Command, given: readonly Buffer[]): void {
-    const does = command.effect === "read" ? "read" : "write";
-    this.#deps.counts[does]++;
-    this.#checkRole(does);
-    checkCount(command, given);
+  #admit(command: Command, args: readonly Buffer[]): void {
+    const needed = command.effect === "read" ? "read" : "write";
+    this.#deps.counts[needed]++;
+    this.#checkRole(needed);
+    checkCount(command, args);
     if (this.#hasNoDatabase && !WITHOUT_DATABASE.has(command.name))
       throw new Refused("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
-    if (does === "write") this.#written.note(command, given);
+    if (needed === "write") this.#writeTracker.note(command, args);
   }
 
-  #runForSession(name: string, given: readonly Buffer[]): Reply | Promise<Reply> {
+  #runForSession(name: string, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#deps.counts.other++;
-    if (OF_HTTP.has(name)) {
+    if (HTTP_WORDS.has(name)) {
       this.#deps.log.write(
         "warn",
-        "somebody sent HTTP in the middle of the Redis protocol, as a page in a browser might: the connection was ended",
+        "closed a Redis connection that sent HTTP; this may be a cross-protocol attack from a web page",
       );
       this.#socket.destroy();
       this.#isEnding = true;
@@ -369,54 +369,54 @@ export class Connection implements Session, Listener {
     const command = SESSION_TABLE.get(name);
     if (command?.isFirst !== true) this.#checkRole("read");
     if (command === undefined) throw new Refused(whyUnknown(name));
-    checkCount(command, given);
-    return command.run(this, given);
+    checkCount(command, args);
+    return command.run(this, args);
   }
 
   /** Throws Refused. */
-  #checkRole(does: "read" | "write"): void {
+  #checkRole(needed: "read" | "write"): void {
     const { access } = this.#deps;
     if (access?.tokens === undefined) return;
     const tokens = access.tokens();
-    if (tokens !== this.#knownBy) {
-      this.#knownBy = tokens;
-      this.#role = this.#token === undefined ? undefined : readerIn(tokens, this.#token);
+    if (tokens !== this.#roleSource) {
+      this.#roleSource = tokens;
+      this.#role = this.#token === undefined ? undefined : dataRoleOf(tokens, this.#token);
     }
-    if (this.#role === undefined) throw new Refused("NOAUTH Authentication required: a token is needed here, with AUTH TOKEN");
-    if (this.#role === "ro" && does === "write") {
-      throw new Refused("NOPERM this token may read and not write: take one that the token file lists with rw");
+    if (this.#role === undefined) throw new Refused("NOAUTH Authentication required: send AUTH TOKEN");
+    if (this.#role === "ro" && needed === "write") {
+      throw new Refused("NOPERM this token is read-only: use one that the token file lists with rw");
     }
   }
 
-  #answer(reply: Reply): void {
-    if (this.#places.length > 0) this.#places.push({ reply });
+  #reply(reply: Reply): void {
+    if (this.#slots.length > 0) this.#slots.push({ reply });
     else this.#send(reply);
   }
 
-  #await(work: Promise<Reply>, isAlone: boolean): void {
-    const place: Place = { reply: undefined };
-    this.#places.push(place);
-    this.#isAlone = isAlone;
+  #await(work: Promise<Reply>, isExclusive: boolean): void {
+    const slot: ReplySlot = { reply: undefined };
+    this.#slots.push(slot);
+    this.#isExclusive = isExclusive;
     const onReply = (reply: Reply): void => {
-      place.reply = reply;
-      if (isAlone) this.#isAlone = false;
+      slot.reply = reply;
+      if (isExclusive) this.#isExclusive = false;
       if (this.#isScheduled) return;
-      // What becomes durable together is answered together.
+      // The replies of one group commit are sent together.
       this.#isScheduled = true;
       process.nextTick(() => this.#sendReady());
     };
-    work.then(onReply, (error: unknown) => onReply(this.#refusal(error)));
+    work.then(onReply, (error: unknown) => onReply(this.#errorReply(error)));
   }
 
   #sendReady(): void {
     this.#isScheduled = false;
     let ready = 0;
-    for (; ready < this.#places.length; ready++) {
-      const { reply } = this.#places[ready]!;
+    for (; ready < this.#slots.length; ready++) {
+      const { reply } = this.#slots[ready]!;
       if (reply === undefined) break;
       this.#send(reply);
     }
-    this.#places.splice(0, ready);
+    this.#slots.splice(0, ready);
     this.#work();
   }
 
@@ -433,18 +433,18 @@ export class Connection implements Session, Listener {
     if (this.#socket.writable) this.#socket.write(bytes);
   }
 
-  #refusal(error: unknown): Refused {
+  #errorReply(error: unknown): Refused {
     this.#deps.counts.refused++;
-    const refused = refusedBy(error);
-    if (refused !== undefined) return refused;
+    const commandError = refusedBy(error);
+    if (commandError !== undefined) return commandError;
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    this.#deps.log.write("error", `a command failed in a way that it should not: ${text}`);
+    this.#deps.log.write("error", `a command failed unexpectedly: ${text}`);
     return INTERNAL;
   }
 }
 
-/** A token for metrics is nothing here. */
-function readerIn(tokens: Tokens | undefined, token: string): "ro" | "rw" | undefined {
+/** A metrics token gives no access over Redis. */
+function dataRoleOf(tokens: Tokens | undefined, token: string): "ro" | "rw" | undefined {
   const role = tokens?.roleOf(token);
   return role === "metrics" ? undefined : role;
 }

@@ -1,9 +1,9 @@
 /**
- * Events of keys on channels, as Redis has them: `__keyspace@0__:KEY` tells what happened to a key, `__keyevent@0__:EVENT` to which key it happened.
+ * Redis keyspace notifications. `__keyspace@0__:KEY` carries the event name, and `__keyevent@0__:EVENT` carries the key.
  *
- * They are made of the node's watch, which tells every change that is durable here, also one that came from another node. So they say what the key holds
- * now (`set`, `hset`, `sadd`) or that it is gone (`del`, `expired`), and not by which command; several changes that come at once are told as one. Each
- * node tells its own listeners. Nothing is watched while nobody listens.
+ * They come from the node's watch, which reports every durable change, including replicated ones. An event therefore names the key's new
+ * type (`set`, `hset`, `sadd`) or its removal (`del`, `expired`), not the command. Changes in one batch may be reported as one event. Each
+ * node notifies its own subscribers, and only watches while it has any.
  */
 import type { KvEvent } from "../../core/interface/kv.ts";
 import type { Channels } from "./channels.ts";
@@ -11,34 +11,34 @@ import { Refused } from "../commands/reply.ts";
 import type { Values } from "../commands/values.ts";
 
 export interface KeyEvents {
-  /** As `notify-keyspace-events` has it; "" tells nothing. */
+  /** The value of `notify-keyspace-events`; "" disables notifications. */
   flags: string;
 }
 
 const [TO_KEYSPACE, TO_KEYEVENT] = ["K", "E"];
 
-/** `A` stands for these. Of lists, sorted sets, streams and modules there are no events. */
+/** The event classes that `A` stands for. Lists, sorted sets, streams and modules never produce events. */
 const CLASSES = "g$lshzxetd";
 const OTHERS = "KEnm";
 
 const SET = { event: "set", flag: "$" };
 const EVENTS = { string: SET, hash: { event: "hset", flag: "h" }, set: { event: "sadd", flag: "s" } } as const;
-const GONE = { delete: { event: "del", flag: "g" }, expire: { event: "expired", flag: "x" } } as const;
+const REMOVALS = { delete: { event: "del", flag: "g" }, expire: { event: "expired", flag: "x" } } as const;
 
 export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
   let flags = "";
   let stop: (() => void) | undefined;
 
   const onEvent = ({ kind, key, value }: KvEvent): void => {
-    const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(key, value)] : GONE[kind];
+    const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(key, value)] : REMOVALS[kind];
     if (!flags.includes(flag)) return;
-    const tell = (channel: string, message: string): void =>
+    const notify = (channel: string, message: string): void =>
       void channels.tell({ channel: Buffer.from(channel, "utf8"), message: Buffer.from(message, "utf8") });
-    if (flags.includes(TO_KEYSPACE)) tell(`__keyspace@0__:${key}`, event);
-    if (flags.includes(TO_KEYEVENT)) tell(`__keyevent@0__:${event}`, key);
+    if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@0__:${key}`, event);
+    if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@0__:${event}`, key);
   };
 
-  const look = (): void => {
+  const updateWatch = (): void => {
     const isWanted = /[KE]/.test(flags) && channels.isHeard("__key");
     if (isWanted) stop ??= values.kv.watch("", onEvent);
     else {
@@ -46,24 +46,24 @@ export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
       stop = undefined;
     }
   };
-  channels.onChange(look);
+  channels.onChange(updateWatch);
 
   return {
     get flags() {
-      return shownFlags(flags);
+      return normalizeFlags(flags);
     },
-    set flags(given) {
-      const unknown = [...given].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
+    set flags(value) {
+      const unknown = [...value].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
       if (unknown !== undefined)
-        throw new Refused(`ERR notify-keyspace-events has letters of ${OTHERS}${CLASSES}A, and ${unknown} is none`);
-      flags = given.replaceAll("A", CLASSES);
-      look();
+        throw new Refused(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
+      flags = value.replaceAll("A", CLASSES);
+      updateWatch();
     },
   };
 }
 
-/** Each letter once, and `A` where it can stand. */
-function shownFlags(flags: string): string {
+/** Lists each letter once, and uses `A` where possible. */
+function normalizeFlags(flags: string): string {
   const classes = [...CLASSES].filter((flag) => flags.includes(flag)).join("");
   return (classes === CLASSES ? "A" : classes) + [...OTHERS].filter((flag) => flags.includes(flag)).join("");
 }

@@ -1,7 +1,7 @@
 /**
- * Recognises Redis clients on the shared port by their first bytes (see net/listener/protocol.ts).
+ * Recognises Redis clients on the shared port by their first bytes (see lib/net/listener/protocol.ts).
  *
- * A web page cannot get through: whatever a browser sends starts with an HTTP request line, which is never taken for a command.
+ * A web page cannot get through: a browser always starts with an HTTP request line, which is never treated as a command.
  */
 import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
@@ -25,7 +25,7 @@ function isInlineCommand(first: Buffer): boolean {
   return !isHttp && NAMES.has(name.toUpperCase());
 }
 
-/** Answers Redis clients while the data is being opened. They know LOADING, and retry. */
+/** Rejects Redis clients while the data is being opened. Clients retry after LOADING. */
 export function refuseEarly(first: Buffer, socket: Socket): boolean {
   if (!isRedis(first)) return false;
   socket.end("-LOADING the data is being opened; try again\r\n", () => socket.destroy());

@@ -1,10 +1,12 @@
 /**
- * Commands out of the bytes of a connection, however they are cut into packets: `*2\r\n$3\r\nGET\r\n$5\r\nhello\r\n`, or a line that somebody types.
+ * An incremental parser for Redis commands, in RESP (`*2\r\n$3\r\nGET\r\n$5\r\nhello\r\n`) or as inline text. Packets may be split
+ * anywhere.
  *
- * Each byte is looked at once: of a command that has come in part, what was read is kept, and a long argument is put together when its last byte
- * is there. Arguments are views of the packets and are not to be changed.
+ * Parsing takes linear time: the parser keeps its state within a partial command, and joins a long argument only when its last byte has
+ * arrived. Arguments are views of the packets and must not be modified.
  */
 import { Refused } from "../commands/reply.ts";
+import { splitWords } from "../commands/split-words.ts";
 
 export interface ReaderLimits {
   /** Arguments of one command, its name included. */
@@ -13,27 +15,27 @@ export interface ReaderLimits {
   readonly bytesMax: number;
 }
 
-/** A length is a few digits; a line that is typed may be longer. */
+/** Limits for a length prefix and for an inline command. */
 const LENGTH_CHARS_MAX = 20;
 const LINE_BYTES_MAX = 64 * 1024;
 
 const [CR, LF, STAR, DOLLAR] = [0x0d, 0x0a, 0x2a, 0x24];
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);
 
 export class CommandReader {
-  /** May change between two commands: a client that has shown its token may send more. */
+  /** May change between commands: the limits rise after authentication. */
   limits: ReaderLimits;
-  #buffer: Buffer = NOTHING;
+  #buffer: Buffer = EMPTY;
   #at = 0;
-  /** What has come behind the buffer, until there is enough to go on. */
-  #later: Buffer[] = [];
-  #laterBytes = 0;
+  /** Packets that arrived after `#buffer`, held until there are enough bytes to continue. */
+  #queued: Buffer[] = [];
+  #queuedBytes = 0;
   #neededBytes = 0;
-  /** The command under way. */
+  /** The command being parsed. */
   #command: Buffer[] = [];
   #argumentsLeft = 0;
-  /** Of the argument under way; -1 before its length was read. */
+  /** The length of the argument being parsed; -1 until it has been read. */
   #length = -1;
   #bytes = 0;
 
@@ -41,22 +43,25 @@ export class CommandReader {
     this.limits = limits;
   }
 
-  /** A command has begun and is not there as a whole. */
+  /** Part of a command has been received. */
   get isInside(): boolean {
-    return this.#argumentsLeft > 0 || this.#at < this.#buffer.length || this.#laterBytes > 0;
+    return this.#argumentsLeft > 0 || this.#at < this.#buffer.length || this.#queuedBytes > 0;
   }
 
   push(packet: Buffer): void {
-    if (this.#laterBytes === 0 && this.#at === this.#buffer.length) {
+    if (this.#queuedBytes === 0 && this.#at === this.#buffer.length) {
       this.#buffer = packet;
       this.#at = 0;
       return;
     }
-    this.#later.push(packet);
-    this.#laterBytes += packet.length;
+    this.#queued.push(packet);
+    this.#queuedBytes += packet.length;
   }
 
-  /** The next command, its name first; undefined until more has come. Throws Refused when the rest cannot be understood either. */
+  /**
+   * Returns the next command, name first, or undefined if it is incomplete. Throws CommandError on a protocol error, which is not
+   * recoverable.
+   */
   next(): readonly Buffer[] | undefined {
     for (;;) {
       const command = this.#read();
@@ -64,14 +69,14 @@ export class CommandReader {
     }
   }
 
-  /** Takes up what has come since, if that is enough. */
+  /** Appends the queued packets to the buffer, if they hold enough bytes. */
   #join(): boolean {
     const rest = this.#buffer.length - this.#at;
-    if (this.#laterBytes === 0 || rest + this.#laterBytes < this.#neededBytes) return false;
-    this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#later]);
+    if (this.#queuedBytes === 0 || rest + this.#queuedBytes < this.#neededBytes) return false;
+    this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#queued]);
     this.#at = 0;
-    this.#later = [];
-    this.#laterBytes = 0;
+    this.#queued = [];
+    this.#queuedBytes = 0;
     return true;
   }
 
@@ -79,14 +84,14 @@ export class CommandReader {
     while (this.#argumentsLeft === 0) {
       if (this.#at === this.#buffer.length) return this.#need(1);
       if (this.#buffer[this.#at] !== STAR) {
-        const typed = this.#readTyped();
-        if (typed === undefined || typed.length > 0) return typed;
+        const inline = this.#readInline();
+        if (inline === undefined || inline.length > 0) return inline;
         continue;
       }
       const count = this.#readLength();
       if (count === undefined) return undefined;
       if (count > this.limits.argumentsMax)
-        throw tooLarge(`invalid multibulk length: a command has ${this.limits.argumentsMax} arguments at most`);
+        throw tooLarge(`invalid multibulk length: a command is limited to ${this.limits.argumentsMax} arguments`);
       this.#argumentsLeft = Math.max(0, count);
       this.#command = [];
       this.#bytes = 0;
@@ -108,41 +113,41 @@ export class CommandReader {
       if (length === undefined) return false;
       if (length < 0) throw new Refused("ERR Protocol error: invalid bulk length");
       this.#bytes += length;
-      if (this.#bytes > this.limits.bytesMax) throw tooLarge(`invalid bulk length: a command has ${this.limits.bytesMax} bytes at most`);
+      if (this.#bytes > this.limits.bytesMax) throw tooLarge(`invalid bulk length: a command is limited to ${this.limits.bytesMax} bytes`);
       this.#length = length;
     }
     const end = this.#at + this.#length;
     if (end + 2 > this.#buffer.length) return this.#need(this.#length + 2) !== undefined;
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF)
-      throw new Refused("ERR Protocol error: an argument is longer than it says");
+      throw new Refused("ERR Protocol error: an argument is longer than its declared length");
     this.#command.push(this.#buffer.subarray(this.#at, end));
     this.#at = end + 2;
     this.#length = -1;
     return true;
   }
 
-  /** The number behind the sign at which the buffer stands, with its line end. */
+  /** Reads the number after the type byte at the current position, and its CRLF. */
   #readLength(): number | undefined {
     const buffer = this.#buffer;
-    let here = this.#at + 1;
-    const isNegative = buffer[here] === 0x2d;
-    if (isNegative) here++;
-    const first = here;
+    let at = this.#at + 1;
+    const isNegative = buffer[at] === 0x2d;
+    if (isNegative) at++;
+    const first = at;
     let number = 0;
-    for (; here < buffer.length; here++) {
-      const digit = buffer[here]! - 0x30;
+    for (; at < buffer.length; at++) {
+      const digit = buffer[at]! - 0x30;
       if (digit < 0 || digit > 9) break;
       number = number * 10 + digit;
     }
-    const isWrong = here - first > LENGTH_CHARS_MAX || (here < buffer.length && (here === first || buffer[here] !== CR));
-    if (isWrong || (here + 1 < buffer.length && buffer[here + 1] !== LF)) throw new Refused("ERR Protocol error: invalid length");
-    if (here + 2 > buffer.length) return this.#need(buffer.length - this.#at + 1);
-    this.#at = here + 2;
+    const isWrong = at - first > LENGTH_CHARS_MAX || (at < buffer.length && (at === first || buffer[at] !== CR));
+    if (isWrong || (at + 1 < buffer.length && buffer[at + 1] !== LF)) throw new Refused("ERR Protocol error: invalid length");
+    if (at + 2 > buffer.length) return this.#need(buffer.length - this.#at + 1);
+    this.#at = at + 2;
     return isNegative ? -number : number;
   }
 
-  /** A line of words; none for an empty line. */
-  #readTyped(): Buffer[] | undefined {
+  /** Reads an inline command. An empty line has no words. */
+  #readInline(): Buffer[] | undefined {
     const end = this.#buffer.indexOf(LF, this.#at);
     const length = (end < 0 ? this.#buffer.length : end) - this.#at;
     if (length > Math.min(LINE_BYTES_MAX, this.limits.bytesMax)) throw new Refused("ERR Protocol error: too big inline request");
@@ -162,28 +167,4 @@ export class CommandReader {
 
 function tooLarge(problem: string): Refused {
   return new Refused(`ERR Protocol error: ${problem}`);
-}
-
-const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
-
-/** Not \s, which also means a character that is a part of letters in UTF-8. */
-const SPACE = /[ \t\r\n\v\f]/;
-const WORD = /(?:"((?:[^"\\]|\\[^])*)"|'((?:[^'\\]|\\[^])*)'|([^ \t\r\n\v\f"']+))(?=[ \t\r\n\v\f]|$)/y;
-
-/** As redis-cli takes them: in double quotes with \n, \x41 and the like. `line` has a character for each byte. Undefined when a quote stays open. */
-export function splitWords(line: string): Buffer[] | undefined {
-  const words: Buffer[] = [];
-  for (let here = 0; ; here = WORD.lastIndex) {
-    while (here < line.length && SPACE.test(line[here]!)) here++;
-    if (here === line.length) return words;
-    WORD.lastIndex = here;
-    const found = WORD.exec(line);
-    if (found === null) return undefined;
-    const [, double, single, plain] = found;
-    const text =
-      double?.replace(/\\(?:x([0-9a-fA-F]{2})|([^]))/g, (_, hex: string | undefined, one: string) =>
-        hex === undefined ? (ESCAPES[one] ?? one) : String.fromCharCode(parseInt(hex, 16)),
-      ) ?? single?.replace(/\\'/g, "'");
-    words.push(Buffer.from(text ?? plain!, "latin1"));
-  }
 }

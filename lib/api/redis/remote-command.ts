@@ -1,4 +1,4 @@
-/** A command for a node that runs elsewhere: typed here, sent in the Redis protocol, and shown as its answer comes. */
+/** Sends a typed command line to a remote node over the Redis protocol, and formats the reply. */
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { ConcordError } from "../../core/errors.ts";
@@ -12,48 +12,47 @@ export interface Elsewhere {
   readonly ca?: string | undefined;
 }
 
-/** Without a byte from the node. */
-const SILENT_MS_MAX = 30_000;
+const IDLE_TIMEOUT_MS = 30_000;
 
-/** Resolves with what is to be shown. Rejects with ConcordError: `peer-failed` when the node does not answer in this protocol. */
+/** Resolves with the formatted reply. Rejects with `peer-failed` if the node does not reply in the Redis protocol. */
 export async function runElsewhere({ url, token, ca }: Elsewhere, line: string): Promise<string> {
   const words = wordsOf(line);
-  if (words === undefined) return "Error: a quote stays open";
+  if (words === undefined) return "Error: unbalanced quotes";
   const { protocol, hostname, port, pathname } = new URL(url);
-  if (pathname !== "/") throw refused(url, "it is mounted in another server, which speaks HTTP alone");
+  if (pathname !== "/") throw commandFailed(url, "it is mounted in another server, which only serves HTTP");
   const isSecure = protocol === "https:";
   const to = { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (isSecure ? 443 : 80) : Number(port) };
   const socket = isSecure ? connectTls({ ...to, servername: to.host, ...(ca === undefined ? {} : { ca }) }) : connect(to);
   const commands = [...(token === undefined ? [] : [[Buffer.from("AUTH"), Buffer.from(token)]]), words];
-  socket.setTimeout(SILENT_MS_MAX, () => socket.destroy(new Error(`it was silent for ${SILENT_MS_MAX / 1000} s`)));
+  socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy(new Error(`no reply for ${IDLE_TIMEOUT_MS / 1000} s`)));
   socket.write(Buffer.concat(commands.map(encodeCommand)));
   let received = Buffer.alloc(0);
   try {
     for await (const packet of socket as AsyncIterable<Buffer>) {
       received = Buffer.concat([received, packet]);
       if (received.toString("latin1", 0, 5) === "HTTP/") break;
-      const shown = lastOf(received, commands.length);
-      if (shown !== undefined) return shown;
+      const formatted = lastReply(received, commands.length);
+      if (formatted !== undefined) return formatted;
     }
   } catch (error) {
-    throw refused(url, error instanceof Error ? error.message : String(error));
+    throw commandFailed(url, error instanceof Error ? error.message : String(error));
   } finally {
     socket.destroy();
   }
-  throw refused(url, "it does not speak the Redis protocol, as a node of an older release or a proxy");
+  throw commandFailed(url, "it does not support the Redis protocol; it may be an older release or a proxy");
 }
 
-function refused(url: string, why: string): ConcordError {
-  return new ConcordError("peer-failed", `${url} did not take the command: ${why}`);
+function commandFailed(url: string, why: string): ConcordError {
+  return new ConcordError("peer-failed", `${url} did not accept the command: ${why}`);
 }
 
-/** What the last of so many answers shows, or the first that is a refusal. */
-function lastOf(received: Buffer, answers: number): string | undefined {
+/** Formats the last of `replies` replies, or the first error among them. */
+function lastReply(received: Buffer, replies: number): string | undefined {
   let at = 0;
-  for (let left = answers; ; left--) {
-    const shown = showAnswer(received, at);
-    if (shown === undefined || left === 1 || received[at] === 0x2d) return shown?.text;
-    at = shown.end;
+  for (let left = replies; ; left--) {
+    const formatted = showAnswer(received, at);
+    if (formatted === undefined || left === 1 || received[at] === 0x2d) return formatted?.text;
+    at = formatted.end;
   }
 }
 

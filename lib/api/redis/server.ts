@@ -1,6 +1,6 @@
 /**
- * The clients that speak the Redis protocol with one node. Their limits are those of HTTP where the two can be compared: so many at once, and whoever has
- * stopped reading, or sends half a command and no more, is cut off. An idle client stays, as it does with Redis.
+ * The Redis protocol handler of a node. Its limits follow those of HTTP: the number of connections is capped, and a client that stops
+ * reading or stalls within a command is disconnected. As in Redis, idle clients stay connected.
  */
 import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
@@ -18,7 +18,7 @@ export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log
 export interface RedisServer {
   /** Takes a new connection if its first bytes, already read into `packet`, are the Redis protocol. */
   readonly take: (packet: Buffer, socket: Socket) => boolean;
-  /** The tokens have changed. */
+  /** Call after the tokens have changed. */
   lookAgain(): void;
   readonly connections: number;
   readonly counts: Readonly<CommandCounts>;
@@ -26,15 +26,15 @@ export interface RedisServer {
 
 const CONNECTIONS_MAX = 900;
 
-/** A key and its value, and as much again for the other keys of an MSET: as much as a body of HTTP has. */
+/** The same as the limit for an HTTP body. It is raised to twice the value limit if that is larger. */
 const COMMAND_BYTES_MAX = 10 * 1024 * 1024;
 const ARGUMENTS_MAX = 100_000;
 
 /** How long a client may make no progress in the middle of a command or a reply, or before it has authenticated. */
 const STALLED_MS = 10_000;
 
-/** What is under way when the node stops has this long. */
-const LAST_ANSWER_MS = 6_000;
+/** How long running commands may take to finish during shutdown. */
+const SHUTDOWN_GRACE_MS = 6_000;
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
   const { store, access, gate, log, stopping, valueBytesMax } = deps;
@@ -56,7 +56,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
 
   stopping.addEventListener("abort", () => {
     for (const connection of sockets.values()) connection.end();
-    setTimeout(() => cutAll(sockets), LAST_ANSWER_MS).unref();
+    setTimeout(() => destroyAll(sockets), SHUTDOWN_GRACE_MS).unref();
   });
 
   return {
@@ -65,7 +65,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       if (!isRedis(packet)) return false;
       const problem = access?.whyNot(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
       if (problem !== undefined || stopping.aborted) {
-        socket.end(`-${problem ?? "LOADING this node is stopping; ask another one"}\r\n`, () => socket.destroy());
+        socket.end(`-${problem ?? "LOADING this node is stopping; try another node"}\r\n`, () => socket.destroy());
         return true;
       }
       const connection = new Connection(++lastId, socket, connectionDeps);
@@ -90,6 +90,6 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   };
 }
 
-function cutAll(sockets: ReadonlyMap<Socket, Connection>): void {
+function destroyAll(sockets: ReadonlyMap<Socket, Connection>): void {
   for (const socket of sockets.keys()) socket.destroy();
 }

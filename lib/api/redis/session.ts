@@ -1,4 +1,6 @@
-/** Commands that concern the connection, or the node as a whole: who asks, which version of the protocol is spoken, and what clients want to know first. */
+/**
+ * Commands that concern the connection or the whole node: authentication, protocol version, transactions, subscriptions and introspection.
+ */
 import { subscribe, tellOfChannels, unsubscribe } from "../commands/channels-commands.ts";
 import type { Channels, Subscriptions } from "./channels.ts";
 import { ALL_KEYS, MANY, NO_KEYS, syntaxError, wholeNumber, wordOf, type Command } from "../commands/command.ts";
@@ -7,19 +9,19 @@ import type { KeyEvents } from "./key-events.ts";
 import type { Transaction } from "../commands/transactions/transaction.ts";
 import { OK, Refused, Status, type Protocol, type Reply } from "../commands/reply.ts";
 
-/** Clients choose by it what they may send: the commands here are those of this release. */
+/** Clients use the version to decide which commands they can send. */
 const REDIS_VERSION = "7.2.0";
 
-/** The connection that a command has come by. */
+/** The connection on which a command arrived. */
 export interface Session {
   readonly id: number;
   readonly protocol: Protocol;
   name: string;
-  /** From the next answer on. */
+  /** Takes effect with the next reply. */
   speak(protocol: Protocol): void;
   /** Throws Refused. */
   authenticate(token: string, namesUser: boolean): void;
-  /** Throws Refused when a token is still to be shown. */
+  /** Throws CommandError if the client still has to authenticate. */
   checkKnown(): void;
   /** Throws Refused unless the token may write. */
   checkWriter(): void;
@@ -27,9 +29,9 @@ export interface Session {
   readonly subscriptions: Subscriptions;
   readonly channels: Channels;
   readonly keyEvents: KeyEvents;
-  /** When all that came before is answered. */
+  /** Closes the connection after all earlier replies. */
   end(): void;
-  /** On how many other nodes the writes of this connection are, as soon as there are so many. */
+  /** Waits until `peers` other nodes hold this connection's writes, and returns how many do. */
   waitFor(peers: number, timeoutMs: number): Promise<number>;
   readonly about: AboutNode;
 }
@@ -43,20 +45,20 @@ export interface AboutNode {
   connections(): number;
   keys(): number;
   peersUp(): number;
-  /** All that there are, for COMMAND. */
+  /** Every command, for COMMAND. */
   readonly commands: ReadonlyMap<string, AboutCommand>;
 }
 
 export type AboutCommand = Pick<Command, "name" | "takes" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
 
 export interface SessionCommand extends Omit<Command, "effect" | "run"> {
-  /** Answered before a token was shown. */
+  /** Allowed before authentication. */
   readonly isFirst?: boolean;
-  /** Answered at once also between MULTI and EXEC. */
+  /** Runs immediately, even between MULTI and EXEC. */
   readonly isOfTransactions?: boolean;
-  /** Answered to a client of RESP2 that listens to channels. */
+  /** Allowed for a RESP2 client that has subscriptions. */
   readonly isOfListeners?: boolean;
-  run(session: Session, given: readonly Buffer[]): Reply | Promise<Reply>;
+  run(session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;
 }
 
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
@@ -65,23 +67,23 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     takes: "[message]",
     count: [0, 1],
     keys: NO_KEYS,
-    about: "Answers PONG, or the message",
+    about: "Returns PONG, or the message",
     isOfListeners: true,
     run({ protocol, subscriptions }, [message]) {
       if (protocol === 2 && subscriptions.count > 0) return ["pong", message ?? ""];
       return message ?? new Status("PONG");
     },
   },
-  { name: "ECHO", takes: "message", count: [1, 1], keys: NO_KEYS, about: "Answers the message", run: (_, [message]) => message! },
+  { name: "ECHO", takes: "message", count: [1, 1], keys: NO_KEYS, about: "Returns the message", run: (_, [message]) => message! },
   {
     name: "AUTH",
     takes: "[name] token",
     count: [1, 2],
     keys: NO_KEYS,
-    about: "Shows one of the node's tokens; the name does not matter",
+    about: "Authenticates with one of the node's tokens; the name is ignored",
     isFirst: true,
-    run(session, given) {
-      session.authenticate(given.at(-1)!.toString("utf8"), given.length === 2);
+    run(session, args) {
+      session.authenticate(args.at(-1)!.toString("utf8"), args.length === 2);
       return OK;
     },
   },
@@ -90,17 +92,17 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     takes: "[version [AUTH name token] [SETNAME name]]",
     count: [0, 6],
     keys: NO_KEYS,
-    about: "Chooses the version of the protocol, 2 or 3",
+    about: "Selects the protocol version, 2 or 3",
     isFirst: true,
     run: hello,
   },
-  { name: "SELECT", takes: "0", count: [1, 1], keys: NO_KEYS, about: "There is one database", run: select },
+  { name: "SELECT", takes: "0", count: [1, 1], keys: NO_KEYS, about: "Selects a database; only 0 exists", run: select },
   {
     name: "QUIT",
     takes: "",
     count: [0, MANY],
     keys: NO_KEYS,
-    about: "Ends the connection",
+    about: "Closes the connection",
     isFirst: true,
     isOfTransactions: true,
     isOfListeners: true,
@@ -109,29 +111,29 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
       return OK;
     },
   },
-  transacting("MULTI", "Begins to gather commands", (transaction) => transaction.begin()),
-  transacting("EXEC", "Carries out together what was gathered", (transaction) => transaction.execute()),
-  transacting("DISCARD", "Forgets what was gathered", (transaction) => transaction.discard()),
-  transacting("WATCH", "Lets EXEC do nothing if one of the keys has changed", (transaction, keys) => transaction.watch(keys), [1, MANY]),
-  { ...transacting("UNWATCH", "Forgets which keys are watched", (transaction) => transaction.unwatch()), isOfTransactions: false },
+  transactionCommand("MULTI", "Starts a transaction", (transaction) => transaction.begin()),
+  transactionCommand("EXEC", "Runs the queued commands atomically on this node", (transaction) => transaction.execute()),
+  transactionCommand("DISCARD", "Discards the queued commands", (transaction) => transaction.discard()),
+  transactionCommand("WATCH", "Aborts the next EXEC if one of the keys changes", (transaction, keys) => transaction.watch(keys), [1, MANY]),
+  { ...transactionCommand("UNWATCH", "Stops watching all keys", (transaction) => transaction.unwatch()), isOfTransactions: false },
   {
     name: "WAIT",
     takes: "nodes milliseconds",
     count: [2, 2],
     keys: NO_KEYS,
-    about: "Waits until so many other nodes hold what this connection has written, and counts them",
+    about: "Waits until this many other nodes hold the connection's writes; returns how many do",
     run: (session, [nodes, ms]) => session.waitFor(wholeNumber(nodes!), wholeNumber(ms!)),
   },
-  listening("SUBSCRIBE", "channel [channel ...]", "Listens to channels", (subscriptions, names) =>
+  subscriptionCommand("SUBSCRIBE", "channel [channel ...]", "Subscribes to channels", (subscriptions, names) =>
     subscribe(subscriptions, "channel", names),
   ),
-  listening("UNSUBSCRIBE", "[channel ...]", "Listens to these no more, or to none", (subscriptions, names) =>
+  subscriptionCommand("UNSUBSCRIBE", "[channel ...]", "Unsubscribes from these channels, or from all", (subscriptions, names) =>
     unsubscribe(subscriptions, "channel", names),
   ),
-  listening("PSUBSCRIBE", "pattern [pattern ...]", "Listens to all channels whose names match", (subscriptions, names) =>
+  subscriptionCommand("PSUBSCRIBE", "pattern [pattern ...]", "Subscribes to all channels whose names match", (subscriptions, names) =>
     subscribe(subscriptions, "pattern", names),
   ),
-  listening("PUNSUBSCRIBE", "[pattern ...]", "Forgets these patterns, or all", (subscriptions, names) =>
+  subscriptionCommand("PUNSUBSCRIBE", "[pattern ...]", "Unsubscribes from these patterns, or from all", (subscriptions, names) =>
     unsubscribe(subscriptions, "pattern", names),
   ),
   {
@@ -139,15 +141,15 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     takes: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT",
     count: [1, MANY],
     keys: NO_KEYS,
-    about: "Tells who listens at this node",
-    run: ({ channels }, [what, ...given]) => tellOfChannels(channels, wordOf(what), given),
+    about: "Describes the subscriptions on this node",
+    run: ({ channels }, [subcommand, ...args]) => tellOfChannels(channels, wordOf(subcommand), args),
   },
   {
     name: "CLIENT",
     takes: "ID | GETNAME | SETNAME name | SETINFO name value",
     count: [1, MANY],
     keys: NO_KEYS,
-    about: "Tells or sets what the connection is called",
+    about: "Returns the connection's id, or gets or sets its name",
     run: client,
   },
   {
@@ -155,21 +157,21 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     takes: "[COUNT | LIST | INFO name ... | DOCS name ...]",
     count: [0, MANY],
     keys: NO_KEYS,
-    about: "Tells which commands there are",
+    about: "Describes the supported commands",
     run: command,
   },
-  { name: "INFO", takes: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Tells of the node", run: info },
+  { name: "INFO", takes: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
   {
     name: "CONFIG",
     takes: "GET pattern ... | SET notify-keyspace-events flags",
     count: [1, MANY],
     keys: NO_KEYS,
-    about: "Tells settings by the names of Redis, and sets which events of keys are told",
+    about: "Returns settings under their Redis names, or configures keyspace notifications",
     run: config,
   },
 ];
 
-function transacting(
+function transactionCommand(
   name: string,
   about: string,
   run: (transaction: Transaction, keys: readonly Buffer[]) => Reply | Promise<Reply>,
@@ -177,10 +179,10 @@ function transacting(
 ): SessionCommand {
   const takes = count[1] === 0 ? "" : "key [key ...]";
   const keys = count[1] === 0 ? NO_KEYS : ALL_KEYS;
-  return { name, takes, count, keys, about, isOfTransactions: true, run: ({ transaction }, given) => run(transaction, given) };
+  return { name, takes, count, keys, about, isOfTransactions: true, run: ({ transaction }, args) => run(transaction, args) };
 }
 
-function listening(
+function subscriptionCommand(
   name: string,
   takes: string,
   about: string,
@@ -192,7 +194,7 @@ function listening(
 
 function hello(session: Session, [version, ...options]: readonly Buffer[]): Reply {
   const protocol = version === undefined ? session.protocol : wholeNumber(version);
-  if (protocol !== 2 && protocol !== 3) throw new Refused("NOPROTO unsupported protocol version: 2 and 3 are spoken here");
+  if (protocol !== 2 && protocol !== 3) throw new Refused("NOPROTO unsupported protocol version: use 2 or 3");
   let name = session.name;
   for (let at = 0; at < options.length;) {
     const word = wordOf(options[at]);
@@ -218,29 +220,29 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
 
 function select(_session: Session, [index]: readonly Buffer[]): Reply {
   if (wholeNumber(index!) === 0) return OK;
-  throw new Refused("ERR DB index is out of range: there is one database here, 0; use a prefix, or another node");
+  throw new Refused("ERR DB index is out of range: only database 0 exists; use a key prefix instead");
 }
 
-function clientName(given: Buffer): string {
-  const name = given.toString("latin1");
+function clientName(arg: Buffer): string {
+  const name = arg.toString("latin1");
   if (/^[!-~]{0,255}$/.test(name)) return name;
   throw new Refused("ERR Client names cannot contain spaces, newlines or special characters.");
 }
 
-function client(session: Session, [what, ...given]: readonly Buffer[]): Reply {
-  const word = wordOf(what);
+function client(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+  const word = wordOf(subcommand);
   if (word === "ID") return session.id;
   if (word === "GETNAME") return session.name === "" ? null : session.name;
-  if (word === "SETINFO" && given.length === 2) return OK;
-  if (word !== "SETNAME" || given.length !== 1) {
+  if (word === "SETINFO" && args.length === 2) return OK;
+  if (word !== "SETNAME" || args.length !== 1) {
     throw new Refused(`ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, GETNAME, SETNAME name, and SETINFO name value`);
   }
-  session.name = clientName(given[0]!);
+  session.name = clientName(args[0]!);
   return OK;
 }
 
-function command({ about: { commands } }: Session, [what, ...names]: readonly Buffer[]): Reply {
-  const word = wordOf(what);
+function command({ about: { commands } }: Session, [subcommand, ...names]: readonly Buffer[]): Reply {
+  const word = wordOf(subcommand);
   const wanted = names.length === 0 ? [...commands.values()] : names.map((name) => commands.get(wordOf(name)));
   if (word === "COUNT") return commands.size;
   if (word === "LIST") return [...commands.keys()].map((name) => name.toLowerCase());
@@ -255,10 +257,10 @@ function command({ about: { commands } }: Session, [what, ...names]: readonly Bu
   );
 }
 
-/** As Redis has it: the count includes the name, and a negative one means "or more". */
-function describe({ name, count: [least, most], effect, keys }: AboutCommand): Reply {
+/** In Redis the arity includes the command name, and a negative arity means "at least". */
+function describe({ name, count: [min, max], effect, keys }: AboutCommand): Reply {
   const flags = effect === undefined ? ["fast"] : effect === "read" ? ["readonly"] : ["write"];
-  return [name.toLowerCase(), least === most ? least + 1 : -least - 1, flags.map((flag) => new Status(flag)), ...keys];
+  return [name.toLowerCase(), min === max ? min + 1 : -min - 1, flags.map((flag) => new Status(flag)), ...keys];
 }
 
 function info({ about }: Session): Reply {
@@ -294,9 +296,9 @@ function info({ about }: Session): Reply {
 
 const KEY_EVENTS = "notify-keyspace-events";
 
-function config(session: Session, [what, ...given]: readonly Buffer[]): Reply {
-  if (wordOf(what) === "SET") return configure(session, given);
-  if (wordOf(what) !== "GET" || given.length === 0) throw new Refused(`ERR CONFIG takes GET and names, and SET ${KEY_EVENTS}`);
+function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+  if (wordOf(subcommand) === "SET") return configure(session, args);
+  if (wordOf(subcommand) !== "GET" || args.length === 0) throw new Refused(`ERR CONFIG takes GET and names, and SET ${KEY_EVENTS}`);
   const { isDurable } = session.about;
   const settings: readonly (readonly [string, string])[] = [
     ["save", ""],
@@ -308,14 +310,14 @@ function config(session: Session, [what, ...given]: readonly Buffer[]): Reply {
     ["timeout", "0"],
     [KEY_EVENTS, session.keyEvents.flags],
   ];
-  const globs = given.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
+  const globs = args.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
   return new Map(settings.filter(([name]) => globs.some((glob) => glob.matches(name))));
 }
 
 function configure(session: Session, [name, flags, ...more]: readonly Buffer[]): Reply {
   session.checkWriter();
   if (name?.toString("latin1").toLowerCase() !== KEY_EVENTS || flags === undefined || more.length > 0)
-    throw new Refused(`ERR CONFIG SET takes ${KEY_EVENTS}: other settings are flags of concord serve, which concord help serve lists`);
+    throw new Refused(`ERR CONFIG SET takes ${KEY_EVENTS}: other settings are flags; see concord help serve`);
   session.keyEvents.flags = flags.toString("latin1");
   return OK;
 }

@@ -1,20 +1,23 @@
-/** WAIT: on how many other nodes are the writes that came by this connection? */
+/** WAIT: counts the other nodes that hold the writes of one connection. */
 import type { Kv } from "../../core/interface/kv.ts";
 import { keysOf, type Command } from "../commands/command.ts";
 import { Refused } from "../commands/reply.ts";
 
 export interface Written {
-  note(command: Command, given: readonly Buffer[]): void;
-  /** Resolves when so many peers hold it all, or with how many do when the time is over; 0 milliseconds are no limit, as with Redis. */
+  note(command: Command, args: readonly Buffer[]): void;
+  /**
+   * Resolves with the number of peers that hold every write, once it reaches `peers` or the timeout expires. A timeout of 0 means
+   * WAIT_MS_MAX.
+   */
   waitFor(peers: number, timeoutMs: number): Promise<number>;
 }
 
-/** For each of them the peers are asked. */
+/** Each key costs a request to the peers. */
 const KEYS_MAX = 100;
 
-const ASK_EVERY_MS = 50;
+const POLL_INTERVAL_MS = 50;
 
-/** A client that is gone is not waited for much longer. */
+/** Bounds the polling for a client that has disconnected. */
 const WAIT_MS_MAX = 60_000;
 
 export function createWritten(kv: Kv): Written {
@@ -31,9 +34,9 @@ export function createWritten(kv: Kv): Written {
   };
 
   return {
-    note(command, given) {
+    note(command, args) {
       if (keys.size > KEYS_MAX) return;
-      for (const key of keysOf(command, given)) if (keys.size <= KEYS_MAX) keys.add(key.toString("utf8"));
+      for (const key of keysOf(command, args)) if (keys.size <= KEYS_MAX) keys.add(key.toString("utf8"));
     },
 
     async waitFor(peers, timeoutMs) {
@@ -49,7 +52,7 @@ export function createWritten(kv: Kv): Written {
           keys.clear();
           return held;
         }
-        await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS));
+        await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
       }
     },
   };

@@ -1,8 +1,8 @@
 /**
- * A connection to the broker that is always wanted: when it breaks, or the broker refuses, it is tried again for as long as the node runs.
+ * A broker connection that reconnects after every failure, for as long as the node runs.
  *
- * Each attempt is a new client of the library, whose own reconnecting is switched off: it would send what was under way again, and a broker that
- * closes the connection over a message that is too large for it would do so for ever. Here the sender is told, and decides.
+ * Each attempt creates a new client, with the library's own reconnect disabled. The library would resend unacknowledged messages, so an
+ * oversized message would make the broker close the connection forever. Here the publish fails instead, and the sender decides what to do.
  */
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -13,21 +13,21 @@ import { receiveConcurrently } from "./receiving.ts";
 export interface ConnectionOptions {
   readonly connect: ConnectMqtt;
   readonly broker: BrokerAddress;
-  /** What this node shows to a broker at mqtts, and whom it believes, as of now. Without `ca` those that the system believes. */
+  /** The current client certificate and CA for mqtts. Without `ca`, the system's CAs are trusted. */
   readonly tls: () => Partial<TlsTexts>;
-  /** No two connections may have the same one. */
+  /** Must be unique among the broker's connections. */
   readonly clientId: () => string;
-  /** The broker keeps what comes with quality 1 while this node is away. */
+  /** Use a persistent session: the broker queues QoS 1 messages while this node is disconnected. */
   readonly isLasting: boolean;
   /** Try MQTT 5 before 3.1.1. It lets the broker hold more messages for a slow subscriber. */
   readonly prefersVersion5?: boolean;
-  /** The quality with which each topic is read: 0 may be lost, 1 comes at least once. */
+  /** The topics to subscribe to, with their QoS: 0 is at most once, 1 is at least once. */
   readonly topics: () => Readonly<Record<string, 0 | 1>>;
-  /** What the broker says when the connection breaks. */
+  /** The MQTT will, which the broker publishes if the connection breaks. */
   readonly lastWords?: (() => { readonly topic: string; readonly payload: string }) | undefined;
-  /** What is published from now on arrives, and what others publish comes. */
+  /** Called when the connection is established and subscribed. */
   onUp(): void;
-  /** Told once until the next onUp. */
+  /** Called once per outage. */
   onDown(why: string): void;
   /** Called in order, also while earlier messages are pending. A QoS 1 message is acknowledged when this has resolved. */
   onMessage(topic: string, payload: Uint8Array, isRetained: boolean): Promise<void> | void;
@@ -35,15 +35,15 @@ export interface ConnectionOptions {
 
 export interface Connection {
   readonly isUp: boolean;
-  /** Resolves when it is sent, or with quality 1 when the broker has it. Rejects with `peer-failed` when the connection breaks before. */
-  publish(topic: string, payload: string | Uint8Array, quality: 0 | 1): Promise<void>;
+  /** Resolves when the message is sent, or at QoS 1 when it is acknowledged. Rejects with `peer-failed` if the connection breaks first. */
+  publish(topic: string, payload: string | Uint8Array, qos: 0 | 1): Promise<void>;
   close(): Promise<void>;
 }
 
-/** A broker that was restarted is back within seconds. */
+/** A restarted broker is back within seconds. */
 const RETRY_MS = 1_000;
 
-/** After so long without a sign the broker counts as gone. */
+/** The keep-alive interval, which detects a silent broker. */
 const KEEP_ALIVE_S = 15;
 
 const CONNECT_MS = 10_000;
@@ -60,25 +60,25 @@ export function openConnection(options: ConnectionOptions): Connection {
   let client: MqttClient | undefined;
   let isUp = false;
   let isClosed = false;
-  let toldDown = false;
+  let isDownReported = false;
   let retry: NodeJS.Timeout | undefined;
-  /** Called when the connection breaks, for what is under way. */
-  const breaking = new Set<() => void>();
+  /** Rejects each publish in flight when the connection breaks. */
+  const inFlight = new Set<() => void>();
 
   const onClose = (why: string): void => {
     client = undefined;
     isUp = false;
-    for (const reject of breaking) reject();
-    breaking.clear();
+    for (const reject of inFlight) reject();
+    inFlight.clear();
     if (isClosed) return;
-    if (!toldDown) options.onDown(why);
-    toldDown = true;
+    if (!isDownReported) options.onDown(why);
+    isDownReported = true;
     retry = setTimeout(open, RETRY_MS).unref();
   };
 
   const open = (isVersion5 = options.prefersVersion5 === true): void => {
     let why = "it closed the connection";
-    // Brokers refuse an unknown version in different ways, some by just closing the connection.
+    // Brokers reject an unknown version in different ways, some by just closing the connection.
     let mayFallBack = isVersion5;
     const opened = options.connect(clientOptions(options, isVersion5));
     client = opened;
@@ -90,7 +90,7 @@ export function openConnection(options: ConnectionOptions): Connection {
     const onSubscribed = (): void => {
       if (client !== opened || isClosed) return;
       isUp = true;
-      toldDown = false;
+      isDownReported = false;
       options.onUp();
     };
     opened.on("connect", () => {
@@ -98,15 +98,15 @@ export function openConnection(options: ConnectionOptions): Connection {
       const wanted = Object.entries(options.topics()).map(([topic, qos]) => [topic, { qos }] as const);
       if (wanted.length === 0) return onSubscribed();
       opened.subscribe(Object.fromEntries(wanted), (error, granted = []) => {
-        const refused = granted.filter(({ qos }) => qos >= FAILURE_CODE_MIN).map(({ topic }) => topic);
-        if (error && refused.length === 0) why = reasonOf(error);
-        if (refused.length > 0) why = `it does not let this node read ${refused.join(" and ")}`;
-        if (error || refused.length > 0) return void opened.end(true);
+        const denied = granted.filter(({ qos }) => qos >= FAILURE_CODE_MIN).map(({ topic }) => topic);
+        if (error && denied.length === 0) why = reasonOf(error);
+        if (denied.length > 0) why = `it does not allow this node to subscribe to ${denied.join(" and ")}`;
+        if (error || denied.length > 0) return void opened.end(true);
         onSubscribed();
       });
     });
     opened.once("close", () => {
-      // Its timers would keep the process.
+      // The client's timers would keep the process alive.
       opened.end(true);
       if (client !== opened) return;
       if (mayFallBack && !isClosed) open(false);
@@ -124,9 +124,9 @@ export function openConnection(options: ConnectionOptions): Connection {
       if (!isUp || to === undefined) return Promise.reject(broken());
       return new Promise((resolve, reject) => {
         const onBreak = (): void => reject(broken());
-        breaking.add(onBreak);
+        inFlight.add(onBreak);
         to.publish(topic, typeof payload === "string" ? payload : asBuffer(payload), { qos }, (error) => {
-          breaking.delete(onBreak);
+          inFlight.delete(onBreak);
           if (error) reject(broken(error));
           else resolve();
         });
@@ -137,7 +137,7 @@ export function openConnection(options: ConnectionOptions): Connection {
       clearTimeout(retry);
       const last = client;
       if (last === undefined) return;
-      // Orderly, so that the broker does not say the last words; but not for ever.
+      // Disconnect cleanly, so that the broker does not publish the will. Force it after a timeout.
       await new Promise<void>((resolve) => {
         const timer = setTimeout(() => last.end(true, () => resolve()), RETRY_MS);
         last.end(!last.connected, {}, () => {
@@ -174,14 +174,14 @@ function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 function broken(cause?: Error): ConcordError {
-  return new ConcordError("peer-failed", "the connection to the broker is gone", { cause });
+  return new ConcordError("peer-failed", "the connection to the broker was lost", { cause });
 }
 
-/** In a person's words, and never with what the library adds of the options. */
+/** A readable reason that never includes the connection options, which the library may add to its errors. */
 function reasonOf(error: Error & { readonly code?: string | number }): string {
   const { code, message } = error;
   if (code === "ECONNREFUSED") return "connection refused";
-  if (code === "ENOTFOUND") return "there is no such host";
-  if (code === 4 || code === 5 || code === 134 || code === 135) return "it refuses the name and password";
-  return message.toLowerCase().startsWith("connack timeout") ? "it does not answer" : message;
+  if (code === "ENOTFOUND") return "host not found";
+  if (code === 4 || code === 5 || code === 134 || code === 135) return "it rejected the name and password";
+  return message.toLowerCase().startsWith("connack timeout") ? "it does not respond" : message;
 }

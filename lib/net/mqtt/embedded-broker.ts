@@ -1,6 +1,6 @@
 /**
- * A broker inside this node (`--mqtt=embedded`), for a try and for a few machines without one. Others connect to it as to any: it keeps nothing on the disk,
- * and is gone with this node. Nodes that were connected find what they missed when it is back.
+ * A broker inside this node (`--mqtt=embedded`), for trying MQTT out and for small setups. It stores nothing on disk and stops with the
+ * node. After an outage, nodes catch up through anti-entropy.
  */
 import { createServer, type Socket } from "node:net";
 import { ConcordError } from "../../core/errors.ts";
@@ -11,12 +11,12 @@ export interface EmbeddedBroker {
   close(): Promise<void>;
 }
 
-/** Rejects with `invalid`: the package is missing, or the port is taken. */
+/** Rejects with `invalid` if the package is missing or the port is in use. */
 export async function startBroker({ host, port, username, password }: BrokerAddress): Promise<EmbeddedBroker> {
   const Broker = await loadBroker();
   const broker = await Broker.createBroker({
-    authenticate: (_client, name, word, done) =>
-      done(null, password === undefined || (name === username && Buffer.from(word ?? "").toString() === password)),
+    authenticate: (_client, name, offered, done) =>
+      done(null, password === undefined || (name === username && Buffer.from(offered ?? "").toString() === password)),
   });
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -25,7 +25,7 @@ export async function startBroker({ host, port, username, password }: BrokerAddr
     broker.handle(socket);
   });
   await new Promise<void>((resolve, reject) => {
-    server.once("error", (error: NodeJS.ErrnoException) => broker.close(() => reject(whyNot(error, host, port))));
+    server.once("error", (error: NodeJS.ErrnoException) => broker.close(() => reject(listenError(error, host, port))));
     server.listen(port, host, resolve);
   });
   return {
@@ -38,8 +38,8 @@ export async function startBroker({ host, port, username, password }: BrokerAddr
   };
 }
 
-function whyNot(error: NodeJS.ErrnoException, host: string, port: number): ConcordError {
-  const way = `use the broker that is there, with --mqtt=mqtt://${host}:${port}, or another port, with --mqtt=embedded:${port + 1}`;
-  const why = error.code === "EADDRINUSE" ? `port ${port} is in use: ${way}` : `cannot listen at ${host}, port ${port}: ${error.message}`;
+function listenError(error: NodeJS.ErrnoException, host: string, port: number): ConcordError {
+  const advice = `use the existing broker, with --mqtt=mqtt://${host}:${port}, or another port, with --mqtt=embedded:${port + 1}`;
+  const why = error.code === "EADDRINUSE" ? `port ${port} is in use: ${advice}` : `cannot listen at ${host}, port ${port}: ${error.message}`;
   return new ConcordError("invalid", `the embedded broker: ${why}`, { cause: error });
 }

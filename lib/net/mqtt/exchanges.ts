@@ -1,8 +1,8 @@
 /**
- * Questions and answers through the broker, as HTTP has them: each question is answered once, with a status.
+ * Request/response exchanges over the broker. As in HTTP, each request gets one response with a status.
  *
- * With a cluster key they are signed as over HTTP, by the same code (auth/conversation.ts, auth/verifier.ts): a question that is sent a second time, or to
- * another node, is refused, and an answer that is not signed for this very question is none. The broker can read what it passes on, and cannot change it.
+ * With a cluster key, they are signed by the same code as over HTTP (lib/net/auth). A request that is replayed or sent to another node is
+ * rejected, and so is a response that is not signed for its request. The broker can read the messages but cannot alter them.
  */
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { Conversation, type SealedAnswer } from "../auth/conversation.ts";
@@ -12,17 +12,17 @@ import { ConcordError } from "../../core/errors.ts";
 import { piecesOf, Puzzle, type Head } from "./pieces.ts";
 
 export interface ExchangesDeps {
-  /** To the node with this instance. */
+  /** Publishes to the inbox of the node with this instance id. */
   readonly publish: (instance: string, payload: Uint8Array) => void;
-  /** This node, as the others know it. */
+  /** This node's address and instance id. */
   readonly self: () => Pick<Head, "from" | "at">;
   /** Undefined without a cluster key. */
   readonly keys: (() => ClusterKeys) | undefined;
-  /** An answer of which nothing has come for so long is given up. */
+  /** A request fails if no part of its response arrives for this long. */
   readonly timeoutMs: number;
-  /** Answers a question that may be asked. */
+  /** Handles an authenticated request. */
   readonly answer: (from: string, body: Uint8Array) => Promise<Said>;
-  /** Somebody without the cluster key has asked. */
+  /** Called for a request that is not signed with the cluster key. */
   readonly onRefused: (from: string, problem: string) => void;
 }
 
@@ -31,64 +31,67 @@ export interface Said {
   readonly body: Uint8Array;
 }
 
-interface Asked {
+interface PendingRequest {
   readonly at: string;
   readonly timer: NodeJS.Timeout;
-  readonly onMoving: () => void;
+  readonly onProgress: () => void;
   resolve(answer: SealedAnswer): void;
 }
 
-/** Nobody has answered. */
-export class Silence extends Error {}
+/** No response arrived in time. */
+export class ResponseTimeout extends Error {}
 
-/** Peers that this node has talked to since its start. */
+/** The number of peers for which signing state is kept. */
 const CONVERSATIONS_MAX = 256;
 
 const NO_BODY = new Uint8Array(0);
 
-/** What a signature says of the request beside its body. */
+/** The request line that the signature covers, in addition to the body. */
 const ROUTE = { method: "POST", path: "/peer" } as const;
 
 export class Exchanges {
   readonly #deps: ExchangesDeps;
-  readonly #asked = new Map<number, Asked>();
+  readonly #pending = new Map<number, PendingRequest>();
   readonly #conversations = new Map<string, Conversation>();
   readonly #verifier: Verifier | undefined;
-  readonly #puzzle = new Puzzle();
-  /** Begins at random, so that an answer to this node as it was before a restart is not taken for another. */
-  #number = Math.floor(Math.random() * 2 ** 40);
+  readonly #reassembler = new Puzzle();
+  /** Starts at a random value, so that a response from before a restart cannot match a new request. */
+  #nextNumber = Math.floor(Math.random() * 2 ** 40);
 
   constructor(deps: ExchangesDeps) {
     this.#deps = deps;
     this.#verifier = deps.keys && new Verifier(deps.keys);
   }
 
-  /** Rejects with Silence, or with `peer-failed` if the answer is not signed. `onMoving` is called when a part of a long answer has come. */
-  async ask(instance: string, body: Uint8Array, onMoving: () => void): Promise<Said> {
+  /**
+   * Rejects with ResponseTimeout, or with `peer-failed` if the response is not signed. `onProgress` is called for each part of a long
+   * response.
+   */
+  async ask(instance: string, body: Uint8Array, onProgress: () => void): Promise<Said> {
     const conversation = this.#conversationWith(instance);
-    if (conversation === undefined) return this.#carry(instance, body, undefined, onMoving);
+    if (conversation === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
     const line = { ...ROUTE, from: this.#deps.self().from };
-    return conversation.exchange(line, body, (_, part, sign) => this.#carry(instance, part as Uint8Array | undefined, sign, onMoving));
+    return conversation.exchange(line, body, (_, part, sign) => this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress));
   }
 
-  /** Something was published for this node. */
+  /** Handles a message in this node's inbox. */
   async take(payload: Uint8Array): Promise<void> {
-    const come = this.#puzzle.add(payload, performance.now());
-    if (come === undefined) return;
-    const { head } = come;
-    const asked = head.kind === "answer" ? this.#asked.get(head.number) : undefined;
-    if (asked !== undefined && asked.at === head.at) {
-      asked.timer.refresh();
-      if ("body" in come) asked.resolve({ status: head.status ?? 0, body: come.body, seal: head.sign ?? "" });
-      else asked.onMoving();
+    const message = this.#reassembler.add(payload, performance.now());
+    if (message === undefined) return;
+    const { head } = message;
+    const request = head.kind === "answer" ? this.#pending.get(head.number) : undefined;
+    if (request !== undefined && request.at === head.at) {
+      request.timer.refresh();
+      if ("body" in message) request.resolve({ status: head.status ?? 0, body: message.body, seal: head.sign ?? "" });
+      else request.onProgress();
     }
-    if (head.kind === "ask" && "body" in come) await this.#answer(head, come.body);
+    if (head.kind === "ask" && "body" in message) await this.#respond(head, message.body);
   }
 
-  /** Nobody who waits is answered any more. */
+  /** Pending requests are abandoned, and never settle. */
   close(): void {
-    for (const { timer } of this.#asked.values()) clearTimeout(timer);
-    this.#asked.clear();
+    for (const { timer } of this.#pending.values()) clearTimeout(timer);
+    this.#pending.clear();
   }
 
   #conversationWith(instance: string): Conversation | undefined {
@@ -103,22 +106,22 @@ export class Exchanges {
     return conversation;
   }
 
-  #carry(at: string, body: Uint8Array | undefined, sign: string | undefined, onMoving: () => void): Promise<SealedAnswer> {
-    const number = this.#number++;
+  #roundTrip(at: string, body: Uint8Array | undefined, sign: string | undefined, onProgress: () => void): Promise<SealedAnswer> {
+    const number = this.#nextNumber++;
     return new Promise((resolve, reject) => {
       const end = (): void => {
         clearTimeout(timer);
-        this.#asked.delete(number);
+        this.#pending.delete(number);
       };
       const timer = setTimeout(() => {
         end();
-        reject(new Silence("no answer in time"));
+        reject(new ResponseTimeout("no response in time"));
       }, this.#deps.timeoutMs).unref();
-      const take = (answer: SealedAnswer): void => {
+      const complete = (answer: SealedAnswer): void => {
         end();
         resolve(answer);
       };
-      this.#asked.set(number, { at, timer, onMoving, resolve: take });
+      this.#pending.set(number, { at, timer, onProgress, resolve: complete });
       this.#send(at, { kind: "ask", number, sign }, body ?? NO_BODY);
     });
   }
@@ -127,13 +130,13 @@ export class Exchanges {
     for (const piece of piecesOf({ ...head, ...this.#deps.self() }, body)) this.#deps.publish(to, piece);
   }
 
-  async #answer({ number, from, at, sign = "" }: Head, body: Uint8Array): Promise<void> {
+  async #respond({ number, from, at, sign = "" }: Head, body: Uint8Array): Promise<void> {
     const admitted = this.#admit(from, sign, body);
-    const { status, body: answer } = "status" in admitted ? admitted : await this.#deps.answer(from, body);
-    this.#send(at, { kind: "answer", number, status, sign: admitted.seal?.(status, answer) }, answer);
+    const { status, body: response } = "status" in admitted ? admitted : await this.#deps.answer(from, body);
+    this.#send(at, { kind: "answer", number, status, sign: admitted.seal?.(status, response) }, response);
   }
 
-  /** Without a status: the question may be answered. */
+  /** A result without a status means that the request is accepted. */
   #admit(from: string, sign: string, body: Uint8Array): { readonly seal?: Seal } | (Said & { readonly seal?: Seal }) {
     if (this.#verifier === undefined) return {};
     const verdict = this.#verifier.check(sign, { ...ROUTE, from });
@@ -154,8 +157,8 @@ export class Exchanges {
 
 const NOT_SIGNED = "it is not signed with a key of this cluster: give the peer the same --cluster-key-file";
 
-/** What the asker is told of an answer that is none; undefined if nobody has answered. */
+/** The reason to report for a failed exchange; undefined for a timeout. */
 export function whyFailed(error: unknown): string | undefined {
-  if (error instanceof Silence) return undefined;
+  if (error instanceof ResponseTimeout) return undefined;
   return error instanceof ConcordError ? error.message : String(error);
 }

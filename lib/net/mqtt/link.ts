@@ -1,14 +1,14 @@
 /**
- * A node's link to an MQTT broker (`--mqtt`), by which two things go:
+ * A node's link to an MQTT broker (`--mqtt`). It carries two kinds of traffic:
  *
- * - The messages of our own nodes, as one more transport beside HTTP (peers.ts). Nodes that share nothing but the broker find each other there, and a node that
- *   comes late, or was away, repairs itself from the others as always. Nothing depends on a message that the broker had to keep.
- * - Writes to and from stores of other kinds, at the topic `kvstore/replication` (outside/speaker.ts).
+ * - Messages between Concord nodes, as a transport in addition to HTTP (peers.ts). Nodes discover each other through the broker. A node
+ *   that joins late or was down catches up through anti-entropy, so the broker does not need to store anything.
+ * - Writes to and from external stores, on the topic `kvstore/replication` (bridge/bridge.ts).
  *
- * They use separate connections. What the others publish must not be lost, so the broker keeps it while this node is away, and hears that it has arrived when
- * it is on the disk; the messages of nodes are for now, and must not wait behind that.
+ * The two use separate connections. External writes must not be lost, so they use a persistent session and are acknowledged only when
+ * durable. Messages between nodes must not queue behind them.
  *
- * A broker that is away or refuses stops nobody: the log and the status say so, and it is tried again.
+ * A broker outage does not stop the node. It appears in the log and the status, and the link reconnects.
  */
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
@@ -32,14 +32,14 @@ import { addressOf, type Guest } from "./presence.ts";
 
 export { isAtBroker } from "./presence.ts";
 
-/** What has to be there before a node begins. */
+/** Prepared before the node starts. */
 export interface BrokerAccess {
   readonly address: BrokerAddress;
   readonly connect: ConnectMqtt;
   readonly embedded: EmbeddedBroker | undefined;
 }
 
-/** Rejects with `invalid`: the URL, a package that is missing, or a port that is taken. */
+/** Rejects with `invalid` for a bad URL, a missing package, or a port that is in use. */
 export async function openBrokerAccess(given: string): Promise<BrokerAccess> {
   const address = readBrokerAddress(given);
   const connect = await loadClient(address.isEmbedded);
@@ -49,7 +49,7 @@ export async function openBrokerAccess(given: string): Promise<BrokerAccess> {
 export interface BrokerLinkDeps {
   readonly access: BrokerAccess;
   readonly log: Log;
-  /** Ids as the node has them: eight characters, each a byte. */
+  /** Ids are in their internal format: eight characters, one per byte. */
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
   readonly node: () => ServedNode;
   readonly kv: () => Pick<Kv, "watch" | "write" | "list">;
@@ -68,25 +68,27 @@ export interface BrokerLinkDeps {
 }
 
 export interface BrokerLink extends Transport {
-  /** Something is being brought to a peer. */
+  /** A push or a publish is in progress. */
   readonly isBusy: boolean;
-  /** Those who are at the broker have had the time to say so, or it is down. */
+  /** The other nodes have had time to announce themselves, or the broker is down. */
   readonly hasLookedAround: boolean;
   view(): BrokerView;
-  /** To be called once, when the node is there. */
+  /** Call once, after the node has been created. */
   begin(): void;
-  /** Says good-bye, and ends all connections. */
+  /** Announces that this node is leaving, and closes all connections. */
   close(): Promise<void>;
 }
 
-/** Others answer a hello at once. A process that stands still meanwhile does not hear them, so moments are counted, and not the time. */
-const LOOK_MOMENTS = 5;
-const MOMENT_MS = 100;
+/**
+ * Other nodes reply to a hello at once. Discovery counts timer ticks instead of elapsed time, because a paused process receives nothing.
+ */
+const DISCOVERY_TICKS = 5;
+const DISCOVERY_TICK_MS = 100;
 
 const TICK_MS = 1_000;
 
-/** Of what is refused one line a minute: whoever may publish decides how often. */
-const TELL_EVERY_MS = 60_000;
+/** Rejections are logged at most once a minute, because any publisher can cause them. */
+const LOG_INTERVAL_MS = 60_000;
 
 export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   const { access, log, self, node, nowMs, pingEveryMs, timeoutMs } = deps;
@@ -95,10 +97,10 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   let sinceMs = nowMs();
   let whyDown: string | undefined;
   let hasLookedAround = false;
-  let toldMs = -Infinity;
+  let loggedMs = -Infinity;
   let helloMs = 0;
   let timer: NodeJS.Timeout | undefined;
-  let speaker: Speaker | undefined;
+  let bridge: Speaker | undefined;
   const waiting = new WaitingKeys(deps.folder, nowMs());
   let own: Connection;
   let subscriber: Connection | undefined;
@@ -110,25 +112,25 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     else log.write("warn", `Broker ${broker.shown} is down: ${why}`);
   };
   const onRefused = (from: string, problem: string): void => {
-    if (performance.now() - toldMs < TELL_EVERY_MS) return;
-    toldMs = performance.now();
-    log.write("warn", `${from}: what it sent was refused: ${problem}`);
+    if (performance.now() - loggedMs < LOG_INTERVAL_MS) return;
+    loggedMs = performance.now();
+    log.write("warn", `${from}: rejected a message: ${problem}`);
   };
-  const guest = (): Guest => ({ id: formatIncarnation(self.id), instance: formatIncarnation(self.instance), name: self.name, sinceMs });
-  const lookAround = (moments: number, upSinceMs: number): void => {
+  const identity = (): Guest => ({ id: formatIncarnation(self.id), instance: formatIncarnation(self.instance), name: self.name, sinceMs });
+  const discover = (ticks: number, upSinceMs: number): void => {
     if (state !== "up" || sinceMs !== upSinceMs) return;
-    if (moments === 0) hasLookedAround = true;
-    else setTimeout(() => lookAround(moments - 1, upSinceMs), MOMENT_MS).unref();
+    if (ticks === 0) hasLookedAround = true;
+    else setTimeout(() => discover(ticks - 1, upSinceMs), DISCOVERY_TICK_MS).unref();
   };
   const peers = createBrokerPeers({
-    ...{ node, keys: deps.keys, timeoutMs, onRefused, prefix: broker.prefix, self: guest },
+    ...{ node, keys: deps.keys, timeoutMs, onRefused, prefix: broker.prefix, self: identity },
     silenceMs: Math.max(timeoutMs, 3 * pingEveryMs),
     connection: () => own,
-    address: () => addressOf(guest()),
+    address: () => addressOf(identity()),
   });
   const isSpeaker = (): boolean | undefined => {
     if (state !== "up" || !hasLookedAround) return undefined;
-    const me = guest();
+    const me = identity();
     return peers.guests().every((other) => me.sinceMs < other.sinceMs || (me.sinceMs === other.sinceMs && me.id < other.id));
   };
   const sayHello = (): void => {
@@ -137,13 +139,13 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   };
   const tick = (): void => {
     if (state === "up" && performance.now() - helloMs >= pingEveryMs - TICK_MS / 2) sayHello();
-    speaker?.tick();
+    bridge?.tick();
   };
 
   const shared = { connect: access.connect, broker, tls: deps.tls };
   const openOwn = (): Connection =>
     openConnection({
-      ...{ ...shared, isLasting: false, clientId: () => `concord-${guest().instance}` },
+      ...{ ...shared, isLasting: false, clientId: () => `concord-${identity().instance}` },
       ...{
         topics: () => peers.topics(),
         lastWords: () => peers.lastWords(),
@@ -152,7 +154,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       onUp() {
         change("up");
         sayHello();
-        lookAround(LOOK_MOMENTS, sinceMs);
+        discover(DISCOVERY_TICKS, sinceMs);
       },
       onDown(why) {
         change("down", why);
@@ -166,22 +168,22 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   };
   const openSubscriber = (): Connection =>
     openConnection({
-      // A node in memory has another id after each start, and nobody would fetch what the broker keeps for it.
-      ...{ ...shared, isLasting: deps.folder !== undefined, clientId: () => `concord-${guest().id}-kv` },
+      // An in-memory node gets a new id at each start, so its persistent session would never be resumed.
+      ...{ ...shared, isLasting: deps.folder !== undefined, clientId: () => `concord-${identity().id}-kv` },
       ...{ topics: () => ({ [topic]: 1 }), prefersVersion5: true, onUp: () => undefined },
-      onMessage: (_, payload, isRetained) => speaker?.take(payload, isRetained),
+      onMessage: (_, payload, isRetained) => bridge?.take(payload, isRetained),
       onDown: onBridgeDown,
     });
   // Separate and in MQTT 3.1.1: in MQTT 5, mosquitto 2.0.11 answers an oversized message with an invalid PUBACK, which ends the connection.
   const openPublisher = (): Connection =>
     openConnection({
-      ...{ ...shared, isLasting: false, clientId: () => `concord-${guest().instance}-out`, topics: () => ({}) },
+      ...{ ...shared, isLasting: false, clientId: () => `concord-${identity().instance}-out`, topics: () => ({}) },
       ...{ onUp: () => undefined, onMessage: () => undefined, onDown: onBridgeDown },
     });
 
   return {
     get isBusy() {
-      return peers.pushesUnderWay > 0 || speaker?.isBusy === true;
+      return peers.pushesUnderWay > 0 || bridge?.isBusy === true;
     },
     get hasLookedAround() {
       return hasLookedAround || state === "down";
@@ -196,15 +198,15 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
         speaks: deps.hasBridge && isSpeaker() === true,
         waiting: !deps.hasBridge || isSpeaker() === false ? 0 : waiting.size,
       },
-      ...(speaker?.counts ?? { published: 0, taken: 0, refused: 0 }),
+      ...(bridge?.counts ?? { published: 0, taken: 0, refused: 0 }),
     }),
     begin() {
       own = openOwn();
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
-      speaker = new Speaker({
+      bridge = new Speaker({
         ...{ kv: deps.kv(), held: new HeldValues(deps), waiting, isSpeaker, nowMs },
-        heard: openHeard(deps.folder, (problem) => log.write("warn", `what was heard at ${topic} is not kept: ${problem}`)),
+        received: openHeard(deps.folder, (problem) => log.write("warn", `cannot save the versions received on ${topic}: ${problem}`)),
         canPublish: () => subscriber!.isUp && publisher!.isUp,
         publish: (text) => publisher!.publish(topic, text, 1),
         onRefused: (problem) => onRefused(topic, problem),
@@ -214,9 +216,9 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     },
     async close() {
       clearInterval(timer);
-      speaker?.close();
-      const { topic: words, payload } = peers.lastWords();
-      if (own.isUp) await own.publish(words, payload, 0).catch(() => undefined);
+      bridge?.close();
+      const { topic: willTopic, payload } = peers.lastWords();
+      if (own.isUp) await own.publish(willTopic, payload, 0).catch(() => undefined);
       peers.close();
       await Promise.all([own.close(), subscriber?.close(), publisher?.close()]);
       await access.embedded?.close();

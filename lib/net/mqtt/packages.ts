@@ -1,7 +1,4 @@
-/**
- * The packages `mqtt` and `aedes`, which only those need who ask for a broker: they do not come with this one, and are loaded when a node is started
- * with `--mqtt`. This is the only file that knows them by name.
- */
+/** Loads the optional packages `mqtt` and `aedes` when a node starts with `--mqtt`. No other file imports them. */
 import type { Aedes } from "aedes";
 import type { MqttClient, IClientOptions } from "mqtt";
 import { ConcordError } from "../../core/errors.ts";
@@ -12,7 +9,7 @@ export type { Aedes, MqttClient };
 /** Opens a connection to a broker. */
 export type ConnectMqtt = (options: IClientOptions) => MqttClient;
 
-/** Rejects with `invalid` when the package is not installed. `isEmbedded`: the other one is needed as well. */
+/** Rejects with `invalid` if the package is not installed. With `isEmbedded`, the install hint also names `aedes`. */
 export async function loadClient(isEmbedded: boolean): Promise<ConnectMqtt> {
   const { connect } = await installed("mqtt", () => import("mqtt"), isEmbedded ? "mqtt aedes" : "mqtt");
   return (options) => connect(options);

@@ -1,11 +1,10 @@
 /**
- * The nodes at a broker, as one more way to peers: the messages are those that HTTP carries (core/wire/message.ts), and so are pings, pushes and repairs.
+ * The peer transport over an MQTT broker. It carries the same messages as HTTP (lib/core/wire/message.ts).
  *
- * A node at the broker has the address `mqtt:NAME/ID`. A peer that is known by an address of HTTP as well gets this one as a second way: if one fails, the
- * other is taken (peers/membership.ts).
+ * A node at the broker has the address `mqtt:NAME/ID`. For a peer that also has an HTTP address, membership fails over between the two.
  *
- *   concord/nodes             who is there (presence.ts)
- *   concord/to/INSTANCE       questions to one node, and answers to its own (exchanges.ts)
+ *   concord/nodes             presence announcements (presence.ts)
+ *   concord/to/INSTANCE       one node's inbox for requests and responses (exchanges.ts)
  */
 import { FrameBudget } from "../../api/http/peer/frame-budget.ts";
 import { incarnationIn } from "../../core/data/dot.ts";
@@ -16,42 +15,42 @@ import type { Connection } from "./connection.ts";
 import { Exchanges, whyFailed, type ExchangesDeps, type Said } from "./exchanges.ts";
 import { isAtBroker, Presence, type Guest, type PresenceDeps } from "./presence.ts";
 
-/** The node, as far as it is needed here. */
+/** The part of the node that this transport uses. */
 export interface ServedNode {
-  /** Why it takes nothing more; undefined while it does. */
+  /** Why the node has stopped; undefined while it runs. */
   readonly stopped: Error | undefined;
   readonly backlog: { readonly isFull: boolean };
   receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
   moving(to: string, exchange: number, heard: boolean): void;
-  /** Somebody is at the broker. Ids and instances as the node has them: eight characters, each a byte. */
+  /** A node was discovered at the broker. Ids are in their internal format: eight characters, one per byte. */
   sighted(sighting: { readonly address: string; readonly name: string; readonly id: string; readonly instance: string }): void;
 }
 
 export interface BrokerPeersDeps extends Pick<ExchangesDeps, "keys" | "timeoutMs" | "onRefused">, Pick<PresenceDeps, "self" | "silenceMs"> {
   readonly node: () => ServedNode;
   readonly connection: () => Connection;
-  /** Stands before the topics. */
+  /** The topic prefix. */
   readonly prefix: string;
   readonly address: () => string;
 }
 
 export interface BrokerPeers extends Transport {
-  /** Pushes that wait for their answer. */
+  /** Pushes that are not acknowledged yet. */
   readonly pushesUnderWay: number;
-  /** The topics that this node reads. */
+  /** The topics to subscribe to. */
   topics(): Readonly<Record<string, 0>>;
-  /** What the broker says when this node is gone. */
+  /** The message that announces this node's departure. */
   lastWords(): { readonly topic: string; readonly payload: string };
   take(topic: string, payload: Uint8Array): Promise<void>;
   sayHello(): void;
-  /** The connection is gone. */
+  /** Call when the connection breaks. */
   onDown(why: string): void;
   guests(): readonly Guest[];
   close(): void;
 }
 
-/** Longer in a row than this, other work has its turn. */
+/** Long encoding and decoding yield to other work. */
 const defer = setImmediate;
 
 const NO_BODY = new Uint8Array(0);
@@ -61,12 +60,12 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
   const nodesTopic = `${prefix}concord/nodes`;
   const inboxOf = (instance: string): string => `${prefix}concord/to/${instance}`;
   const budget = new FrameBudget();
-  /** Addresses at which somebody was. */
+  /** The addresses discovered on the current connection. */
   const known = new Set<string>();
   let pushesUnderWay = 0;
   let isClosed = false;
 
-  /** What is lost is asked for again by whoever misses the answer. */
+  /** Errors are ignored: the initiator retries when it gets no response. */
   const publish = (topic: string, payload: string | Uint8Array): void =>
     void connection()
       .publish(topic, payload, 0)
@@ -83,16 +82,16 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
   });
 
   const answer = async (from: string, frame: Uint8Array): Promise<Said> => {
-    if (!isAtBroker(from)) return { status: 400, body: Buffer.from("who asks here has an address at the broker") };
+    if (!isAtBroker(from)) return { status: 400, body: Buffer.from("the sender must have an mqtt: address") };
     const { stopped, backlog } = node();
     if (stopped !== undefined || backlog.isFull) return { status: 503, body: NO_BODY };
-    let leave: (() => void) | undefined;
+    let release: (() => void) | undefined;
     try {
-      leave = budget.enter(frame);
+      release = budget.enter(frame);
       const decoded = await inTurns(decodeSteps(frame), defer);
       if (!decoded.ok) return { status: 400, body: Buffer.from(decoded.problem) };
-      const message = asFrom(from, decoded.message);
-      if (rowOf(message.kind).answer === undefined) return { status: 400, body: Buffer.from(`a ${message.kind} that nobody asked for`) };
+      const message = withSenderAddress(from, decoded.message);
+      if (rowOf(message.kind).answer === undefined) return { status: 400, body: Buffer.from(`a ${message.kind} is not a request`) };
       const reply = await budget.hold(
         message,
         frame.length,
@@ -100,11 +99,11 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       );
       return reply === undefined ? { status: 204, body: NO_BODY } : { status: 200, body: await encoded(reply) };
     } catch (error) {
-      // There is no room for it now.
+      // The frame budget is exhausted.
       if (error instanceof Error && "status" in error) return { status: 503, body: NO_BODY };
       throw error;
     } finally {
-      leave?.();
+      release?.();
     }
   };
 
@@ -115,16 +114,16 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     answer,
   });
 
-  const carry = async (to: string, message: Message): Promise<void> => {
+  const exchange = async (to: string, message: Message): Promise<void> => {
     const instance = presence.instanceOf(to);
-    if (instance === undefined) return node().unreachable(to, connection().isUp ? "it has left the broker" : "the broker is away");
-    const said = await exchanges.ask(instance, await encoded(message), () => node().moving(to, message.exchange, true));
-    if (said.status === 204 || said.status === 503) return;
-    if (said.status !== 200)
-      return node().unreachable(to, `it answered ${said.status}: ${Buffer.from(said.body).toString("utf8", 0, 200)}`);
-    const decoded = await inTurns(decodeSteps(said.body), defer);
-    if (!decoded.ok) return node().unreachable(to, `its answer cannot be read: ${decoded.problem}`);
-    if (decoded.message.kind === rowOf(message.kind).answer) node().receive(to, asFrom(to, decoded.message));
+    if (instance === undefined) return node().unreachable(to, connection().isUp ? "it has left the broker" : "the broker is down");
+    const response = await exchanges.ask(instance, await encoded(message), () => node().moving(to, message.exchange, true));
+    if (response.status === 204 || response.status === 503) return;
+    if (response.status !== 200)
+      return node().unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
+    const decoded = await inTurns(decodeSteps(response.body), defer);
+    if (!decoded.ok) return node().unreachable(to, `its response is invalid: ${decoded.problem}`);
+    if (decoded.message.kind === rowOf(message.kind).answer) node().receive(to, withSenderAddress(to, decoded.message));
   };
 
   return {
@@ -136,7 +135,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       const pushes = message.kind === "push" ? 1 : 0;
       pushesUnderWay += pushes;
       void Promise.resolve()
-        .then(() => carry(to, message))
+        .then(() => exchange(to, message))
         .catch((error: unknown) => {
           const why = whyFailed(error);
           if (why !== undefined && !isClosed) node().unreachable(to, why);
@@ -167,7 +166,10 @@ function encoded(message: Message): Promise<Uint8Array> {
   return inTurns(encodeSteps({ ...message, extras: message.extras ?? {} }), defer);
 }
 
-/** A ping, and the answer to it, tell an address of HTTP, which may be another node's as well: many call themselves localhost. */
-function asFrom(address: string, message: Message): Message {
+/**
+ * Replaces the HTTP address in a ping or pong with the broker address. The HTTP address may be ambiguous: many nodes call themselves
+ * localhost.
+ */
+function withSenderAddress(address: string, message: Message): Message {
   return message.kind === "ping" || message.kind === "pong" ? { ...message, address } : message;
 }

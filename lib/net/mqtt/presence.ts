@@ -1,46 +1,46 @@
 /**
- * Who else is at the broker. Each node says "I am here" when it comes, whenever somebody new does, and with every round of pings; the broker, or the node
- * itself, says when it has left. So nodes that share nothing but the broker find each other.
+ * Node discovery through the broker. A node publishes a hello when it connects, when it sees a new node, and once per ping interval. Its
+ * departure is announced by the node itself or by its MQTT will.
  *
- * All that follows from such a hello is that the node is pinged. With a cluster key it is signed; one that is sent a second time does no harm.
+ * A hello only causes the sender to be pinged, so a replay is harmless. With a cluster key, hellos are signed.
  */
 import { createHmac, type KeyObject } from "node:crypto";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { sameMac } from "../auth/signature.ts";
 
 export interface Guest {
-  /** The lasting id and the number drawn at the start, each as sixteen hexadecimal digits. */
+  /** The persistent node id and the random id of this run, each as 16 hexadecimal digits. */
   readonly id: string;
   readonly instance: string;
   readonly name: string;
-  /** When it has come to the broker, by its own clock. */
+  /** When the node connected to the broker, by its own clock. */
   readonly sinceMs: number;
 }
 
 export interface PresenceDeps {
   readonly self: () => Guest;
   readonly keys: (() => ClusterKeys) | undefined;
-  /** A guest that has said nothing for so long counts as gone. */
+  /** A node that sends no hello for this long counts as gone. */
   readonly silenceMs: number;
   readonly publish: (hello: string) => void;
-  readonly onHere: (guest: Guest, address: string) => void;
+  readonly onHere: (node: Guest, address: string) => void;
   readonly onLeft: (address: string) => void;
   readonly onRefused: (from: string, problem: string) => void;
 }
 
-/** More than a cluster with a list of members has. */
-const GUESTS_MAX = 256;
+/** More than the member list can hold. */
+const NODES_MAX = 256;
 
 const NAME_LENGTH_MAX = 255;
 
-interface Heard {
-  readonly guest: Guest;
-  readonly heardMs: number;
+interface Announcement {
+  readonly node: Guest;
+  readonly lastSeenMs: number;
 }
 
 export class Presence {
   readonly #deps: PresenceDeps;
-  readonly #guests = new Map<string, Heard>();
+  readonly #nodes = new Map<string, Announcement>();
 
   constructor(deps: PresenceDeps) {
     this.#deps = deps;
@@ -50,53 +50,53 @@ export class Presence {
     this.#deps.publish(this.#text({}));
   }
 
-  /** What the broker says when this node's connection breaks, and the node itself when it stops. */
+  /** The departure message. The broker publishes it if the connection breaks, and the node publishes it at shutdown. */
   lastWords(): string {
     return this.#text({ leaves: true });
   }
 
-  /** Somebody has said hello, perhaps this node itself. */
+  /** Handles a hello, which may be this node's own. */
   take(payload: Uint8Array, nowMs: number): void {
     const { self, keys, onHere, onLeft, onRefused } = this.#deps;
-    const heard = readHello(Buffer.from(payload).toString("utf8"));
-    if (heard === undefined) return;
-    const { guest, leaves, text, mac } = heard;
+    const hello = readHello(Buffer.from(payload).toString("utf8"));
+    if (hello === undefined) return;
+    const { node, leaves, text, mac } = hello;
     const own = self();
-    if (guest.instance === own.instance) return;
-    const address = addressOf(guest);
+    if (node.instance === own.instance) return;
+    const address = addressOf(node);
     if (keys !== undefined && !keys().some((key) => sameMac(macOf(key, text), mac))) {
-      return onRefused(address, "it is at the broker without a key of this cluster: give it the same --cluster-key-file");
+      return onRefused(address, "its hello is not signed with a key of this cluster: give it the same --cluster-key-file");
     }
-    const known = this.#guests.get(address);
+    const known = this.#nodes.get(address);
     if (leaves) {
-      if (known?.guest.instance !== guest.instance) return;
-      this.#guests.delete(address);
+      if (known?.node.instance !== node.instance) return;
+      this.#nodes.delete(address);
       return onLeft(address);
     }
-    if (known === undefined && this.#guests.size >= GUESTS_MAX) this.#forgetSilent(nowMs);
-    if (known === undefined && this.#guests.size >= GUESTS_MAX) return;
-    this.#guests.set(address, { guest, heardMs: nowMs });
-    if (known?.guest.instance !== guest.instance) this.sayHello();
-    onHere(guest, address);
+    if (known === undefined && this.#nodes.size >= NODES_MAX) this.#forgetSilent(nowMs);
+    if (known === undefined && this.#nodes.size >= NODES_MAX) return;
+    this.#nodes.set(address, { node, lastSeenMs: nowMs });
+    if (known?.node.instance !== node.instance) this.sayHello();
+    onHere(node, address);
   }
 
-  /** Where the node with this address reads; undefined if it is not here. */
+  /** The instance id of the node with this address; undefined if that node is not connected. */
   instanceOf(address: string): string | undefined {
-    return this.#guests.get(address)?.guest.instance;
+    return this.#nodes.get(address)?.node.instance;
   }
 
-  /** Those who were heard lately. */
+  /** The nodes that have sent a hello recently. */
   guests(nowMs: number): readonly Guest[] {
-    return [...this.#guests.values()].filter(({ heardMs }) => nowMs - heardMs <= this.#deps.silenceMs).map(({ guest }) => guest);
+    return [...this.#nodes.values()].filter(({ lastSeenMs }) => nowMs - lastSeenMs <= this.#deps.silenceMs).map(({ node }) => node);
   }
 
-  /** The connection is gone: who is there now will say so when it is back. */
+  /** Call when the connection breaks. The other nodes announce themselves again after the reconnect. */
   forgetAll(): void {
-    this.#guests.clear();
+    this.#nodes.clear();
   }
 
   #forgetSilent(nowMs: number): void {
-    for (const [address, { heardMs }] of this.#guests) if (nowMs - heardMs > this.#deps.silenceMs) this.#guests.delete(address);
+    for (const [address, { lastSeenMs }] of this.#nodes) if (nowMs - lastSeenMs > this.#deps.silenceMs) this.#nodes.delete(address);
   }
 
   #text(more: { readonly leaves?: true }): string {
@@ -123,7 +123,7 @@ function macOf(key: KeyObject, text: string): string {
 }
 
 interface Hello {
-  readonly guest: Guest;
+  readonly node: Guest;
   readonly leaves: boolean;
   readonly text: string;
   readonly mac: string;
@@ -131,16 +131,16 @@ interface Hello {
 
 function readHello(payload: string): Hello | undefined {
   const [text = "", mac = ""] = payload.split("\n");
-  let said: Readonly<Record<string, unknown>>;
+  let fields: Readonly<Record<string, unknown>>;
   try {
-    said = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    fields = JSON.parse(text) as Readonly<Record<string, unknown>>;
   } catch {
     return undefined;
   }
-  const { id, instance, name, sinceMs, leaves } = said ?? {};
+  const { id, instance, name, sinceMs, leaves } = fields ?? {};
   if (!isId(id) || !isId(instance) || typeof name !== "string" || name.length > NAME_LENGTH_MAX || !Number.isFinite(sinceMs))
     return undefined;
-  return { guest: { id, instance, name, sinceMs: sinceMs as number }, leaves: leaves === true, text, mac };
+  return { node: { id, instance, name, sinceMs: sinceMs as number }, leaves: leaves === true, text, mac };
 }
 
 function isId(value: unknown): value is string {

@@ -1,4 +1,4 @@
-/** gRPC on the port of HTTP, asked by grpc-js. */
+/** gRPC on the HTTP port, tested with grpc-js. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, type ClientHttp2Stream } from "node:http2";
@@ -34,13 +34,13 @@ interface Version {
   readonly writer_node_id: string;
 }
 
-/** Whether the first has seen all that the second has. */
+/** Whether the first version's clock covers the second's. */
 function isAhead({ vector_clock: { entries } }: Version, other: Version): boolean {
   const counters = new Map(other.vector_clock.entries.map(({ node_id: id, counter }) => [id, BigInt(counter)]));
   return entries.every(({ node_id: id, counter }) => BigInt(counter) >= (counters.get(id) ?? 0n));
 }
 
-test("Put and Get: a text, its writer, and clocks that tell what has seen what", async (t) => {
+test("Put and Get return the value, its writer, and vector clocks that reflect causality", async (t) => {
   const node = await startTestNode(t, { name: "n1" });
   const { call } = kvStore(t, node);
   t.deepEqual(await call("Put", { key: "hello", value: "world" }), { success: true, error_message: "" });
@@ -66,7 +66,7 @@ test("Put and Get: a text, its writer, and clocks that tell what has seen what",
   t.regex(refused.error_message, /key/);
 });
 
-test("commands: one by one, many on a call, and what is wrong with one", async (t) => {
+test("commands run in unary and streaming calls, and report their errors", async (t) => {
   const node = await startTestNode(t, { name: "n1" });
   const { call, stream } = clusterNode(t, node);
   const run = (command: string, key: string, ...args: string[]) => call("RunCommand", { command, key, args: bytes(...args) });
@@ -74,7 +74,7 @@ test("commands: one by one, many on a call, and what is wrong with one", async (
   t.is(String((await run("hget", "h", "name")).value), "Ann");
   t.is((await run("HSET", "h", "town", "Bern")).result, "number");
   const { fields } = (await run("HGETALL", "h")).fields as { fields: Record<string, Buffer> };
-  t.deepEqual(Object.entries(fields).map(([name, value]) => `${name}=${value.toString()}`).sort(), ["name=Ann", "town=Bern"]); // prettier-ignore
+  t.deepEqual(Object.entries(fields).map(([name, value]) => `${name}=${value.toString()}`).sort(), ["name=Ann", "town=Bern"]);
   t.is((await run("HDEL", "h", "name", "town")).number, "2");
   t.is(String((await run("SET", "s", "1")).value), "OK");
   t.is((await run("EXPIRE", "s", "1000")).number, "1");
@@ -96,7 +96,7 @@ test("commands: one by one, many on a call, and what is wrong with one", async (
   for (let i = 0; i < 50; i++) conversation.write({ command: "INCR", key: "n" });
   conversation.end({ command: "NONSENSE" });
   await once(conversation, "end");
-  t.deepEqual(answers.slice(0, 50).map(({ number }) => number), Array.from({ length: 50 }, (_, i) => String(i + 1))); // prettier-ignore
+  t.deepEqual(answers.slice(0, 50).map(({ number }) => number), Array.from({ length: 50 }, (_, i) => String(i + 1)));
   t.regex(answers[50]!.error_message, /unknown command/);
 
   const heartbeat = await call("Heartbeat", { node_id: "me" });
@@ -118,7 +118,7 @@ test("HSET with 0 seconds removes the expiry, and HDEL without fields deletes a 
   t.is(String((await run("GET", "text")).value), "x");
 });
 
-test("a deadline of years does not end a call at once, and a compressed call is told which encoding to use", async (t) => {
+test("a deadline of years does not expire at once, and a compressed call learns the supported encoding", async (t) => {
   const node = await startTestNode(t);
   const session = connect(node.url);
   t.teardown(() => session.destroy());
@@ -156,18 +156,18 @@ test("tokens in the metadata, over TLS", async (t) => {
   t.is(await codeOf(commands.call("RunCommand", { command: "GET", key: "k" }, bearer(READ_TOKEN))), "OK");
   const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health", secure);
   t.is((await health.call("Check", {})).status, "SERVING");
-  // grpcurl asks for the description of a method before it calls it.
+  // grpcurl fetches a method's descriptor before it calls the method.
   const info = grpcClient(t, node.port, "reflection.proto", "grpc.reflection.v1.ServerReflection", secure).stream("ServerReflectionInfo");
   info.end({ file_containing_symbol: "grpc.health.v1.Health" });
   t.regex(String((await once(info, "data"))[0].file_descriptor_response.file_descriptor_proto[0]), /HealthCheckRequest/);
 });
 
-test("health and reflection, methods that are not there, and what metrics tell", async (t) => {
+test("health, reflection, unknown methods and call metrics", async (t) => {
   const node = await startTestNode(t);
   const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health");
   t.is((await health.call("Check", { service: "kvstore.KvStore" })).status, "SERVING");
   const unknown: ServiceError = await t.throwsAsync(health.call("Check", { service: "a:b; c, ä" }));
-  t.deepEqual([unknown.code, unknown.details], [status.NOT_FOUND, 'there is no service "a:b; c, ä" here']);
+  t.deepEqual([unknown.code, unknown.details], [status.NOT_FOUND, 'unknown service "a:b; c, ä"']);
   for (const version of ["v1", "v1alpha"]) {
     const file = version === "v1" ? "reflection.proto" : "reflection-v1alpha.proto";
     const info = grpcClient(t, node.port, file, `grpc.reflection.${version}.ServerReflection`).stream("ServerReflectionInfo");
@@ -185,7 +185,7 @@ test("health and reflection, methods that are not there, and what metrics tell",
   t.regex(text, /concord_http_requests_total\{route="POST \/grpc.health.v1.Health\/Check",status="2xx"\} 2\n/);
 });
 
-test("clients beyond those that are served are told to come back, and the health all the same", async (t) => {
+test("calls over the limit get UNAVAILABLE, but health checks are still served", async (t) => {
   const { kv } = await startTestNode(t);
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 1 });
   t.teardown(() => server.close(0));
@@ -203,20 +203,20 @@ test("clients beyond those that are served are told to come back, and the health
   t.is(await codeOf(first.call("Get", { key: "k" })), "OK");
 });
 
-test("a stop answers the call under way, and sends those who stay connected elsewhere", async (t) => {
+test("shutdown finishes the running call, and sends streaming clients to another node", async (t) => {
   const inner = createMemoryStorage();
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
   const node = await startTestNode(t, { storage: { ...inner, write: (batch) => released.then(() => inner.write(batch)) } });
   const [kv, commands] = [kvStore(t, node), clusterNode(t, node)];
   const health = grpcClient(t, node.port, "health.proto", "grpc.health.v1.Health").watch("Watch", {});
-  const told: string[] = [];
-  health.on("data", (answer: { status: string }) => told.push(answer.status)).on("error", () => undefined);
+  const statuses: string[] = [];
+  health.on("data", (answer: { status: string }) => statuses.push(answer.status)).on("error", () => undefined);
   const conversation = commands.stream("StreamCommand");
   const parted = once(conversation, "error");
   conversation.write({ command: "GET", key: "k" });
   await once(conversation, "data");
-  await until(t, "it is watched", () => told.length === 1);
+  await until(t, "it is watched", () => statuses.length === 1);
   const writing = kv.call("Put", { key: "k", value: "v" });
   await until(t, "the write has come", () => kv.call("Get", { key: "k" }).then(() => true));
   const stopped = node.stop();
@@ -224,6 +224,6 @@ test("a stop answers the call under way, and sends those who stay connected else
   release();
   t.true((await writing).success);
   await stopped;
-  t.deepEqual(told, ["SERVING", "NOT_SERVING"]);
+  t.deepEqual(statuses, ["SERVING", "NOT_SERVING"]);
   t.is(await codeOf(kv.call("Get", { key: "k" })), "UNAVAILABLE");
 });

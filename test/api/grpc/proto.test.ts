@@ -1,4 +1,4 @@
-/** The generated code says the same as the .proto files that are shipped: `npm run proto` makes it of them. */
+/** The generated code matches the shipped .proto files. `npm run proto` regenerates it. */
 import { fromBinary, type DescFile } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema, type DescriptorProto, type FileDescriptorProto } from "@bufbuild/protobuf/wkt";
 import test from "ava";
@@ -9,7 +9,7 @@ import { file_reflection_v1alpha } from "../../../lib/api/grpc/generated/reflect
 import { file_reflection } from "../../../lib/api/grpc/generated/reflection_pb.ts";
 import { proto } from "./support.ts";
 
-/** All that matters on the wire, a line for each field, value and method. */
+/** Everything that affects the wire format, with one line per field, enum value and method. */
 function linesOf({ package: name, messageType, enumType, service }: FileDescriptorProto): string[] {
   const ofMessage = (path: string, { name: own, field, nestedType, enumType: enums }: DescriptorProto): string[] => [
     ...field.map((one) => `${path}.${own}.${one.name} = ${one.number}: ${one.label} ${one.type} ${one.typeName.split(".").at(-1)}`),

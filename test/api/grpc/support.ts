@@ -1,4 +1,4 @@
-/** Clients of gRPC that know of a node what its .proto files say. */
+/** gRPC clients that are built only from the shipped .proto files. */
 import { join } from "node:path";
 import { ROOT } from "../../support/launch.ts";
 import * as grpc from "@grpc/grpc-js";
@@ -8,7 +8,7 @@ import type { Teardown } from "../../e2e/support.ts";
 const FOLDER = join(ROOT, "lib/grpc/proto/");
 const OPTIONS: Options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };
 
-/* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call -- answers of all shapes */
+/* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call -- responses are untyped */
 export interface GrpcClient {
   /** Rejects with grpc-js's ServiceError. */
   readonly call: (method: string, request: object, metadata?: Record<string, string>) => Promise<any>;

@@ -1,4 +1,4 @@
-/** Clients that nobody here wrote, over real sockets, and HTTP beside them. */
+/** Third-party Redis clients over real sockets, and their interplay with HTTP. */
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
@@ -22,7 +22,7 @@ async function startWithIoredis(
   return { node, redis: connectIoredis(t, node) };
 }
 
-test("ioredis: strings, in every form of SET", async (t) => {
+test("ioredis: strings, with every SET option", async (t) => {
   const { redis } = await startWithIoredis(t);
   t.is(await redis.set("a", "1st"), "OK");
   t.is(await redis.set("a", "2nd", "NX"), null);
@@ -54,23 +54,23 @@ test("ioredis: values are bytes, and HTTP reads and writes the same ones", async
   const large = "ü".repeat(200_000);
   await redis.set("bytes", bytes);
   await redis.set("large", large);
-  await redis.set("text", 'say "hi"');
+  await redis.set("text", 'send "hi"');
   t.deepEqual(await redis.getBuffer("bytes"), bytes);
   t.is(await redis.get("large"), large);
-  t.like((await send(node.url, "GET", "/store/key?key=text")).json, { value: 'say "hi"' });
-  t.is((await send(node.url, "GET", "/v1/kv/text")).text, 'say "hi"');
+  t.like((await send(node.url, "GET", "/store/key?key=text")).json, { value: 'send "hi"' });
+  t.is((await send(node.url, "GET", "/v1/kv/text")).text, 'send "hi"');
   await send(node.url, "POST", "/store", { body: '{"key":"json","value":{"a":[1.50]}}' });
   await send(node.url, "POST", "/store", { body: '{"key":"letters","value":"grüße \\n"}' });
   t.deepEqual(await redis.mget("json", "letters"), ['{"a":[1.50]}', "grüße \n"]);
 });
 
-test("ioredis: many who count at once are each told a number of their own", async (t) => {
+test("ioredis: concurrent increments each return a distinct number", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   const other = connectIoredis(t, node);
   await redis.set("n", "10");
-  const told = await Promise.all(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? redis : other).incr("n")));
+  const replies = await Promise.all(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? redis : other).incr("n")));
   t.deepEqual(
-    told.toSorted((a, b) => a - b),
+    replies.toSorted((a, b) => a - b),
     Array.from({ length: 100 }, (_, i) => 11 + i),
   );
   t.is(await redis.decrby("n", 10), 100);
@@ -78,7 +78,7 @@ test("ioredis: many who count at once are each told a number of their own", asyn
   await redis.set("n", "text");
   await t.throwsAsync(redis.incr("n"), { message: /^ERR value is not an integer or out of range/ });
   const visits = await Promise.all(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? redis : other).hincrby("h", `f${i % 4}`, 1)));
-  t.deepEqual(visits.toSorted((a, b) => a - b), Array.from({ length: 100 }, (_, i) => 1 + Math.floor(i / 4))); // prettier-ignore
+  t.deepEqual(visits.toSorted((a, b) => a - b), Array.from({ length: 100 }, (_, i) => 1 + Math.floor(i / 4)));
   await t.throwsAsync(redis.incr("h"), { message: /^WRONGTYPE/ });
   await redis.set("price", "10.50");
   t.deepEqual(await Promise.all([redis.incrbyfloat("price", 0.1), redis.incrbyfloat("price", "2.0e2")]), ["10.6", "210.6"]);
@@ -87,12 +87,12 @@ test("ioredis: many who count at once are each told a number of their own", asyn
   await t.throwsAsync(redis.incrbyfloat("price", "much"), { message: /^ERR value is not a valid float/ });
   t.is(await redis.hincrbyfloat("h", "f0", "-.5"), "24.5");
   await t.throwsAsync(redis.hincrby("h", "f0", 1), { message: "ERR hash value is not an integer" });
-  const together = await redis.multi().hincrby("h", "f1", 5).hincrby("h", "f1", 1).hincrbyfloat("h", "new", "0.1").hget("h", "f1").incrbyfloat("price", "0.4").exec(); // prettier-ignore
-  t.deepEqual(together!.map(([, answer]) => answer), [30, 31, "0.1", "31", "211"]); // prettier-ignore
+  const together = await redis.multi().hincrby("h", "f1", 5).hincrby("h", "f1", 1).hincrbyfloat("h", "new", "0.1").hget("h", "f1").incrbyfloat("price", "0.4").exec();
+  t.deepEqual(together!.map(([, answer]) => answer), [30, 31, "0.1", "31", "211"]);
   t.deepEqual(await redis.hmget("h", "f1", "new"), ["31", "0.1"]);
 });
 
-test("ioredis: a pipeline is carried out in order, and reads what it has written", async (t) => {
+test("ioredis: a pipeline runs in order and reads its own writes", async (t) => {
   const { redis } = await startWithIoredis(t);
   const pipeline = redis.pipeline();
   for (let i = 0; i < 300; i++) pipeline.set("k", `v${i}`).get("k").incr("n").set("k", `w${i}`, "GET").del("k");
@@ -100,7 +100,7 @@ test("ioredis: a pipeline is carried out in order, and reads what it has written
   t.deepEqual(answers, Array.from({ length: 300 }, (_, i) => ["OK", `v${i}`, i + 1, `v${i}`, 1]).flat());
 });
 
-test("ioredis: changes of one key at once all take effect", async (t) => {
+test("ioredis: concurrent changes of one key all take effect", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   const other = connectIoredis(t, node);
   await Promise.all(Array.from({ length: 30 }, (_, i) => (i % 2 === 0 ? redis : other).append("log", String(i % 10))));
@@ -112,7 +112,7 @@ test("ioredis: changes of one key at once all take effect", async (t) => {
   );
 });
 
-test("ioredis: when keys expire, and which there are", async (t) => {
+test("ioredis: key expiry and listing", async (t) => {
   const { redis } = await startWithIoredis(t);
   await redis.mset(Object.fromEntries(Array.from({ length: 25 }, (_, i) => [`k${i}`, `${i}`])));
   t.is(await redis.expire("k0", 100), 1);
@@ -138,7 +138,7 @@ test("ioredis: when keys expire, and which there are", async (t) => {
   t.deepEqual(await redis.keys("*"), []);
 });
 
-test("ioredis: hashes and sets, and what HTTP shows of them", async (t) => {
+test("ioredis: hashes and sets, and how they appear over HTTP", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   t.is(await redis.hset("h:a", { name: "Ann", age: 30 }), 2);
   t.is(await redis.hset("h:a", "age", 31, "town", "Bern"), 1);
@@ -166,7 +166,7 @@ test("ioredis: hashes and sets, and what HTTP shows of them", async (t) => {
   await redis.set("h:a", "text");
   t.is(await redis.type("h:a"), "string");
   await t.throwsAsync(redis.hget("s:a", "x"), { message: /^WRONGTYPE/ });
-  await t.throwsAsync(redis.lpush("l", "x"), { message: /LPUSH is not answered here: a list has no merge/ });
+  await t.throwsAsync(redis.lpush("l", "x"), { message: /LPUSH is not supported: lists cannot be merged/ });
 });
 
 test("ioredis: commands that read some keys and write another", async (t) => {
@@ -189,7 +189,7 @@ test("ioredis: commands that read some keys and write another", async (t) => {
   t.is(await redis.get("r"), "Hello Redis");
 });
 
-test("ioredis: a transaction reads what it has written, and is one write", async (t) => {
+test("ioredis: a transaction reads its own writes and commits as one write", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   await redis.set("a", "1");
   const seen: string[] = [];
@@ -236,14 +236,14 @@ test("ioredis: a transaction reads what it has written, and is one write", async
   t.is(node.kv.get("a")?.rule, "counter", "increments go on adding up with those of other nodes");
 });
 
-test("ioredis: transactions that meet each other all take effect, and one that watches gives way", async (t) => {
+test("ioredis: conflicting transactions all take effect, and one with WATCH aborts", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   const other = connectIoredis(t, node);
-  const told = await Promise.all(
+  const replies = await Promise.all(
     Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? redis : other).multi().incr("n").append("log", "x").get("n").exec()),
   );
-  const numbers = told.map((answers) => answers!.map(([, answer]) => answer));
-  t.deepEqual(numbers.toSorted((a, b) => Number(a[0]) - Number(b[0])), Array.from({ length: 20 }, (_, i) => [i + 1, i + 1, String(i + 1)])); // prettier-ignore
+  const numbers = replies.map((answers) => answers!.map(([, answer]) => answer));
+  t.deepEqual(numbers.toSorted((a, b) => Number(a[0]) - Number(b[0])), Array.from({ length: 20 }, (_, i) => [i + 1, i + 1, String(i + 1)]));
   await redis.watch("n");
   await other.incr("n");
   t.is(await redis.multi().set("late", "x").exec(), null);
@@ -253,7 +253,7 @@ test("ioredis: transactions that meet each other all take effect, and one that w
   await t.throwsAsync(redis.call("EXEC"), { message: "ERR EXEC without MULTI" });
 });
 
-test("ioredis: scripts are one batch each, and see what they have written", async (t) => {
+test("ioredis: each script is one batch and reads its own writes", async (t) => {
   const { node, redis } = await startWithIoredis(t);
   const other = connectIoredis(t, node);
   t.deepEqual(await redis.eval("return {KEYS[1], ARGV[1], 3.7, 'x', true, false, 9}", 1, "k", "a"), ["k", "a", 3, "x", 1, null, 9]);
@@ -266,8 +266,8 @@ test("ioredis: scripts are one batch each, and see what they have written", asyn
   const all = await Promise.allSettled(
     Array.from({ length: 12 }, (_, i) => (i % 2 === 0 ? redis : other).eval(take, 2, "left", "h", "10")),
   );
-  const told = all.flatMap((one) => (one.status === "fulfilled" ? [(one.value as number[])[0]!] : []));
-  t.deepEqual(told.toSorted((a, b) => b - a), [9, 8, 7, 6, 5, 4, 3, 2, 1, 0]); // prettier-ignore
+  const replies = all.flatMap((one) => (one.status === "fulfilled" ? [(one.value as number[])[0]!] : []));
+  t.deepEqual(replies.toSorted((a, b) => b - a), [9, 8, 7, 6, 5, 4, 3, 2, 1, 0]);
   t.deepEqual([await redis.get("left"), await redis.hget("h", "taken")], ["0", "10"]);
   const sha = (await redis.script("LOAD", "return 2 ^ 40 + 100000 * 100000 + ARGV[1]")) as string;
   t.is(await redis.evalsha(sha, 0, "1"), 2 ** 40 + 1e10 + 1);
@@ -280,73 +280,73 @@ test("ioredis: scripts are one batch each, and see what they have written", asyn
   await t.throwsAsync(redis.call("EVAL_RO", "return redis.call('set', 'a', 'b')", "0"), { message: /not allowed from read-only scripts/ });
 });
 
-test("two nodes: what is published reaches those who listen at both, in its order", async (t) => {
+test("two nodes: published messages reach the subscribers on both, in order", async (t) => {
   const nodes = await startCluster(t, 2);
   await Promise.all(nodes.map(({ ready }) => ready));
   const [one, other] = nodes.map((node) => connectIoredis(t, node)) as [Redis, Redis];
-  const heard = { one: [] as string[], other: [] as string[] };
-  const listener = connectIoredis(t, nodes[0]!).on("message", (channel, message) => void heard.one.push(`${channel} ${message}`));
+  const received = { one: [] as string[], other: [] as string[] };
+  const listener = connectIoredis(t, nodes[0]!).on("message", (channel, message) => void received.one.push(`${channel} ${message}`));
   const far = createClient({ url: `redis://127.0.0.1:${nodes[1]!.port}`, RESP: 3 });
   far.on("error", (error) => t.log(String(error)));
   await far.connect();
   t.teardown(() => far.destroy());
-  // What is sent before it is ready ends in an error of its own.
+  // A command that is sent before the client is ready fails with a separate error.
   await listener.ping();
   t.is(await listener.subscribe("news", "other"), 2);
-  await far.pSubscribe("n*s", (message, channel) => void heard.other.push(`${channel} ${message}`));
+  await far.pSubscribe("n*s", (message, channel) => void received.other.push(`${channel} ${message}`));
   let tried = 0;
   t.is(await far.get("none"), null, "in version 3 a client that listens may do anything else");
   await until(
     t,
     "each knows what the other can read",
-    async () => (tried += 1 + (await one.publish("n-s", "?"))) > 0 && heard.other.length > 0,
+    async () => (tried += 1 + (await one.publish("n-s", "?"))) > 0 && received.other.length > 0,
     nodes,
   );
   t.deepEqual([await one.publish("news", "0"), await other.publish("news", "1")], [1, 1], "each counts its own");
   for (let i = 2; i < 300; i++) void one.publish("news", String(i));
-  await until(t, "all has come", () => heard.one.length >= 300 && heard.other.at(-1) === "news 299", nodes);
-  t.true(heard.other.length <= 300 + tried);
-  heard.other = heard.other.filter((line) => line !== "n-s ?");
+  await until(t, "all has come", () => received.one.length >= 300 && received.other.at(-1) === "news 299", nodes);
+  t.true(received.other.length <= 300 + tried);
+  received.other = received.other.filter((line) => line !== "n-s ?");
   const sent = Array.from({ length: 300 }, (_, i) => `news ${i}`);
   for (const name of ["one", "other"] as const) {
-    t.deepEqual(heard[name].toSorted(), sent.toSorted());
-    const fromOne = heard[name].filter((line) => line !== "news 1");
+    t.deepEqual(received[name].toSorted(), sent.toSorted());
+    const fromOne = received[name].filter((line) => line !== "news 1");
     t.deepEqual(fromOne, sent.toSpliced(1, 1));
   }
   t.deepEqual(await one.pubsub("CHANNELS", "ne*"), ["news"]);
   t.deepEqual(await one.pubsub("NUMSUB", "news", "none"), ["news", 1, "none", 0]);
   t.is(Number(await other.pubsub("NUMPAT")), 1);
-  t.deepEqual(await one.multi().set("a", "1").publish("news", "together").exec(), [[null, "OK"], [null, 1]]); // prettier-ignore
-  await until(t, "it is told when the rest is written", () => heard.one.at(-1) === "news together", nodes);
+  t.deepEqual(await one.multi().set("a", "1").publish("news", "together").exec(), [[null, "OK"], [null, 1]]);
+  await until(t, "the message is published at the commit", () => received.one.at(-1) === "news together", nodes);
   await t.throwsAsync(listener.call("GET", "a"), { message: /Can't execute 'get'|subscriber mode/ });
   t.is(await listener.unsubscribe(), 0);
   t.is(await listener.get("a"), "1");
 });
 
-test("ioredis: events of keys, also of those that another node has changed", async (t) => {
+test("ioredis: keyspace notifications, including changes from another node", async (t) => {
   const listen = async (node: TestNode): Promise<string[]> => {
-    const heard: string[] = [];
+    const received: string[] = [];
     const listener = connectIoredis(t, node);
-    listener.on("pmessage", (_pattern, channel: string, message: string) => void heard.push(`${channel.replace("__:", " ")} ${message}`));
+    listener.on("pmessage", (_pattern, channel: string, message: string) => void received.push(`${channel.replace("__:", " ")} ${message}`));
     await listener.ping();
     await listener.psubscribe("__key*__:*");
-    return heard;
+    return received;
   };
   const { node, redis } = await startWithIoredis(t);
-  const heard = await listen(node);
+  const received = await listen(node);
   await redis.set("quiet", "1");
   t.deepEqual(await redis.config("GET", "notify-keyspace-events"), ["notify-keyspace-events", ""]);
   t.is(await redis.config("SET", "notify-keyspace-events", "KEA"), "OK");
   t.deepEqual(await redis.config("GET", "notify-keyspace-events"), ["notify-keyspace-events", "AKE"]);
   await t.throwsAsync(redis.config("SET", "notify-keyspace-events", "Q"), { message: /Q is none/ });
-  await t.throwsAsync(redis.config("SET", "maxmemory", "1"), { message: /other settings are flags of concord serve/ });
+  await t.throwsAsync(redis.config("SET", "maxmemory", "1"), { message: /other settings are flags; see concord help serve/ });
   await redis.set("a", "1", "PX", 20);
-  await until(t, "it expires", () => heard.includes("__keyevent@0 expired a"), [node]);
+  await until(t, "it expires", () => received.includes("__keyevent@0 expired a"), [node]);
   await redis.sadd("s", "x");
   await redis.del("s");
-  await until(t, "all is told", () => heard.includes("__keyevent@0 del s"));
-  // It may have expired before it was told.
-  const since = heard.slice(heard.indexOf("__keyspace@0 a expired"));
+  await until(t, "all events have arrived", () => received.includes("__keyevent@0 del s"));
+  // The key may expire before its write is reported.
+  const since = received.slice(received.indexOf("__keyspace@0 a expired"));
   t.deepEqual(since, [
     ...["__keyspace@0 a expired", "__keyevent@0 expired a"],
     ...["__keyspace@0 s sadd", "__keyevent@0 sadd s", "__keyspace@0 s del", "__keyevent@0 del s"],
@@ -355,14 +355,14 @@ test("ioredis: events of keys, also of those that another node has changed", asy
   const nodes = await startCluster(t, 2);
   await Promise.all(nodes.map(({ ready }) => ready));
   const [here, there] = nodes.map((one) => connectIoredis(t, one)) as [Redis, Redis];
-  const alsoHeard = await listen(nodes[0]!);
+  const alsoReceived = await listen(nodes[0]!);
   await here.config("SET", "notify-keyspace-events", "Eh");
   await there.hset("h", "a", "1");
-  await until(t, "the change of the other node is told", () => alsoHeard.length === 1, nodes);
-  t.deepEqual(alsoHeard, ["__keyevent@0 hset h"]);
+  await until(t, "the other node's change is reported", () => alsoReceived.length === 1, nodes);
+  t.deepEqual(alsoReceived, ["__keyevent@0 hset h"]);
 });
 
-test("node-redis: both versions of the protocol", async (t) => {
+test("node-redis: RESP2 and RESP3", async (t) => {
   const { port } = await startTestNode(t, { merge: MERGE });
   for (const RESP of [2, 3] as const) {
     const client = createClient({ url: `redis://127.0.0.1:${port}`, RESP, name: "test" });
@@ -386,7 +386,7 @@ test("node-redis: both versions of the protocol", async (t) => {
   }
 });
 
-test("two nodes: what both took while they did not know of each other is there on both, and WAIT counts copies", async (t) => {
+test("two nodes: writes made before they met end up on both, and WAIT counts the copies", async (t) => {
   const nodes = await startCluster(t, 2, { merge: MERGE });
   await Promise.all(nodes.map(({ ready }) => ready));
   const [one, other] = nodes.map((node) => connectIoredis(t, node)) as [Redis, Redis];

@@ -14,7 +14,7 @@ export interface Mismatch {
   readonly redis: Resp;
   readonly node: Resp;
   /** The commands before it, with the replies of Redis. */
-  readonly earlier: readonly Answered[];
+  readonly earlier: readonly Exchange[];
 }
 
 /** Returns its port. */
@@ -33,7 +33,7 @@ export async function startRedisServer(t: ExecutionContext): Promise<number> {
   return port!;
 }
 
-/** ARGV holds each command behind the number of its words. */
+/** In ARGV, each command is preceded by its word count. */
 const RUN_ALL = `
   local replies, at = {}, 1
   while at <= #ARGV do
@@ -49,14 +49,14 @@ const READ_BACK: Step = {
   commands: KEYS.flatMap((key) => ["TYPE", "TTL", "GET", "HGETALL", "SMEMBERS"].map((name) => [name, key])),
 };
 
-type Answered = readonly [words: Words, reply: Resp];
+type Exchange = readonly [words: Words, reply: Resp];
 
 /** Empties the database and sends the program as one pipeline. Returns every reply in order, with those inside EXEC and EVAL one by one. */
-export async function runProgram(send: Send, program: readonly Step[]): Promise<Answered[]> {
-  const answers: Promise<Answered[]>[] = [];
+export async function runProgram(send: Send, program: readonly Step[]): Promise<Exchange[]> {
+  const answers: Promise<Exchange[]>[] = [];
   const run = (words: Words): void => void answers.push(send(...words).then((reply) => [[words, reply]]));
   const runBatch = (words: Words, inside: readonly Words[]): void => {
-    const unpack = (reply: Resp): Answered[] => [
+    const unpack = (reply: Resp): Exchange[] => [
       [words.slice(0, 1), typeof reply === "string" ? reply : `${reply.type}${reply.items.length}`],
       ...itemsOf(reply).map((item, i) => [inside[i]!, item] as const),
     ];
@@ -77,7 +77,7 @@ export async function runProgram(send: Send, program: readonly Step[]): Promise<
   return (await Promise.all(answers)).flat();
 }
 
-/** In the order of the program. Only those up to the first that changes the state, or the shape of a batch, mean anything. */
+/** In program order. Mismatches after the first one that changes the state or the shape of a batch are meaningless. */
 export async function findMismatches(redis: Send, node: Send, program: readonly Step[]): Promise<Mismatch[]> {
   const [expected, actual] = await Promise.all([runProgram(redis, program), runProgram(node, program)]);
   return expected.flatMap(([words, reply], i) => {

@@ -7,9 +7,9 @@ import type { Words } from "./random-commands.ts";
 import { itemsOf, type Resp } from "./resp-client.ts";
 
 export interface Difference {
-  /** Commands, separated by semicolons, of which at least one is answered differently. Missing where one node without flags cannot show it. */
+  /** Commands separated by semicolons; at least one gets a different reply. Omitted if a single default node cannot show the difference. */
   readonly example?: string;
-  /** Missing where the random programs do not meet it. */
+  /** Omitted if the random programs never hit this difference. */
   readonly explains?: (mismatch: Mismatch) => boolean;
   /** The two databases may differ afterwards, so the rest of the program is not compared. */
   readonly changesState?: boolean;
@@ -122,7 +122,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "scan cursors": { example: "SCAN 12345" },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script integers": { example: "EVAL return(struct.pack('i8',1)) 0" },
-  // These take timing, several connections, several nodes or a flag.
+  // These need timing, several connections, several nodes or a flag.
   "paged commands": {},
   "stored deadlines": {},
   "field expiry": {},

@@ -1,4 +1,4 @@
-/** A node answers as a real redis-server does, apart from the differences that the manual lists. SEED=n replays a run; RUNS=n makes it longer. */
+/** A node replies as a real redis-server does, apart from the differences that the manual lists. SEED=n replays a run; RUNS=n makes it longer. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
@@ -13,7 +13,7 @@ import { connectResp, type Send } from "./resp-client.ts";
 const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
 const RUNS = Number(process.env["RUNS"] ?? 100);
 
-/** Returns how to open a connection to each. */
+/** Returns a function that opens a connection to each server. */
 async function startBoth(t: ExecutionContext): Promise<(protocol?: string) => Promise<readonly [redis: Send, node: Send]>> {
   const [redisPort, { port }] = await Promise.all([startRedisServer(t), startTestNode(t)]);
   return async (protocol = "2") => {

@@ -1,4 +1,4 @@
-/** What is drafted and then written as one batch comes to the same as what is written step by step. */
+/** Committing a draft as one batch gives the same result as applying its operations one by one. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -48,13 +48,13 @@ function summary(value: KvValue | undefined): unknown {
   const { contentType, value: shown, expiresInMs, partsExpireAtMs } = value ?? {};
   if (shown === undefined) return undefined;
   const text = Buffer.from(shown).toString();
-  // The order of properties means nothing.
+  // The order of properties is not significant.
   const content = contentType === "" && text.startsWith("{") ? new Map(Object.entries(JSON.parse(text) as object).sort()) : text;
   return [contentType, content, expiresInMs, new Map([...(partsExpireAtMs ?? [])].sort())];
 }
 
-/** Each alone: whether it changed anything, or that it was refused. */
-async function carryOut(kv: Kv, operations: readonly KvOperation[]): Promise<unknown[]> {
+/** Applies the operations singly. Returns for each whether it changed anything or was rejected. */
+async function applyEach(kv: Kv, operations: readonly KvOperation[]): Promise<unknown[]> {
   const outcomes: unknown[] = [];
   for (const operation of operations) {
     outcomes.push(
@@ -67,15 +67,15 @@ async function carryOut(kv: Kv, operations: readonly KvOperation[]): Promise<unk
   return outcomes;
 }
 
-test("a draft shows, and comes to, what the same operations come to one by one", async (t) => {
+test("a draft reads and commits the same state as its operations applied one by one", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(fc.array(anyOperation, { maxLength: 5 }), fc.array(anyOperation, { maxLength: 8 }), async (before, operations) => {
       const clock = createClock();
       const [{ kv: one }, { kv: other }] = [await createTestNode("a", { clock }), await createTestNode("b", { clock })];
-      for (const kv of [one, other]) await carryOut(kv, before);
+      for (const kv of [one, other]) await applyEach(kv, before);
       const draft = createDraft(other, () => clock.now().wallMs);
-      assert.deepEqual(await carryOut(draft.kv, operations), await carryOut(one, operations));
+      assert.deepEqual(await applyEach(draft.kv, operations), await applyEach(one, operations));
       assert.deepEqual(shownBy(draft.kv), shownBy(one));
       assert.ok(await commit(other, { reads: draft.reads(), writes: draft.writes() }));
       assert.deepEqual(shownBy(other), shownBy(one));

@@ -16,14 +16,14 @@ const CASES: readonly (readonly [pattern: string, matching: string, other: strin
   ["[\\]]", "]", "\\"],
 ];
 
-test("patterns mean what they mean in Redis", (t) => {
+test("patterns match as they do in Redis", (t) => {
   for (const [pattern, matching, other] of CASES) {
     t.true(parseGlob(pattern).matches(matching), `${pattern} ${matching}`);
     t.false(parseGlob(pattern).matches(other), `${pattern} ${other}`);
   }
 });
 
-test("what matches begins with the prefix, and stars take any text", (t) => {
+test("every match starts with the prefix, and a star matches any text", (t) => {
   const text = fc.string({ unit: fc.constantFrom("a", "b", "*", "?", "[", "]", "\\", "-", "^"), maxLength: 8 });
   holds(
     t,
@@ -35,7 +35,7 @@ test("what matches begins with the prefix, and stars take any text", (t) => {
   );
 });
 
-test("a pattern full of stars takes no longer than it is long", (t) => {
+test("a pattern full of stars does not cause exponential backtracking", (t) => {
   const { matches } = parseGlob(`${"*a".repeat(500)}b`);
   t.false(matches("a".repeat(1_000)));
 });

@@ -1,4 +1,4 @@
-/** One port for HTTP and Redis: who gets in, and what neither can do to the other. */
+/** HTTP and Redis on one port: protocol detection, access control and isolation. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
@@ -11,20 +11,20 @@ import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } f
 const PING = "*1\r\n$4\r\nPING\r\n";
 const HTTP = "GET /ping HTTP/1.1\r\nhost: localhost\r\n";
 
-interface Talk {
+interface RawClient {
   readonly socket: Socket;
-  /** Sends it and gives what has come since, when it ends with `end`. */
-  readonly say: (text: string, end?: string) => Promise<string>;
+  /** Sends the text, and returns the data received since then once it ends with `end`. */
+  readonly send: (text: string, end?: string) => Promise<string>;
 }
 
-async function talk(t: ExecutionContext, socket: Socket, event = "connect"): Promise<Talk> {
+async function rawClient(t: ExecutionContext, socket: Socket, event = "connect"): Promise<RawClient> {
   let received = "";
   socket.on("data", (bytes: Buffer) => (received += bytes.toString("latin1"))).on("error", () => undefined);
   t.teardown(() => socket.destroy());
   await once(socket, event);
   return {
     socket,
-    async say(text, end = "\r\n") {
+    async send(text, end = "\r\n") {
       received = "";
       socket.write(text);
       await until(t, `an answer to ${JSON.stringify(text)}`, () => received.endsWith(end) || socket.destroyed);
@@ -33,36 +33,36 @@ async function talk(t: ExecutionContext, socket: Socket, event = "connect"): Pro
   };
 }
 
-test("both are spoken on one port, also by people who type", async (t) => {
+test("one port serves HTTP, RESP and inline commands", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { say } = await talk(t, connect(port, "127.0.0.1"));
-  t.is(await say(PING), "+PONG\r\n");
+  const { send } = await rawClient(t, connect(port, "127.0.0.1"));
+  t.is(await send(PING), "+PONG\r\n");
   t.is((await send(url, "GET", "/ping")).status, 200);
-  t.is(await say("SET a 'b c'\r\n"), "+OK\r\n");
-  t.is(await say("HELLO 3\r\nGET none\r\nGET a\r\n", "b c\r\n").then((text) => text.slice(text.indexOf("_"))), "_\r\n$3\r\nb c\r\n");
+  t.is(await send("SET a 'b c'\r\n"), "+OK\r\n");
+  t.is(await send("HELLO 3\r\nGET none\r\nGET a\r\n", "b c\r\n").then((text) => text.slice(text.indexOf("_"))), "_\r\n$3\r\nb c\r\n");
   t.is((await sendRaw(url, "GET a\r\nQUIT\r\n")).text, "$3\r\nb c\r\n+OK\r\n");
 });
 
-test("writes that are sent ahead are refused each by itself, and keep their order", async (t) => {
+test("pipelined writes fail individually and keep their order", async (t) => {
   const { port } = await startTestNode(t);
-  const { say } = await talk(t, connect(port, "127.0.0.1"));
+  const { send } = await rawClient(t, connect(port, "127.0.0.1"));
   const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048577\r\n${"x".repeat(1_048_577)}\r\n`;
   const set = (value: string): string => `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n${value}\r\n`;
   const get = "*2\r\n$3\r\nGET\r\n$1\r\na\r\n";
-  const said = await say(`${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`, "PONG\r\n");
+  const replies = await send(`${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`, "PONG\r\n");
   t.deepEqual(
-    said.split("\r\n").map((line) => line.slice(0, 4)),
+    replies.split("\r\n").map((line) => line.slice(0, 4)),
     ["+OK", "-ERR", "$1", "1", ":1", "+OK", "+OK", ":1", "$-1", "+OK", "$1", "4", "+PON", ""],
   );
 });
 
-test("metrics tell of commands and connections", async (t) => {
+test("metrics count commands and connections", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { say } = await talk(t, connect(port, "127.0.0.1"));
-  await say("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "there are\r\n");
+  const { send } = await rawClient(t, connect(port, "127.0.0.1"));
+  await send("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "there are\r\n");
   const { text } = await send(url, "GET", "/metrics");
-  const told = text.split("\n").filter((line) => line.startsWith("concord_redis_"));
-  t.deepEqual(told, [
+  const metrics = text.split("\n").filter((line) => line.startsWith("concord_redis_"));
+  t.deepEqual(metrics, [
     'concord_redis_commands_total{kind="read"} 2',
     'concord_redis_commands_total{kind="write"} 1',
     'concord_redis_commands_total{kind="other"} 2',
@@ -71,17 +71,17 @@ test("metrics tell of commands and connections", async (t) => {
   ]);
 });
 
-test("a client that sends half a command and no more is cut off, and one that is idle is not", async (t) => {
+test("a client that stalls within a command is disconnected, and an idle one is not", async (t) => {
   const { port } = await startTestNode(t);
-  const [half, idle] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
-  for (const { say } of [half, idle]) t.is(await say(PING), "+PONG\r\n");
+  const [half, idle] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
+  for (const { send } of [half, idle]) t.is(await send(PING), "+PONG\r\n");
   const closed = once(half.socket, "close");
   half.socket.write("*2\r\n$3\r\nGET\r\n$1");
   await closed;
-  t.is(await idle.say(PING), "+PONG\r\n");
+  t.is(await idle.send(PING), "+PONG\r\n");
 });
 
-test("what is HTTP stays HTTP, with commands in its body and after it; and garbage is answered as before", async (t) => {
+test("Redis commands in or after an HTTP body are not run, and garbage gets an HTTP error", async (t) => {
   const { url, kv } = await startTestNode(t);
   const command = "SET a b\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n";
   const post = `POST /store HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${command.length}\r\n\r\n${command}`;
@@ -92,66 +92,66 @@ test("what is HTTP stays HTTP, with commands in its body and after it; and garba
   t.is(kv.get("a"), undefined);
 });
 
-test("a request in the middle of the Redis protocol ends the connection before its body is read", async (t) => {
+test("an HTTP request on a Redis connection closes it before the body is read", async (t) => {
   const { url, kv, lines } = await startTestNode(t);
   for (const line of ["POST / HTTP/1.1", "Host: localhost:8001"]) {
     await sendRaw(url, `PING\r\n${line}\r\n\r\nSET a b\r\n`);
     t.is(kv.get("a"), undefined);
   }
-  t.regex(lines.join("\n"), /sent HTTP in the middle of the Redis protocol/);
+  t.regex(lines.join("\n"), /closed a Redis connection that sent HTTP/);
 });
 
-test("a client that sends and says at once that it is done gets all of its answers", async (t) => {
+test("a client that half-closes right after sending gets all its replies", async (t) => {
   const { port } = await startTestNode(t);
-  const { socket, say } = await talk(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
-  const answers = say("SET a b\r\nGET a\r\nINCR n\r\nGET n\r\n", "$1\r\n1\r\n");
+  const { socket, send } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
+  const answers = send("SET a b\r\nGET a\r\nINCR n\r\nGET n\r\n", "$1\r\n1\r\n");
   const closed = once(socket, "close");
   socket.end();
   t.is(await answers, "+OK\r\n$1\r\nb\r\n:1\r\n$1\r\n1\r\n");
   await closed;
 });
 
-test("a connection that has ended is gone, whatever the client does with its side", async (t) => {
+test("a closed connection is released even if the client keeps its side open", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { say } = await talk(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
-  t.is(await say("QUIT\r\n"), "+OK\r\n");
+  const { send } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
+  t.is(await send("QUIT\r\n"), "+OK\r\n");
   await until(t, "it is gone", async () => /^concord_redis_connections 0$/m.test((await send(url, "GET", "/metrics")).text));
 });
 
-test("what is no command ends the connection, and says why", async (t) => {
+test("a protocol error closes the connection with an error reply", async (t) => {
   const { url } = await startTestNode(t);
   t.is((await sendRaw(url, `${PING}*1\r\nPING\r\n`)).text, "+PONG\r\n-ERR Protocol error: expected '$', got 'P'\r\n");
 });
 
-test("tokens are those of HTTP, and so is what each may do", async (t) => {
+test("Redis uses the same tokens and roles as HTTP", async (t) => {
   const { port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
-  const { say } = await talk(t, connect(port, "127.0.0.1"));
-  t.regex(await say("GET a\r\n"), /^-NOAUTH /);
-  t.regex(await say("PING\r\n"), /^-NOAUTH /);
-  t.regex(await say("HELLO 3\r\n"), /^-NOAUTH /);
-  t.regex(await say("AUTH a-token-of-nobody\r\n"), /^-WRONGPASS /);
-  t.is(await say(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
-  t.is(await say("GET a\r\n"), "$-1\r\n");
-  t.regex(await say("SET a b\r\n"), /^-NOPERM /);
-  t.regex(await say(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);
-  t.is(await say("SET a b\r\n"), "+OK\r\n");
-  const stranger = await talk(t, connect(port, "127.0.0.1"));
+  const { send } = await rawClient(t, connect(port, "127.0.0.1"));
+  t.regex(await send("GET a\r\n"), /^-NOAUTH /);
+  t.regex(await send("PING\r\n"), /^-NOAUTH /);
+  t.regex(await send("HELLO 3\r\n"), /^-NOAUTH /);
+  t.regex(await send("AUTH a-token-of-nobody\r\n"), /^-WRONGPASS /);
+  t.is(await send(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
+  t.is(await send("GET a\r\n"), "$-1\r\n");
+  t.regex(await send("SET a b\r\n"), /^-NOPERM /);
+  t.regex(await send(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);
+  t.is(await send("SET a b\r\n"), "+OK\r\n");
+  const anonymous = await rawClient(t, connect(port, "127.0.0.1"));
   t.regex(
-    await stranger.say(`*2\r\n$4\r\nAUTH\r\n$${1024 * 1024}\r\n`),
-    /^-ERR Protocol error: invalid bulk length: a command has 16384 bytes at most/,
+    await anonymous.send(`*2\r\n$4\r\nAUTH\r\n$${1024 * 1024}\r\n`),
+    /^-ERR Protocol error: invalid bulk length: a command is limited to 16384 bytes/,
   );
 });
 
-test("inside TLS it is the same", async (t) => {
+test("protocol detection also works over TLS", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const { port, kv } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tls: certificates.paths("localhost") });
-  const { say } = await talk(t, connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false }), "secureConnect");
-  t.is(await say("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n"), "+OK\r\n");
-  t.is(await say("GET a\r\n"), "$1\r\nb\r\n");
+  const { send } = await rawClient(t, connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false }), "secureConnect");
+  t.is(await send("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n"), "+OK\r\n");
+  t.is(await send("GET a\r\n"), "$1\r\nb\r\n");
   t.is(kv.get("a")?.contentType, "text/plain; charset=utf-8");
 });
 
-test("a node that stops answers what it has taken, and does not wait for clients that are idle", async (t) => {
+test("shutdown replies to accepted commands, and does not wait for idle clients", async (t) => {
   const inner = createMemoryStorage();
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
@@ -161,12 +161,12 @@ test("a node that stops answers what it has taken, and does not wait for clients
     write: (batch: Parameters<typeof inner.write>[0]) => (isHeld ? released : Promise.resolve()).then(() => inner.write(batch)),
   };
   const node = await startTestNode(t, { storage });
-  const [idle, busy] = [await talk(t, connect(node.port, "127.0.0.1")), await talk(t, connect(node.port, "127.0.0.1"))];
-  t.is(await idle.say(PING), "+PONG\r\n");
-  t.is(await busy.say(PING), "+PONG\r\n");
+  const [idle, busy] = [await rawClient(t, connect(node.port, "127.0.0.1")), await rawClient(t, connect(node.port, "127.0.0.1"))];
+  t.is(await idle.send(PING), "+PONG\r\n");
+  t.is(await busy.send(PING), "+PONG\r\n");
   const closed = once(idle.socket, "close");
   isHeld = true;
-  const answer = busy.say("SET a b\r\n");
+  const answer = busy.send("SET a b\r\n");
   await until(t, "the write has arrived", () => busy.socket.bytesWritten > PING.length);
   await pause(50);
   const stopped = node.stop();
@@ -176,7 +176,7 @@ test("a node that stops answers what it has taken, and does not wait for clients
   await t.notThrowsAsync(stopped);
 });
 
-test("answers that nobody reads stop the reading of commands", async (t) => {
+test("unread replies stop the node from reading more commands", async (t) => {
   const { port, kv } = await startTestNode(t);
   await kv.write([{ key: "large", value: Buffer.alloc(1_000_000), contentType: "application/octet-stream" }]);
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
@@ -189,45 +189,45 @@ test("answers that nobody reads stop the reading of commands", async (t) => {
   t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
 
-test("a client that does not read its messages is cut off, and those who do hear all", async (t) => {
+test("a subscriber that does not read is disconnected, and the others get every message", async (t) => {
   const { port, lines } = await startTestNode(t);
-  const [slow, quick] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
-  for (const { say } of [slow, quick]) t.is(await say("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
-  t.is(await quick.say("PING\r\n"), "*2\r\n$4\r\npong\r\n$0\r\n\r\n");
-  t.regex(await quick.say("GET a\r\n"), /^-ERR Can't execute 'get'/);
+  const [slow, quick] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
+  for (const { send } of [slow, quick]) t.is(await send("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+  t.is(await quick.send("PING\r\n"), "*2\r\n$4\r\npong\r\n$0\r\n\r\n");
+  t.regex(await quick.send("GET a\r\n"), /^-ERR Can't execute 'get'/);
   slow.socket.pause();
   let bytes = 0;
   quick.socket.on("data", (some: Buffer) => (bytes += some.length));
-  const { say } = await talk(t, connect(port, "127.0.0.1"));
+  const { send } = await rawClient(t, connect(port, "127.0.0.1"));
   const message = "x".repeat(1024 * 1024);
-  let told = 0;
-  for (let heard = 2; heard === 2; told++)
-    heard = Number((await say(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)).slice(1));
-  t.regex(lines.join("\n"), /a client that listens to channels was cut off: it has \d+ bytes of messages to read/);
-  await until(t, "the other has all", () => bytes > told * message.length);
+  let published = 0;
+  for (let received = 2; received === 2; published++)
+    received = Number((await send(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)).slice(1));
+  t.regex(lines.join("\n"), /disconnected a subscriber: it has more than \d+ bytes of unread messages/);
+  await until(t, "the other has all", () => bytes > published * message.length);
 });
 
-test("answers that the line takes only in part arrive whole and in order, while others are answered", async (t) => {
+test("partly written replies arrive whole and in order while other clients are served", async (t) => {
   const { port, kv } = await startTestNode(t);
   const values = ["a", "b", "c"].map((letter) => letter.repeat(70_001));
   await kv.write(values.map((value, i) => ({ key: String(i), value: Buffer.from(value), contentType: "text/plain" })));
   const get = (i: number): string => `*2\r\n$3\r\nGET\r\n$1\r\n${i}\r\n`;
   const answer = (i: number): string => `$70001\r\n${values[i]}\r\n`;
-  const [slow, other] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
-  await slow.say(PING);
+  const [slow, other] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
+  await slow.send(PING);
   slow.socket.pause();
-  const all = slow.say((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
-  for (let i = 0; i < 5; i++) t.true((await other.say(get(2), "c\r\n")) === answer(2));
+  const all = slow.send((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
+  for (let i = 0; i < 5; i++) t.true((await other.send(get(2), "c\r\n")) === answer(2));
   slow.socket.resume();
   t.true((await all) === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`);
 });
 
-test("half a command stays as it came while the packets of others are read", async (t) => {
+test("a partial command is not corrupted by the packets of other clients", async (t) => {
   const { port } = await startTestNode(t);
-  const [one, other] = [await talk(t, connect(port, "127.0.0.1")), await talk(t, connect(port, "127.0.0.1"))];
-  for (const { say } of [one, other]) await say(PING);
-  await one.say(`${PING}*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nabc`);
-  await other.say(`SET b ${"x".repeat(100)}\r\n`);
-  t.is(await one.say("def\r\n"), "+OK\r\n");
-  t.is(await other.say("GET a\r\n"), "$6\r\nabcdef\r\n");
+  const [one, other] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
+  for (const { send } of [one, other]) await send(PING);
+  await one.send(`${PING}*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nabc`);
+  await other.send(`SET b ${"x".repeat(100)}\r\n`);
+  t.is(await one.send("def\r\n"), "+OK\r\n");
+  t.is(await other.send("GET a\r\n"), "$6\r\nabcdef\r\n");
 });

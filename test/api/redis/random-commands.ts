@@ -75,7 +75,7 @@ const command: fc.Arbitrary<Words> = fc.oneof(
 
 const listOf = (one: fc.Arbitrary<Words>): fc.Arbitrary<Words[]> => fc.array(one, { minLength: 1, maxLength: 8 });
 
-/** Range reads are refused in transactions, which would end the comparison early. */
+/** Range reads are rejected in transactions, which would end the comparison early. */
 const commands = listOf(command.filter(([name]) => name !== "KEYS" && name !== "DBSIZE"));
 
 const step: fc.Arbitrary<Step> = fc.oneof(

@@ -1,4 +1,4 @@
-/** Commands are the same however the network cuts them. */
+/** The parser gives the same commands wherever the packets are split. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -13,7 +13,7 @@ function encode(command: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from(`*${command.length}\r\n`), ...parts]);
 }
 
-/** The commands that come out, and what the reader gives up with. */
+/** Returns the parsed commands, and the protocol error if there is one. */
 function readAll(packets: readonly Buffer[], limits = LIMITS): { readonly commands: string[][]; readonly problem: string | undefined } {
   const reader = new CommandReader(limits);
   const commands: string[][] = [];
@@ -37,7 +37,7 @@ function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
 
 const places = fc.array(fc.nat(), { maxLength: 20 });
 
-test("any bytes, cut anywhere, come out as they were sent", (t) => {
+test("any bytes, split anywhere, are parsed as they were sent", (t) => {
   const command = fc.array(fc.uint8Array({ maxLength: 40 }), { minLength: 1, maxLength: 5 });
   holds(
     t,
@@ -49,7 +49,7 @@ test("any bytes, cut anywhere, come out as they were sent", (t) => {
   );
 });
 
-test("what is no command is refused alike wherever it is cut, and never breaks the reader", (t) => {
+test("invalid input gives the same error wherever it is split, and never crashes the reader", (t) => {
   const pieces = fc.constantFrom(
     "*1\r\n",
     "*2\r\n",
@@ -79,7 +79,7 @@ test("what is no command is refused alike wherever it is cut, and never breaks t
   );
 });
 
-test("a line that is typed is a command, with quotes as redis-cli has them", (t) => {
+test("inline commands use the quoting rules of redis-cli", (t) => {
   const words = (line: string) => {
     const { commands, problem } = readAll([Buffer.from(line)]);
     return problem ?? commands.map((command) => command.map((hex) => Buffer.from(hex, "hex").toString("latin1")));
@@ -90,7 +90,7 @@ test("a line that is typed is a command, with quotes as redis-cli has them", (t)
   t.is(words('SET key "a\r\n'), "ERR Protocol error: unbalanced quotes in request");
 });
 
-test("limits hold before anything is kept for them", (t) => {
+test("limits are enforced before the data is buffered", (t) => {
   const problemOf = (text: string) => readAll([Buffer.from(text)]).problem;
   t.regex(problemOf("*101\r\n") ?? "", /100 arguments at most/);
   t.regex(problemOf("*1\r\n$10001\r\n") ?? "", /10000 bytes at most/);

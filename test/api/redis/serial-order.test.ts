@@ -1,4 +1,4 @@
-/** Concurrent transactions on one node have a serial order, whichever way they and their competitors come in. */
+/** Concurrent transactions on one node are serializable, whichever protocol they and competing writers use. */
 import test from "ava";
 import fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
@@ -22,7 +22,7 @@ interface Plan {
   readonly appends: readonly string[];
 }
 
-/** Resolves with what the plan committed; undefined if it gave way to another writer. */
+/** Resolves with what the plan committed; undefined if it was aborted by a conflict. */
 type Client = (plan: Plan) => Promise<Committed | undefined>;
 
 const idsIn = (text: string | undefined): string[] => text?.match(/\d+\.\d+/g) ?? [];
@@ -117,7 +117,7 @@ const peerClient =
     return { id, reads: {}, appends: [PEER_KEY] };
   };
 
-test("MULTI, WATCH and scripts are serializable beside HTTP writers and a peer", async (t) => {
+test("MULTI, WATCH and scripts are serializable alongside HTTP writers and a peer", async (t) => {
   const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
   t.log(`SEED=${seed} repeats the transactions, though not their timing`);
   const nodes = await startCluster(t, 2);

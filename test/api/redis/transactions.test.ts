@@ -40,7 +40,7 @@ function watch(store: Store, key: string): () => Promise<Reply> {
   return () => transaction.execute();
 }
 
-test("WATCH notices a value that was put back, and an absent key that came and went", async (t) => {
+test("WATCH notices a restored value, and an absent key that was created and deleted again", async (t) => {
   const node = await createTestNode("a");
   const store = storeOf(node);
   await put(node.kv, "present", 1);
@@ -194,7 +194,7 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   t.deepEqual(written, ["data", "out", "data", "ready"]);
 });
 
-test("a number beyond 2^53 is refused inside a transaction as it is outside, and not rounded", async (t) => {
+test("a number beyond 2^53 is rejected inside a transaction as it is outside, and not rounded", async (t) => {
   const store = storeOf(await createTestNode("a"));
   const setAndCount = async (draft: Store) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
   await t.throwsAsync(runTogether(store, setAndCount), { message: /would overflow/ });

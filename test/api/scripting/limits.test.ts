@@ -41,7 +41,7 @@ function runnerOn(store: Store): (name: string, ...words: string[]) => Promise<s
 
 const BACKTRACKING = "return ('a'):rep(200):find(('a*'):rep(30) .. 'b')";
 
-test.serial("a reader's runaway script ends at the time limit, while the node answers and others write its keys", async (t) => {
+test.serial("a reader's runaway script ends at the time limit, while the node responds and others write its keys", async (t) => {
   const { url, port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [reader, writer] = [await connectResp(t, port), await connectResp(t, port)];
   await Promise.all([reader("AUTH", READ_TOKEN), writer("AUTH", WRITE_TOKEN)]);
@@ -84,7 +84,7 @@ test.serial("memory, stack, replies and writes are bounded, and a script that ex
     ["local t = {} t[1] = t return t", /nests more than 32 tables/],
     ["local t = {} for i = 1, 30 do t = {t, t} end return t", /reply is larger than/],
     [`${MEGABYTE} while true do redis.pcall('PUBLISH', 'c', s) end`, /writes and reply are larger than/],
-    [`${MEGABYTE} redis.call('SET', 's', s) for i = 1, 1e9 do redis.pcall('COPY', 's', i) end`, /holds \d+ bytes of values at most/],
+    [`${MEGABYTE} redis.call('SET', 's', s) for i = 1, 1e9 do redis.pcall('COPY', 's', i) end`, /is limited to \d+ bytes of values/],
   ] as const) {
     t.regex(await run("EVAL", `redis.call('SET', 'k', 'v') ${script}`, "0"), message, script);
     t.is(await run("DBSIZE"), "0", script);
@@ -96,7 +96,7 @@ test.serial("a reader cannot multiply a large value, leave garbage for the next 
   const run = runnerOn(store);
   await run("SET", "large", "x".repeat(1e6));
   const many = "local keys = {} for i = 1, 500 do keys[i] = 'large' end return redis.call('MGET', unpack(keys))";
-  t.regex(await run("EVAL_RO", many, "0"), /^ERR a reply to a script has \d+ bytes at most/);
+  t.regex(await run("EVAL_RO", many, "0"), /^ERR a reply to a script is limited to \d+ bytes/);
 
   await runTogether(store, async (draft) => {
     const replies: string[] = [];

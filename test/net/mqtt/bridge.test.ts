@@ -1,23 +1,23 @@
-/** Stores of another kind at `kvstore/replication`: what is written here they hear, and what they say is merged by their vector clocks. */
+/** The bridge on `kvstore/replication`: local writes are published, and external writes are merged by their vector clocks. */
 import test from "ava";
-import { allHold, entry, openBroker, put, remove, startAt, stranger, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
+import { allHold, entry, openBroker, put, remove, startAt, externalStore, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
 
 const viewOf = ({ kv }: LoggedNode) => kv.status();
 
-/** What the node tells of the exchange with other stores. */
+/** The bridge counters from the node's status. */
 async function countsOf({ url }: LoggedNode): Promise<Record<string, number>> {
   const { mqtt } = (await (await fetch(`${url}/status`)).json()) as { mqtt: Record<string, number> };
   return mqtt;
 }
 
-test("each write is published once, in the form of those stores, and its echo changes nothing", async (t) => {
+test("each write is published once in the external format, and its echo changes nothing", async (t) => {
   const { url } = await openBroker(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const nodes = await Promise.all([startAt(t, url), startAt(t, url)]);
   await put(nodes[0], "hello", "world");
-  const first = await other.hears("hello", "world");
+  const first = await other.receives("hello", "world");
   await put(nodes[1], "hello", { a: 1 });
-  const second = await other.hears("hello", '{"a":1}');
+  const second = await other.receives("hello", '{"a":1}');
   const counterOf = (version: Record<string, unknown>): number => {
     const { entries } = version["vector_clock"] as { entries: { node_id: string; counter: number }[] };
     t.deepEqual(
@@ -29,12 +29,12 @@ test("each write is published once, in the form of those stores, and its echo ch
   t.true(counterOf(second) > counterOf(first));
   t.is(first["writer_node_id"], "concord");
   await remove(nodes[0], "hello");
-  await other.hears("hello", "");
+  await other.receives("hello", "");
   await put(nodes[0], "last", 1);
-  await other.hears("last", "1");
+  await other.receives("last", "1");
   await allHold(nodes, { last: 1 });
   t.deepEqual(
-    other.heard.map(({ Key, Versions }) => [Key, Versions[0]!["value"]]),
+    other.received.map(({ Key, Versions }) => [Key, Versions[0]!["value"]]),
     [
       ["hello", "world"],
       ["hello", '{"a":1}'],
@@ -51,49 +51,49 @@ test("each write is published once, in the form of those stores, and its echo ch
   );
 });
 
-test("a stranger's write is merged once, older and repeated ones change nothing, and one that has seen ours replaces it", async (t) => {
+test("an external write is merged once, older and repeated ones are ignored, and one that has seen ours replaces it", async (t) => {
   const { url } = await openBroker(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const nodes = await Promise.all([startAt(t, url), startAt(t, url)]);
   const [a, b] = nodes;
-  // Stores in Go begin to count at a time in nanoseconds, which is more than a number of JavaScript holds.
+  // Go stores start their counters at a time in nanoseconds, which a JavaScript number cannot hold exactly.
   const start = "1766400000000000001";
   const next = "1766400000000000002";
-  await other.say(entry("k", { value: "two", clock: { n1: next } }));
+  await other.publish(entry("k", { value: "two", clock: { n1: next } }));
   await allHold(nodes, { k: "two" });
-  await other.say(entry("k", { value: "one", clock: { n1: start } }));
-  await other.say(entry("k", { value: "two", clock: { n1: next } }));
-  await other.say(entry("mark", { value: "1", clock: { n1: 1 } }));
+  await other.publish(entry("k", { value: "one", clock: { n1: start } }));
+  await other.publish(entry("k", { value: "two", clock: { n1: next } }));
+  await other.publish(entry("mark", { value: "1", clock: { n1: 1 } }));
   await allHold(nodes, { k: "two", mark: "1" });
   t.is(viewOf(a).count, 2, "one value for each key: not one for each node");
 
   await put(b, "k", "ours");
-  const ours = await other.hears("k", "ours");
+  const ours = await other.receives("k", "ours");
   const clock = Object.fromEntries(
     (ours["vector_clock"] as { entries: { node_id: string; counter: number }[] }).entries.map(({ node_id, counter }) => [node_id, counter]),
   );
   t.deepEqual(Object.keys(clock).sort(), ["concord", "n1"], "it has seen what it replaced");
-  await other.say(entry("k", { value: "two", clock: { n1: next } }));
-  // As JSON.parse has rounded it, which is how this test knows it.
+  await other.publish(entry("k", { value: "two", clock: { n1: next } }));
+  // The test only has the value as JSON.parse rounded it.
   const seen = { n2: 1, concord: String(BigInt(clock["concord"]!) + 1_000n), n1: String(BigInt(clock["n1"]!) + 1_000n) };
-  await other.say(entry("k", { value: "theirs", clock: seen }));
+  await other.publish(entry("k", { value: "theirs", clock: seen }));
   await allHold(nodes, { k: "theirs", mark: "1" });
   t.is(viewOf(a).count, 2);
 
   await remove(a, "k");
-  await other.hears("k", "");
-  await other.say(entry("k", { value: "theirs", clock: seen }));
-  await other.say(entry("mark", { value: "2", clock: { n1: 2 } }));
+  await other.receives("k", "");
+  await other.publish(entry("k", { value: "theirs", clock: seen }));
+  await other.publish(entry("mark", { value: "2", clock: { n1: 2 } }));
   await allHold(nodes, { mark: "2" });
 });
 
-test("writes that did not know of each other are both kept, and the later one is shown", async (t) => {
+test("concurrent writes are both kept, and a read returns the later one", async (t) => {
   const { url } = await openBroker(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const nodes = await Promise.all([startAt(t, url), startAt(t, url)]);
   await put(nodes[0], "k", "ours");
   await allHold(nodes, { k: "ours" });
-  await other.say(entry("k", { value: "older", clock: { n1: 1 }, at: Date.now() - 60_000 }));
+  await other.publish(entry("k", { value: "older", clock: { n1: 1 }, at: Date.now() - 60_000 }));
   await waitFor("both to be here", () => nodes.every((node) => viewOf(node).count === 2));
   t.deepEqual(
     nodes.map((node) => node.value("k")),
@@ -106,13 +106,13 @@ test("writes that did not know of each other are both kept, and the later one is
   t.is(viewOf(nodes[0]).count, 1);
 });
 
-test("what was written while the broker was away is published when it is back, also by a node that was restarted meanwhile", async (t) => {
+test("writes during a broker outage are published afterwards, even if the node restarted", async (t) => {
   const broker = await openBroker(t);
   const folder = await temporaryFolder(t);
   const first = await startAt(t, broker.url, { folder });
   await put(first, "deleted", 1);
-  const other = await stranger(t, broker.url);
-  await other.say(entry("k", { value: "theirs", clock: { n1: 7 } }));
+  const other = await externalStore(t, broker.url);
+  await other.publish(entry("k", { value: "theirs", clock: { n1: 7 } }));
   await waitFor("it to be taken", () => first.value("k") === "theirs");
   await broker.stop();
   await waitFor("the node to miss it", () => first.lines.some((line) => line.includes(" is down: ")));
@@ -121,52 +121,52 @@ test("what was written while the broker was away is published when it is back, a
   await first.stop();
   const again = await startAt(t, broker.url, { folder });
   await broker.start();
-  await other.hears("while-away", "1");
-  await other.hears("deleted", "");
-  await other.say(entry("k", { value: "older", clock: { n1: 6 } }));
-  await other.say(entry("mark", { value: "1", clock: { n1: 1 } }));
+  await other.receives("while-away", "1");
+  await other.receives("deleted", "");
+  await other.publish(entry("k", { value: "older", clock: { n1: 6 } }));
+  await other.publish(entry("mark", { value: "1", clock: { n1: 1 } }));
   await waitFor("the mark", () => again.value("mark") === "1");
   t.deepEqual([again.value("k"), viewOf(again).count], ["theirs", 3]);
 });
 
-test("what others say while a node is away is kept for it", async (t) => {
+test("the broker keeps external writes while a node is down", async (t) => {
   const { url } = await openBroker(t);
   const folder = await temporaryFolder(t);
   const first = await startAt(t, url, { folder });
-  const other = await stranger(t, url);
-  await other.say(entry("before", { value: "1", clock: { n1: 1 } }));
+  const other = await externalStore(t, url);
+  await other.publish(entry("before", { value: "1", clock: { n1: 1 } }));
   await allHold([first], { before: "1" });
   await first.stop();
   const wanted: Record<string, string> = { before: "1" };
   for (let i = 0; i < 50; i++) {
-    await other.say(entry(`key${i}`, { value: `${i}`, clock: { n1: 1 } }));
+    await other.publish(entry(`key${i}`, { value: `${i}`, clock: { n1: 1 } }));
     wanted[`key${i}`] = `${i}`;
   }
   const again = await startAt(t, url, { folder });
   await allHold([again], wanted);
   await put(again, "key0", "ours");
-  t.truthy(await other.hears("key0", "ours"));
+  t.truthy(await other.receives("key0", "ours"));
 });
 
-test("when the node that speaks is gone, the next one does", async (t) => {
+test("the next node takes over when the active bridge leaves", async (t) => {
   const { url } = await openBroker(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const a = await startAt(t, url);
   await waitFor("the first to speak", async () => Boolean((await countsOf(a))["speaks"]));
   const b = await startAt(t, url);
   await put(b, "k", 1);
-  await other.hears("k", "1");
+  await other.receives("k", "1");
   t.deepEqual([(await countsOf(a))["published"], (await countsOf(b))["published"]], [1, 0]);
   await a.stop();
   await put(b, "k", 2);
-  await other.hears("k", "2");
-  await other.say(entry("theirs", { value: "1", clock: { n1: 1 } }));
+  await other.receives("k", "2");
+  await other.publish(entry("theirs", { value: "1", clock: { n1: 1 } }));
   await allHold([b], { k: 2, theirs: "1" });
 });
 
-test("what cannot be taken is refused, said once, and holds up nothing", async (t) => {
+test("an invalid message is rejected, logged once, and blocks nothing", async (t) => {
   const { url } = await openBroker(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const node = await startAt(t, url, { merge: [{ prefix: "n/", policy: "counter" }], valueBytesMax: 1_000 });
   const bad = [
     "nonsense",
@@ -175,12 +175,12 @@ test("what cannot be taken is refused, said once, and holds up nothing", async (
     '{"Key":"k","Versions":[{"value":"x","vector_clock":5}]}',
     entry("", { value: "x", clock: { n1: 1 } }),
   ];
-  for (const message of bad) await other.say(message);
-  await other.say(entry("n/1", { value: "no number", clock: { n1: 1 } }));
-  await other.say(entry("large", { value: "x".repeat(2_000), clock: { n1: 1 } }));
-  await other.say(entry("k".repeat(2_000), { value: "x", clock: { n1: 1 } }));
-  await other.say('{"Key":"none","Versions":null}');
-  await other.say(entry("good", { value: "x", clock: { n1: 1 } }));
+  for (const message of bad) await other.publish(message);
+  await other.publish(entry("n/1", { value: "no number", clock: { n1: 1 } }));
+  await other.publish(entry("large", { value: "x".repeat(2_000), clock: { n1: 1 } }));
+  await other.publish(entry("k".repeat(2_000), { value: "x", clock: { n1: 1 } }));
+  await other.publish('{"Key":"none","Versions":null}');
+  await other.publish(entry("good", { value: "x", clock: { n1: 1 } }));
   await allHold([node], { good: "x" });
   t.is((await countsOf(node))["refused"], bad.length + 3);
   t.is(node.lines.filter((line) => line.includes("was refused")).length, 1);

@@ -1,4 +1,4 @@
-/** The way to the broker: its URL, its packages, its certificate, and what goes over it in pieces and signed. */
+/** The broker connection: URL, optional packages, certificates, message splitting and signatures. */
 import { execFile } from "node:child_process";
 import { createSecretKey } from "node:crypto";
 import { writeFile } from "node:fs/promises";
@@ -13,9 +13,9 @@ import { openGate } from "../../e2e/gate.ts";
 import { freePorts } from "../../e2e/support.ts";
 import { LOADER, moduleUrl, ROOT } from "../../support/launch.ts";
 import { certificatesFor } from "../../support/secrets.ts";
-import { allHold, openBroker, put, startAt, stranger, temporaryFolder, waitFor } from "./support.ts";
+import { allHold, openBroker, put, startAt, externalStore, temporaryFolder, waitFor } from "./support.ts";
 
-test("the URL of a broker, and what is said of one that is none", (t) => {
+test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
   const shown = (given: string) => {
     const { host, port, username, password, prefix, shown: text } = readBrokerAddress(given);
     return [host, port, username, password, prefix, text];
@@ -31,7 +31,7 @@ test("the URL of a broker, and what is said of one that is none", (t) => {
     ["mqtt://me:se#cret@host", /"mqtt:\/\/…@host"/],
     ["me:secret@host", /"…@host"/],
     ["mqtt://host/a/#", /is not the URL/],
-    ["embedded://0.0.0.0", /would let anybody there .*embedded:\/\/NAME:PASSWORD@/],
+    ["embedded://0.0.0.0", /needs a password, .*embedded:\/\/NAME:PASSWORD@/],
     ["", /is not the URL/],
   ];
   t.throws(() => checkNodeOptions({ peers: [], mqtt: "mqtt://broker.example" }), {
@@ -46,7 +46,7 @@ test("the URL of a broker, and what is said of one that is none", (t) => {
   }
 });
 
-test("messages go in pieces, and what is not whole is dropped", (t) => {
+test("messages are split into pieces, and incomplete ones are dropped", (t) => {
   const head = { kind: "ask", number: 7, from: "mqtt:a/1", at: "1" } as const;
   const body = Buffer.alloc(3 * PIECE_BYTES + 5, "abcdefg");
   const pieces = [...piecesOf(head, body)];
@@ -70,10 +70,10 @@ test("messages go in pieces, and what is not whole is dropped", (t) => {
   });
 });
 
-test("signed questions are answered once, to whom they were sent, and only by who has the key", async (t) => {
+test("a signed request is served once, only by its addressee, and only with the right key", async (t) => {
   const key = createSecretKey(Buffer.alloc(32, 1));
   const wire: { to: string; payload: Uint8Array }[] = [];
-  const asked: string[] = [];
+  const requests: string[] = [];
   const nodes = new Map<string, Exchanges>();
   const open = (name: string, keys: ExchangesDeps["keys"]): void => {
     const publish = (to: string, payload: Uint8Array): void => {
@@ -81,7 +81,7 @@ test("signed questions are answered once, to whom they were sent, and only by wh
       queueMicrotask(() => void nodes.get(to)?.take(payload));
     };
     const answer = async (from: string, body: Uint8Array) => (
-      asked.push(`${name} by ${from}: ${Buffer.from(body).toString()}`),
+      requests.push(`${name} by ${from}: ${Buffer.from(body).toString()}`),
       { status: 200, body }
     );
     const self = () => ({ from: `mqtt:${name}`, at: name });
@@ -91,8 +91,8 @@ test("signed questions are answered once, to whom they were sent, and only by wh
   open("stranger", undefined);
   t.teardown(() => nodes.forEach((node) => node.close()));
   const ask = async (from: string, to: string, body: string) => {
-    const said = await nodes.get(from)!.ask(to, Buffer.from(body), () => undefined);
-    return `${said.status} ${Buffer.from(said.body).toString().slice(0, 20)}`;
+    const response = await nodes.get(from)!.ask(to, Buffer.from(body), () => undefined);
+    return `${response.status} ${Buffer.from(response.body).toString().slice(0, 20)}`;
   };
   t.is(await ask("a", "b", "one"), "200 one");
   const sent = wire.filter(({ to }) => to === "b").at(-1)!;
@@ -104,12 +104,12 @@ test("signed questions are answered once, to whom they were sent, and only by wh
   t.is(await ask("stranger", "b", "two"), "401 it is not signed wit");
   await t.throwsAsync(ask("a", "stranger", "three"), { code: "peer-failed", message: /not signed with the cluster key/ });
   t.deepEqual(
-    asked.filter((line) => !line.startsWith("stranger")),
+    requests.filter((line) => !line.startsWith("stranger")),
     ["b by mqtt:a: one"],
   );
 });
 
-test("a broker that is embedded serves others too, and names a port that is taken", async (t) => {
+test("an embedded broker serves other clients, and reports a port that is in use", async (t) => {
   const [port] = (await freePorts(1)) as [number];
   const nodes = [await startAt(t, `embedded:${port}`), await startAt(t, `mqtt://127.0.0.1:${port}`)];
   await put(nodes[1]!, "hello", "world");
@@ -120,16 +120,16 @@ test("a broker that is embedded serves others too, and names a port that is take
   });
 });
 
-test("a broker that refuses does not stop a node, and its password is shown nowhere", async (t) => {
+test("a rejected login does not stop the node, and the password is never shown", async (t) => {
   const broker = await openBroker(t, { password: "se/cret" });
   const at = (password: string): string => broker.url.replace("//", `//me:${password}@`);
   const refused = await startAt(t, at("wrong-cret"));
   await put(refused, "hello", "world");
-  await waitFor("the refusal", () => refused.lines.some((line) => /^Broker .* is down: it refuses the name and password$/.test(line)));
+  await waitFor("the rejection", () => refused.lines.some((line) => /^Broker .* is down: it rejected the name and password$/.test(line)));
   const right = await startAt(t, at("se%2Fcret"));
   await waitFor("the other to be let in", () => right.lines.some((line) => /^Broker .* is up$/.test(line)));
-  const said = await Promise.all([refused, right].map(async ({ url }) => (await fetch(`${url}/status`)).text()));
-  t.notRegex([...refused.lines, ...right.lines, ...said].join("\n"), /cret/);
+  const response = await Promise.all([refused, right].map(async ({ url }) => (await fetch(`${url}/status`)).text()));
+  t.notRegex([...refused.lines, ...right.lines, ...response].join("\n"), /cret/);
   const metrics = await Promise.all([refused, right].map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
   t.deepEqual(
     metrics.map((text) => /^concord_mqtt_up (.*)$/m.exec(text)?.[1]),
@@ -137,7 +137,7 @@ test("a broker that refuses does not stop a node, and its password is shown nowh
   );
 });
 
-test("a broker at mqtts is believed by its CA", async (t) => {
+test("an mqtts broker is verified against its CA", async (t) => {
   const made = await certificatesFor(t, ["127.0.0.1"]);
   const tls = made.paths("127.0.0.1");
   const { url } = await openBroker(t, { tls });
@@ -149,24 +149,24 @@ test("a broker at mqtts is believed by its CA", async (t) => {
   await t.throwsAsync(startAt(t, "mqtt://localhost", { mqttCaFile: tls.ca }), { code: "invalid", message: /of use with mqtts/ });
 });
 
-test("what the broker does not let through is left out for other stores, and reaches nodes in pieces", async (t) => {
+test("a value over the broker's limit is not bridged, but reaches other nodes in pieces", async (t) => {
   const { url } = await openBroker(t, { bytesMax: 100_000 });
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const nodes = await Promise.all([startAt(t, url), startAt(t, url)]);
   const large = "x".repeat(300_000);
   await put(nodes[0], "large", large);
   await put(nodes[0], "small", 1);
   await allHold(nodes, { large, small: 1 });
-  await other.hears("small", "1");
-  await waitFor("it to be said", () =>
-    nodes.some(({ lines }) => lines.some((line) => line.includes("closes the connection over a message of 300"))),
+  await other.receives("small", "1");
+  await waitFor("the warning", () =>
+    nodes.some(({ lines }) => lines.some((line) => line.includes("closes the connection on a message of 300"))),
   );
   await put(nodes[1], "more", 1);
-  await other.hears("more", "1");
-  t.false(other.heard.some(({ Key }) => Key === "large"));
+  await other.receives("more", "1");
+  t.false(other.received.some(({ Key }) => Key === "large"));
 });
 
-test("nodes that reach each other go on through the broker when they no longer do", async (t) => {
+test("nodes fail over to the broker when their direct connection breaks", async (t) => {
   const { url } = await openBroker(t);
   const ports = (await freePorts(2)) as [number, number];
   const gates = await Promise.all(ports.map((port) => openGate(t, port)));
@@ -187,8 +187,8 @@ test("nodes that reach each other go on through the broker when they no longer d
   );
 });
 
-test("a package that is missing is named, with the command that installs it", async (t) => {
-  // They are looked for where there is none.
+test("a missing package is reported with the command that installs it", async (t) => {
+  // Resolve the packages from a folder that has none.
   const folder = await temporaryFolder(t);
   const hooks = `export const resolve = (name, about, next) =>
     next(name, /^(mqtt|aedes)$/.test(name) ? { ...about, parentURL: "file:///nowhere/x.js" } : about);`;

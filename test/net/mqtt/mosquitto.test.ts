@@ -9,7 +9,7 @@ import { TestNode } from "../../e2e/support.ts";
 import { freePorts } from "../../support/ports.ts";
 import { clusterKeyFile, tokenFile } from "../../support/secrets.ts";
 import { needTool } from "../../torture/tools.ts";
-import { allHold, entry, put, remove, startAt, stranger, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
+import { allHold, entry, put, remove, startAt, externalStore, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
 
 const TOPIC = "kvstore/replication";
 
@@ -64,15 +64,15 @@ test.serial("the broker keeps messages for a stopped node, and does not repeat t
   const { url } = await startMosquitto(t);
   const folder = await temporaryFolder(t);
   const client = await connectClient(t, url);
-  const say = (key: string): Promise<unknown> => client.publishAsync(TOPIC, `{"Key":"${key}","Versions":[{"value":"theirs"}]}`, { qos: 1 });
+  const publish = (key: string): Promise<unknown> => client.publishAsync(TOPIC, `{"Key":"${key}","Versions":[{"value":"theirs"}]}`, { qos: 1 });
   const first = await startAt(t, url, { folder });
   await caughtUp(first, client);
-  await say("before");
+  await publish("before");
   await caughtUp(first, client);
   await remove(first, "before");
   await caughtUp(first, client);
   await first.stop();
-  await say("meanwhile");
+  await publish("meanwhile");
   const second = await startAt(t, url, { folder });
   await caughtUp(second, client);
   t.deepEqual([second.value("before"), second.value("meanwhile")], [undefined, "theirs"]);
@@ -98,14 +98,14 @@ test.serial("a retained message without a clock is applied once: an overwrite an
 
 test.serial("a value over message_size_limit holds up no other write, and reaches the other node by repair", async (t) => {
   const { url } = await startMosquitto(t, "message_size_limit 70000");
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const first = await startAt(t, url);
   const large = "x".repeat(300_000);
   await put(first, "large", large);
   await put(first, "small", 1);
-  await other.hears("small", "1");
+  await other.receives("small", "1");
   t.deepEqual(
-    other.heard.map(({ Key }) => Key),
+    other.received.map(({ Key }) => Key),
     ["small"],
   );
   await allHold([first, await startAt(t, url)], { large, small: 1 });
@@ -113,18 +113,18 @@ test.serial("a value over message_size_limit holds up no other write, and reache
 
 test.serial("without the bridge, nodes replicate through the broker and ignore the open topic", async (t) => {
   const { url, log } = await startMosquitto(t);
-  const other = await stranger(t, url);
+  const other = await externalStore(t, url);
   const options = { mqttBridge: false, clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const nodes = await Promise.all([startAt(t, url, options), startAt(t, url, options)]);
   await put(nodes[0], "k", "ours");
   await allHold(nodes, { k: "ours" });
-  await other.say(entry("k", { value: "theirs", clock: { n1: 1 } }));
-  await other.say(entry("new", { value: "theirs", clock: { n1: 1 } }));
-  await other.hears("new", "theirs");
+  await other.publish(entry("k", { value: "theirs", clock: { n1: 1 } }));
+  await other.publish(entry("new", { value: "theirs", clock: { n1: 1 } }));
+  await other.receives("new", "theirs");
   await put(nodes[1], "later", 1);
   await allHold(nodes, { k: "ours", later: 1 });
   t.deepEqual(
-    other.heard.map(({ Versions }) => Versions[0]!["value"]),
+    other.received.map(({ Versions }) => Versions[0]!["value"]),
     ["theirs", "theirs"],
   );
   t.notRegex(log(), / as concord-\w+-(kv|out) /, "the bridge's clients never connect");

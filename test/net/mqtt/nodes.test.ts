@@ -1,10 +1,10 @@
-/** Nodes that share nothing but a broker hold the same, whoever was away. */
+/** Nodes that are connected only through a broker converge, also after outages. */
 import { statSync } from "node:fs";
 import test from "ava";
 import { clusterKeyFile } from "../../support/secrets.ts";
 import { allHold, openBroker, put, remove, startAt, temporaryFolder, waitFor } from "./support.ts";
 
-test("a write, a deletion and a large value reach all, and a late joiner gets everything", async (t) => {
+test("a write, a deletion and a large value reach all nodes, and a late joiner catches up", async (t) => {
   const { url } = await openBroker(t);
   const [a, b] = await Promise.all([startAt(t, url), startAt(t, url)]);
   const large = "x".repeat(900_000);
@@ -21,7 +21,7 @@ test("a write, a deletion and a large value reach all, and a late joiner gets ev
   t.deepEqual(names.sort(), [a.name, b.name].sort());
 });
 
-test("with a broker that is away nodes take writes, and nothing is lost", async (t) => {
+test("nodes accept writes while the broker is down, and nothing is lost", async (t) => {
   const broker = await openBroker(t);
   const nodes = await Promise.all([startAt(t, broker.url), startAt(t, broker.url)]);
   const [a, b] = nodes;
@@ -39,14 +39,14 @@ test("with a broker that is away nodes take writes, and nothing is lost", async 
   t.deepEqual(timesUp(), [2, 2]);
 });
 
-test("with a cluster key, nodes know each other by it, and a stranger is none", async (t) => {
+test("with a cluster key, nodes authenticate each other and ignore a node without it", async (t) => {
   const { url } = await openBroker(t);
   const key = { clusterKeyFile: await clusterKeyFile(t) };
   const [a, b, other] = await Promise.all([startAt(t, url, key), startAt(t, url, key), startAt(t, url)]);
   await put(a, "hello", "world");
   await allHold([a, b], { hello: "world" });
-  const isTold = (lines: readonly string[]): boolean => lines.some((line) => /^mqtt:.* was refused: .*--cluster-key-file/.test(line));
-  await waitFor("the stranger to be refused", () => isTold(a.lines) || isTold(b.lines));
+  const isLogged = (lines: readonly string[]): boolean => lines.some((line) => /^mqtt:.* was refused: .*--cluster-key-file/.test(line));
+  await waitFor("the node without the key to be rejected", () => isLogged(a.lines) || isLogged(b.lines));
   t.is(other.kv.status().peers.filter(({ status }) => status === "alive").length, 0);
   t.deepEqual(
     a.kv.status().peers.map(({ name }) => name),
@@ -54,7 +54,7 @@ test("with a cluster key, nodes know each other by it, and a stranger is none", 
   );
 });
 
-test("two nodes on copies of one folder are two", async (t) => {
+test("two nodes started from copies of one folder get separate identities", async (t) => {
   const { url } = await openBroker(t);
   const folder = await temporaryFolder(t);
   const first = await startAt(t, url, { folder: `${folder}/a` });

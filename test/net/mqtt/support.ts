@@ -1,4 +1,4 @@
-/** A broker of aedes that can be away for a while, nodes in this process that know nothing but it, and a store of another kind beside them. */
+/** Test fixtures: an aedes broker that can be stopped, in-process nodes connected only through it, and an external store. */
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
@@ -12,15 +12,15 @@ import { freePorts, temporaryFolder, waitFor, type Teardown } from "../../e2e/su
 export interface TestBroker {
   readonly url: string;
   stop(): Promise<void>;
-  /** At the same port. */
+  /** Restarts the broker on the same port. */
   start(): Promise<void>;
 }
 
 export interface BrokerOptions {
   readonly password?: string;
-  /** It closes the connection over a message that is larger. */
+  /** The broker closes the connection on a larger message. */
   readonly bytesMax?: number;
-  /** Then it speaks only TLS. */
+  /** If set, the broker only accepts TLS. */
   readonly tls?: TlsPaths;
 }
 
@@ -71,7 +71,7 @@ export interface LoggedNode extends RunningNode {
 
 let nodes = 0;
 
-/** A node that shares nothing with others but the broker. In memory, unless it has a folder. */
+/** Starts a node that reaches its peers only through the broker. It is in memory unless a folder is given. */
 export async function startAt(t: Teardown, mqtt: string, options: Partial<ServeOptions> = {}): Promise<LoggedNode> {
   const lines: string[] = [];
   const log: Log = { write: (level, text) => void (level !== "debug" && lines.push(text)) };
@@ -96,7 +96,7 @@ export function remove(node: RunningNode, key: string): Promise<unknown> {
   return node.kv.write([{ key, value: undefined }]);
 }
 
-/** Resolves when all hold this, and nothing else. */
+/** Resolves when every node holds exactly these entries. */
 export async function allHold(of: readonly LoggedNode[], wanted: Readonly<Record<string, unknown>>): Promise<void> {
   const keys = Object.keys(wanted);
   const holds = (node: LoggedNode): boolean => {
@@ -115,44 +115,44 @@ export async function allHold(of: readonly LoggedNode[], wanted: Readonly<Record
   }
 }
 
-/** A store of another kind at `kvstore/replication`: what it hears, and what it says. */
-export interface Stranger {
-  readonly heard: { readonly Key: string; readonly Versions: readonly Record<string, unknown>[] }[];
-  say(message: unknown): Promise<void>;
-  /** Resolves with the last message about a key, when its value is this one. */
-  hears(key: string, value: string): Promise<Record<string, unknown>>;
+/** An external store on `kvstore/replication`. */
+export interface ExternalStore {
+  readonly received: { readonly Key: string; readonly Versions: readonly Record<string, unknown>[] }[];
+  publish(message: unknown): Promise<void>;
+  /** Resolves with the last message about a key, once it has this value. */
+  receives(key: string, value: string): Promise<Record<string, unknown>>;
 }
 
-export async function stranger(t: Teardown, url: string): Promise<Stranger> {
+export async function externalStore(t: Teardown, url: string): Promise<ExternalStore> {
   const client = await connectAsync(url, { reconnectPeriod: 200 });
   t.teardown(() => client.endAsync(true));
-  const heard: Stranger["heard"] = [];
+  const received: ExternalStore["received"] = [];
   client.on("message", (_topic, payload) => {
     const text = payload.toString();
-    if (text.startsWith('{"Key":"')) heard.push(JSON.parse(text) as Stranger["heard"][number]);
+    if (text.startsWith('{"Key":"')) received.push(JSON.parse(text) as ExternalStore["received"][number]);
   });
   await client.subscribeAsync("kvstore/replication", { qos: 1 });
   return {
-    heard,
-    async say(message) {
+    received,
+    async publish(message) {
       await client.publishAsync("kvstore/replication", typeof message === "string" ? message : JSON.stringify(message), { qos: 1 });
     },
-    hears: (key, value) =>
+    receives: (key, value) =>
       waitFor(`${key}=${value} to be published`, () => {
-        const version = heard.findLast(({ Key }) => Key === key)?.Versions[0];
+        const version = received.findLast(({ Key }) => Key === key)?.Versions[0];
         return version?.["value"] === value ? version : undefined;
       }),
   };
 }
 
-export interface Said {
+export interface VersionSpec {
   readonly value: string;
   readonly clock: Readonly<Record<string, number | string>>;
   readonly at?: number;
 }
 
-/** A message as a store in Go writes it. */
-export function entry(key: string, ...versions: readonly Said[]): unknown {
+/** A message in the format of a Go store. */
+export function entry(key: string, ...versions: readonly VersionSpec[]): unknown {
   return {
     Key: key,
     Versions: versions.map(({ value, clock, at = Date.now() }) => ({

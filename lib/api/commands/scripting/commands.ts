@@ -23,23 +23,23 @@ function connectionCommand(name: string, takes: string, least: number, run: Comm
   return { name, takes, count: [least, 1], effect: "read", keys: NO_KEYS, about: "", run };
 }
 
-/** `commands`: those that a script may call. */
+/** `commands` returns the commands that a script may call. */
 export function scriptCommands(commands: () => CommandTable): readonly Command[] {
-  const evaluating = (name: string, by: "script" | "sha1", role: "ro" | "rw"): Command => ({
+  const evalCommand = (name: string, by: "script" | "sha1", role: "ro" | "rw"): Command => ({
     name,
     takes: `${by} count [key ...] [argument ...]`,
     count: [2, MANY],
     effect: role === "ro" ? "read" : "change",
     keys: NO_KEYS,
-    about: by === "script" ? "Runs a script in Lua" : "Runs a script that the node knows",
-    run: (store, given) => evaluate(store, commands(), by, role, given),
+    about: by === "script" ? "Runs a Lua script" : "Runs a cached script",
+    run: (store, args) => evaluate(store, commands(), by, role, args),
   });
 
   return [
-    evaluating("EVAL", "script", "rw"),
-    evaluating("EVALSHA", "sha1", "rw"),
-    evaluating("EVAL_RO", "script", "ro"),
-    evaluating("EVALSHA_RO", "sha1", "ro"),
+    evalCommand("EVAL", "script", "rw"),
+    evalCommand("EVALSHA", "sha1", "rw"),
+    evalCommand("EVAL_RO", "script", "ro"),
+    evalCommand("EVALSHA_RO", "sha1", "ro"),
     {
       name: "SCRIPT",
       takes: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
@@ -52,12 +52,12 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
   ];
 }
 
-async function manage({ scripts, values }: Store, [subcommand, ...given]: readonly Buffer[]): Promise<Reply> {
+async function manage({ scripts, values }: Store, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
   const word = wordOf(subcommand);
-  if (word === "EXISTS") return given.map((sha1) => Number(scripts.find(sha1) !== undefined));
-  if (word === "LOAD" && given.length === 1) return (await scripts.load(given[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
+  if (word === "EXISTS") return args.map((sha1) => Number(scripts.find(sha1) !== undefined));
+  if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
   if (word === "FLUSH") scripts.flush();
-  else if (word !== "KILL" || given.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
+  else if (word !== "KILL" || args.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
   else if (!scripts.kill()) throw new Refused("NOTBUSY No scripts in execution right now.");
   return OK;
 }
@@ -67,14 +67,14 @@ async function evaluate(
   commands: CommandTable,
   by: "script" | "sha1",
   role: "ro" | "rw",
-  [first, count, ...given]: readonly Buffer[],
+  [first, count, ...args]: readonly Buffer[],
 ): Promise<Reply> {
   const keyCount = wholeNumber(count!);
   if (keyCount < 0) throw new Refused("ERR Number of keys can't be negative");
-  if (keyCount > given.length) throw new Refused("ERR Number of keys can't be greater than number of args");
-  const words = given.map((word) => word.toString("latin1"));
+  if (keyCount > args.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  const words = args.map((word) => word.toString("latin1"));
   if (sizeOf(words) > MESSAGE_BYTES_MAX)
-    throw new Refused(`ERR the keys and arguments of a script have ${MESSAGE_BYTES_MAX} bytes at most`);
+    throw new Refused(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
 
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values.kv);
@@ -86,13 +86,13 @@ async function evaluate(
   const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
   const { bytes } = budget;
   const body = async (draft: Store): Promise<Reply> => {
-    // What an earlier attempt held has been dropped. Its time stays spent.
+    // A retry gets back the memory budget of the previous attempt, but not its time.
     budget.bytes = bytes;
     const value = await thread.run(job, budget, (call) => runCall({ draft, commands, mayWrite, budget }, call));
     charge(budget, value);
     return toReply(value);
   };
-  const reply = await runTogether(mayWrite ? store : withOwnQueues(store), body, given.slice(0, keyCount));
+  const reply = await runTogether(mayWrite ? store : withOwnQueues(store), body, args.slice(0, keyCount));
   if (reply instanceof Refused) throw reply;
   return reply;
 }
@@ -104,9 +104,9 @@ interface CallContext {
   readonly budget: Budget;
 }
 
-/** One `redis.call`. A command that fails gives an error value, which the script may handle. */
+/** Runs one `redis.call`. A failed command returns an error value, which the script may handle. */
 async function runCall({ draft, commands, mayWrite, budget }: CallContext, words: readonly string[]): Promise<Value> {
-  const [first, ...given] = words.map((word) => Buffer.from(word, "latin1"));
+  const [first, ...args] = words.map((word) => Buffer.from(word, "latin1"));
   const name = wordOf(first);
   const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name);
   const isWrite = command !== undefined && command.effect !== "read";
@@ -115,16 +115,16 @@ async function runCall({ draft, commands, mayWrite, budget }: CallContext, words
     if (first === undefined) throw new Refused("ERR Please specify at least one argument for this redis lib call");
     if (command === undefined) throw new Refused(whyUnknown(name));
     if (command.looksAtAll === true || name.startsWith("EVAL") || name === "SCRIPT")
-      throw new Refused(`ERR ${name} cannot be a part of a script`);
+      throw new Refused(`ERR ${name} is not allowed in a script`);
     if (isWrite && !mayWrite) throw new Refused("ERR Write commands are not allowed from read-only scripts.");
-    checkCount(command, given);
-    return toValue(await command.run(draft, given));
+    checkCount(command, args);
+    return toValue(await command.run(draft, args));
   } catch (error) {
     // The draft is full.
     if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
-    const refused = refusedBy(error);
-    if (refused === undefined) throw error;
-    return toValue(refused);
+    const commandError = refusedBy(error);
+    if (commandError === undefined) throw error;
+    return toValue(commandError);
   }
 }
 

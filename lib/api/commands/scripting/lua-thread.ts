@@ -89,7 +89,7 @@ function timedOut(): Refused {
 
 function ignore(): void {}
 
-/** One worker, from its start to its termination. It sends exactly one message after each that it gets, so there is no inbox. */
+/** One worker, from start to termination. It sends exactly one message for each message that it receives, so no inbox is needed. */
 class Instance {
   readonly #worker: Worker;
   readonly #replies: MessagePort;

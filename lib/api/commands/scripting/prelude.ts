@@ -71,7 +71,7 @@ local function wideTonumber(...)
   return sign == "-" and n > 0 and n < 2^64 and 2^64 - n or n
 end
 
--- Stands before each ":format" (source.ts), because the methods of strings cannot be replaced.
+-- Wraps the receiver of each ":format" (source.ts), because the methods of strings cannot be replaced.
 local function receiver(value)
   if type(value) ~= "string" then return value end
   return { format = function(_, ...) return wideFormat(value, ...) end }

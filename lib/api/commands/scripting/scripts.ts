@@ -51,7 +51,7 @@ export class Scripts {
     const sha1 = hash("sha1", bytes);
     const known = this.#cache.get(sha1);
     if (known !== undefined) return known;
-    if (bytes.length > MESSAGE_BYTES_MAX) throw new Refused(`ERR a script has ${MESSAGE_BYTES_MAX} bytes at most`);
+    if (bytes.length > MESSAGE_BYTES_MAX) throw new Refused(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run({ kind: "compile", source }, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new Refused(code.err);
@@ -85,7 +85,7 @@ export class Scripts {
   }
 }
 
-/** Splits off a first line such as `#!lua flags=no-writes`. Its line break stays, and so do the line numbers. */
+/** Splits off a first line such as `#!lua flags=no-writes`. The line break stays, so line numbers do not change. */
 function readShebang(text: string): { readonly source: string; readonly writes: boolean | undefined } {
   if (!text.startsWith("#!")) return { source: text, writes: undefined };
   const end = text.indexOf("\n");

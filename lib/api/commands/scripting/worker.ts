@@ -19,7 +19,7 @@ const CHECK_SYNTAX = `local _, problem = loadstring(ARGV[1], "@user_script") ret
 /** Loaded under a name of its own, so that errors do not blame the script for the prelude's lines. */
 const RUN_PRELUDE = `return assert(loadstring(table.remove(ARGV), "=builtin"))()`;
 
-// The engine prints "Aborted(OOM)" before it throws. The client is told; the node's log is not the place.
+// The engine prints "Aborted(OOM)" before it throws. The client gets an error reply, so keep this out of the node's log.
 console.error = () => undefined; // oxlint-disable-line no-console
 
 const engine = (await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIONS_MAX } })).create({
@@ -63,9 +63,9 @@ function run({ code, keys, args }: RunJob): WorkerMessage {
 }
 
 /** Blocks until the main thread has run the command. */
-function call(given: Buffer[]): ReplyValue {
-  const words = given.map((word) => word.toString("latin1"));
-  if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script has ${MESSAGE_BYTES_MAX} bytes at most` });
+function call(command: Buffer[]): ReplyValue {
+  const words = command.map((word) => word.toString("latin1"));
+  if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script is limited to ${MESSAGE_BYTES_MAX} bytes` });
   Atomics.store(signal, 0, 0);
   send({ kind: "call", words });
   // A notification for the previous call can arrive late.

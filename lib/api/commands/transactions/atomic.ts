@@ -7,8 +7,8 @@ import { createChanges } from "./changes.ts";
 import { createDraft } from "./draft.ts";
 
 /**
- * `body` may span many turns of the event loop, and is called again with a new draft after a conflict. If it rejects, nothing is written.
- * `keys` are those it is expected to use. They only decide where it queues: every key that it reads is validated.
+ * `body` may span many event loop iterations, and is called again with a new draft after a conflict. If it rejects, nothing is written.
+ * `keys` are the keys that it is expected to use. They only select its queues: every key that it reads is validated.
  */
 export async function runTogether(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
   const committed = await store.changes.transact(keys.map(String), async (snapshot) => {
@@ -30,7 +30,7 @@ export async function runTogether(store: Store, body: (draft: Store) => Promise<
   return committed.reply;
 }
 
-/** Transactions on the result hold up nobody else, not even when they are repeated. They are validated like any other. */
+/** Transactions on the returned store never delay other clients, even when they retry. They are validated as usual. */
 export function withOwnQueues(store: Store): Store {
   return { ...store, changes: createChanges(store.values) };
 }

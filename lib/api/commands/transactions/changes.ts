@@ -31,7 +31,7 @@ export interface Changes {
   /** A retry has reserved keys, so a write may be delayed and overtaken by a later write of another key. */
   readonly isReserving: boolean;
   /** Read-modify-write of one key. `next` may be called several times. */
-  change(key: Buffer, next: (held: KvValue | undefined, key: string) => Next): Promise<Reply>;
+  change(key: Buffer, next: (current: KvValue | undefined, key: string) => Next): Promise<Reply>;
   /**
    * Repeats `attempt` until it commits, queued behind other users of `keys`. If it rejects, nothing is written and it is not repeated.
    * Before it yields, `attempt` must read the keys of `snapshot`, and count them among its reads.
@@ -65,7 +65,7 @@ export function createChanges(values: Values, reserve?: Reserve): Changes {
     const tryOnce = async (exempt: Exempt = (write) => write()): Promise<Attempt<T> | undefined> => {
       const proposal = await attempt(snapshot);
       const { reads, writes } = proposal;
-      // It has only read keys as of one instant, and takes effect at that instant.
+      // The attempt only read a snapshot, so it takes effect at the instant of that snapshot.
       if (writes.length === 0 && reads.size === snapshot.length) return proposal;
       if (await exempt(() => commit(kv, proposal))) return proposal;
       // A reader retries on a snapshot, and so never makes others wait.
@@ -86,8 +86,8 @@ export function createChanges(values: Values, reserve?: Reserve): Changes {
       return reserving > 0;
     },
     transact,
-    change(given, next) {
-      const key = keyOf(given);
+    change(rawKey, next) {
+      const key = keyOf(rawKey);
       return transact([key], async () => {
         const stored = kv.get(key);
         const { write, reply } = next(values.unlessEmpty(key, stored), key);
@@ -119,7 +119,7 @@ function stillHolds(read: KvValue | undefined): Condition {
   return read === undefined ? { kind: "absent" } : { kind: "matching", tags: [read.tag] };
 }
 
-/** False when a condition was not met. */
+/** Returns false if a condition was not met. */
 export async function wasWritten(kv: Kv, operations: readonly KvOperation[]): Promise<boolean> {
   try {
     await kv.write(operations);

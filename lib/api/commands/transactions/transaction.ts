@@ -10,7 +10,7 @@ import { WatchedKeys } from "./watched-keys.ts";
 
 interface Queued {
   readonly command: Pick<Command, "name" | "run">;
-  readonly given: readonly Buffer[];
+  readonly args: readonly Buffer[];
   readonly keys: readonly Buffer[];
 }
 
@@ -21,7 +21,7 @@ const QUEUED_MAX = 10_000;
 export class Transaction {
   readonly #store: Store;
   #queue: Queued[] | undefined;
-  /** A command was refused before it was queued. */
+  /** A command was rejected instead of queued, so EXEC must fail. */
   #isBroken = false;
   #watched: WatchedKeys;
 
@@ -40,11 +40,11 @@ export class Transaction {
     return OK;
   }
 
-  queue(command: Pick<Command, "name" | "keys" | "run">, given: readonly Buffer[]): Reply {
-    if (this.#queue!.length >= QUEUED_MAX) throw new Refused(`ERR a transaction has ${QUEUED_MAX} commands at most`);
-    // The packets that they came in would be kept with them.
-    const copies = given.map((one) => Buffer.from(one));
-    this.#queue!.push({ command, given: copies, keys: keysOf(command, copies) });
+  queue(command: Pick<Command, "name" | "keys" | "run">, args: readonly Buffer[]): Reply {
+    if (this.#queue!.length >= QUEUED_MAX) throw new Refused(`ERR a transaction is limited to ${QUEUED_MAX} commands`);
+    // Copied, because a view would keep the whole network packet in memory.
+    const copies = args.map((one) => Buffer.from(one));
+    this.#queue!.push({ command, args: copies, keys: keysOf(command, copies) });
     return QUEUED;
   }
 
@@ -94,16 +94,16 @@ export class Transaction {
   }
 }
 
-/** One that fails does not keep the others from being carried out. */
+/** As in Redis, a failed command does not stop the others. */
 async function runAll(queue: readonly Queued[], store: Store): Promise<Reply[]> {
   const replies: Reply[] = [];
-  for (const { command, given } of queue) {
+  for (const { command, args } of queue) {
     try {
-      replies.push(await command.run(store, given));
+      replies.push(await command.run(store, args));
     } catch (error) {
-      const refused = refusedBy(error);
-      if (refused === undefined) throw error;
-      replies.push(refused);
+      const commandError = refusedBy(error);
+      if (commandError === undefined) throw error;
+      replies.push(commandError);
     }
   }
   return replies;

@@ -1,4 +1,4 @@
-/** The keys that one connection has named in WATCH, and whether any of them has changed since, by whichever writer. */
+/** The keys that one connection has named in WATCH, and whether any writer has changed them since. */
 import type { Kv } from "../../../core/interface/kv.ts";
 import { Refused } from "../reply.ts";
 

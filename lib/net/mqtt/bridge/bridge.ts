@@ -1,14 +1,15 @@
 /**
- * The topic `kvstore/replication`, at which stores of other kinds exchange their writes: what is written here is published there, and what others publish is
- * merged here.
+ * The bridge to external stores on the topic `kvstore/replication`. It publishes local writes and merges the writes of other stores.
  *
- * For the others a whole cluster is ONE store, by the name of `concord`. One node speaks for it, the one that has been at the broker longest; the others
- * listen, and the next one takes over when it is gone. If each node took what a stranger says, as a write of its own, a key would hold it several times.
+ * To external stores, a whole cluster is one store named `concord`. The node that has been connected to the broker longest is the active
+ * bridge. The others are on standby, and the next one takes over when it leaves. If every node stored an external write as its own, the key
+ * would hold the value several times.
  *
- * The clock of what a cluster writes is the time of the write, which with Concord is later than that of anything it has seen. So a stranger's version with
- * `concord: T` has seen all values here up to T. It replaces those, and what it has seen of others (heard-versions.ts); any other value is kept beside it.
+ * The cluster's entry in a vector clock is the write's timestamp, which is later than that of every write it has seen. An external version
+ * with `concord: T` has therefore seen all local values up to T. It replaces those, and the external versions that its clock covers
+ * (received-versions.ts). Any other value stays as a sibling.
  *
- * These stores know no deletion: they are told an empty text.
+ * External stores have no deletions, so a deletion is published as an empty string.
  */
 import type { Kv } from "../../../core/interface/kv.ts";
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
@@ -22,16 +23,16 @@ import type { WaitingKeys } from "./pending-keys.ts";
 export interface SpeakerDeps {
   readonly kv: Pick<Kv, "watch" | "write" | "list">;
   readonly held: HeldValues;
-  readonly heard: HeardVersions;
+  readonly received: HeardVersions;
   readonly waiting: WaitingKeys;
-  /** The connection is there. It may still be on its way while messages come that the broker has kept. */
+  /** Whether the connections are up. The broker may deliver queued messages before they are. */
   readonly canPublish: () => boolean;
-  /** Resolves when the broker has it. Rejects when the connection breaks before. */
+  /** Resolves when the broker acknowledges the message. Rejects if the connection breaks first. */
   publish(text: string): Promise<void>;
-  /** Whether this node speaks; undefined while it looks who is there, and without a broker. */
+  /** Whether this node is the active bridge; undefined during discovery and while the broker is down. */
   readonly isSpeaker: () => boolean | undefined;
   readonly nowMs: () => number;
-  /** Told of each message that is not taken, and of what cannot be published. */
+  /** Called for each rejected message, and for a value that cannot be published. */
   onRefused(problem: string): void;
 }
 
@@ -46,40 +47,39 @@ interface Arrival {
   readonly key: string;
   readonly version: OutsideVersion;
   readonly text: string;
-  readonly heard: HeardVersion;
+  readonly received: HeardVersion;
   readonly replaced: ReadonlySet<string>;
   readonly sinceMs: number;
 }
 
-/** What another node is to take: as much as comes within a minute or so. */
-const LEFT_MAX = 10_000;
+/** The limit for the standby queue: about a minute of traffic. */
+const STANDBY_MAX = 10_000;
 
-/** After this the speaker has published, or taken, what it was to. Longer than it takes to notice that it is gone. */
-const LEFT_FOR_MS = 60_000;
+/** After this time, a standby node assumes that the active node has done the work. Longer than failure detection takes. */
+const STANDBY_MS = 60_000;
 
-/** Messages under way to the broker at once. */
-const TOGETHER = 64;
+const IN_FLIGHT_MAX = 64;
 
-/** Keys read at once when everything is published. */
+/** Keys read at a time when all keys are published. */
 const PAGE_KEYS = 200;
 
 const RETRY_MS = 1_000;
 
-/** What passes: the write is tried again. */
-const PASSING: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk-full"]);
+/** The write is retried after these errors. */
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk-full"]);
 
-/** This node is at its end. The broker was not told that the message has arrived, and sends it again. */
-const ENDING: ReadonlySet<ErrorCode> = new Set(["stopping", "storage-failed"]);
+/** The node is shutting down. The message stays unacknowledged, so the broker sends it again. */
+const FATAL: ReadonlySet<ErrorCode> = new Set(["stopping", "storage-failed"]);
 
-/** Any broker takes messages of this size. */
-const SURE_BYTES = 64 * 1024;
+/** Every broker accepts messages of this size. */
+const SAFE_BYTES = 64 * 1024;
 
 export class Speaker {
   readonly counts: SpeakerCounts = { published: 0, taken: 0, refused: 0 };
   readonly #deps: SpeakerDeps;
-  /** Another node is to store these. They are kept until they are seen here, in case that it is gone. */
-  #left: Arrival[] = [];
-  /** Keys of which a version is being stored. */
+  /** Versions that the active node should store. They are kept until they replicate here, in case that node fails. */
+  #standby: Arrival[] = [];
+  /** Keys for which an external version is being stored. */
   readonly #storing = new Set<string>();
   readonly #limit = new SizeLimit();
   #isPublishing = false;
@@ -87,7 +87,7 @@ export class Speaker {
   #latestNs = 0n;
   #arrivalNs = 0n;
   /** For each key, the last message that is still being handled. */
-  readonly #lastTake = new Map<string, Promise<void>>();
+  readonly #lastMessage = new Map<string, Promise<void>>();
   readonly #unwatch: () => void;
 
   constructor(deps: SpeakerDeps) {
@@ -98,86 +98,86 @@ export class Speaker {
     });
   }
 
-  /** Something is still to be published, and can be. */
+  /** There are keys to publish, and publishing is possible. */
   get isBusy(): boolean {
     return this.#deps.waiting.size > 0 && this.#mayPublish;
   }
 
-  /** Something was published at the topic, perhaps by this cluster. Resolves when it is safely stored, or left to another node. */
+  /** Handles a message on the topic, which may be this cluster's own. Resolves when it is durable or left to the active node. */
   async take(payload: Uint8Array, isRetained = false): Promise<void> {
     // Undated versions are ordered by this time, and several can arrive within a millisecond.
     this.#arrivalNs = this.#nowNs > this.#arrivalNs ? this.#nowNs : this.#arrivalNs + 1n;
     const read = readEntry(Buffer.from(payload).toString("utf8"), this.#arrivalNs);
-    if (!read.ok) return this.#refuse(read.problem);
+    if (!read.ok) return this.#reject(read.problem);
     const { key, versions } = read.entry;
     // Messages for different keys are stored concurrently, those for one key in order.
-    const before = this.#lastTake.get(key);
-    const taken = (async () => {
+    const before = this.#lastMessage.get(key);
+    const handled = (async () => {
       await before;
-      for (const version of versions) await this.#takeVersion(key, version, isRetained);
+      for (const version of versions) await this.#receiveVersion(key, version, isRetained);
     })();
-    this.#lastTake.set(key, taken);
+    this.#lastMessage.set(key, handled);
     try {
-      await taken;
+      await handled;
     } finally {
-      if (this.#lastTake.get(key) === taken) this.#lastTake.delete(key);
+      if (this.#lastMessage.get(key) === handled) this.#lastMessage.delete(key);
     }
   }
 
-  async #takeVersion(key: string, version: OutsideVersion, isRetained: boolean): Promise<void> {
+  async #receiveVersion(key: string, version: OutsideVersion, isRetained: boolean): Promise<void> {
     const text = lettersOf(version.valueText);
-    const heard = heardOf(text, version.clock, version.writtenNs);
-    if (version.writer === OWN_NAME) return this.#onPublished(key, heard);
+    const received = heardOf(text, version.clock, version.writtenNs);
+    if (version.writer === OWN_NAME) return this.#onPublished(key, received);
     while (this.#deps.isSpeaker() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
     if (this.#isClosed) return NEVER;
-    const speaks = this.#deps.isSpeaker() === true;
-    // The broker repeats a retained message at each connect. Without a date it can only be taken for a key that is new here.
-    if (isRetained && version.isUndated === true && (!speaks || this.#isKnown(key))) return;
-    const replaced = this.#deps.heard.judge(key, heard);
+    const isActive = this.#deps.isSpeaker() === true;
+    // The broker repeats a retained message on each connect. Without a date, it is only safe to apply to a key that is new here.
+    if (isRetained && version.isUndated === true && (!isActive || this.#isKnown(key))) return;
+    const replaced = this.#deps.received.judge(key, received);
     if (replaced === undefined) return;
-    const arrival = { key, version, text, heard, replaced, sinceMs: this.#deps.nowMs() };
-    if (speaks) return this.#store(arrival);
-    this.#deps.heard.hear(key, heard);
-    this.#left.push(arrival);
-    if (this.#left.length > LEFT_MAX) this.#left.shift();
+    const arrival = { key, version, text, received, replaced, sinceMs: this.#deps.nowMs() };
+    if (isActive) return this.#store(arrival);
+    this.#deps.received.hear(key, received);
+    this.#standby.push(arrival);
+    if (this.#standby.length > STANDBY_MAX) this.#standby.shift();
   }
 
-  /** A deleted key is known by the empty text that was published for it. */
+  /** A deleted key is recognised by the empty string that was published for it. */
   #isKnown(key: string): boolean {
-    return this.#deps.heard.of(key).length > 0 || this.#heldOf(key)?.held.length !== 0;
+    return this.#deps.received.of(key).length > 0 || this.#localKey(key)?.held.length !== 0;
   }
 
-  /** To be called about once a second. */
+  /** Call about once a second. */
   tick(): void {
     const { waiting, isSpeaker, nowMs } = this.#deps;
-    const speaks = isSpeaker();
+    const isActive = isSpeaker();
     if (this.#isClosed) return;
-    if (speaks === undefined) return this.#keep(() => waiting.save());
-    const untilMs = nowMs() - LEFT_FOR_MS;
-    const left = this.#left.filter((arrival) => arrival.sinceMs > untilMs && !this.#isHere(arrival));
-    this.#left = speaks ? [] : left;
-    if (speaks) {
-      for (const arrival of left) void this.#store(arrival);
+    if (isActive === undefined) return this.#ignoreErrors(() => waiting.save());
+    const untilMs = nowMs() - STANDBY_MS;
+    const standby = this.#standby.filter((arrival) => arrival.sinceMs > untilMs && !this.#isSettled(arrival));
+    this.#standby = isActive ? [] : standby;
+    if (isActive) {
+      for (const arrival of standby) void this.#store(arrival);
       if (!this.#isPublishing && this.#mayPublish) void this.#publishChanges();
     } else {
       waiting.needsAll = false;
       waiting.expire(untilMs);
     }
-    if (waiting.size === 0 && !waiting.needsAll) this.#keep(() => waiting.forget());
+    if (waiting.size === 0 && !waiting.needsAll) this.#ignoreErrors(() => waiting.forget());
   }
 
   close(): void {
-    if (this.#deps.isSpeaker() !== false) this.#keep(() => this.#deps.waiting.save());
+    if (this.#deps.isSpeaker() !== false) this.#ignoreErrors(() => this.#deps.waiting.save());
     this.#isClosed = true;
     this.#unwatch();
   }
 
-  /** A disk that takes nothing stops the node by itself. */
-  #keep(write: () => void): void {
+  /** Ignores file errors: a failing disk already stops the node through the storage layer. */
+  #ignoreErrors(write: () => void): void {
     try {
       write();
     } catch {
-      // What is not written is still in memory.
+      // The keys are still in memory.
     }
   }
 
@@ -186,41 +186,41 @@ export class Speaker {
     waiting.add(key, nowMs(), isSpeaker() === false);
   }
 
-  /** The speaker, perhaps this node, has published something. It may be what this node holds too. */
-  #onPublished(key: string, heard: HeardVersion): void {
-    this.#deps.heard.hear(key, heard);
+  /** The active node, perhaps this one, has published a version. If it matches the local value, the key is no longer pending. */
+  #onPublished(key: string, received: HeardVersion): void {
+    this.#deps.received.hear(key, received);
     const { waiting } = this.#deps;
-    if (waiting.has(key) && markOf(this.#heldOf(key)?.text ?? "") === heard.mark) waiting.delete(key);
+    if (waiting.has(key) && markOf(this.#localKey(key)?.text ?? "") === received.mark) waiting.delete(key);
   }
 
-  /** Another node has stored it, or something newer has come since. */
-  #isHere({ key, text, heard }: Arrival): boolean {
-    if (!this.#deps.heard.of(key).some(({ mark }) => mark === heard.mark)) return true;
-    return this.#heldOf(key)?.held.some((value) => value.text === text) === true;
+  /** True if another node has stored the version, or a newer one has replaced it. */
+  #isSettled({ key, text, received }: Arrival): boolean {
+    if (!this.#deps.received.of(key).some(({ mark }) => mark === received.mark)) return true;
+    return this.#localKey(key)?.held.some((value) => value.text === text) === true;
   }
 
-  /** It counts as heard only when it is stored: if this node is killed before, the broker sends it again. */
+  /** The version is recorded as received only after it is stored. If the node crashes first, the broker sends it again. */
   async #store(arrival: Arrival): Promise<void> {
-    const { key, heard } = arrival;
+    const { key, received } = arrival;
     this.#storing.add(key);
     try {
       await this.#write(arrival);
-      this.#deps.heard.hear(key, heard);
+      this.#deps.received.hear(key, received);
     } catch (error) {
-      if (this.#isClosed || (error instanceof ConcordError && ENDING.has(error.code))) return NEVER;
-      this.#deps.heard.forget(key, heard);
-      this.#refuse(`${JSON.stringify(key)}: ${error instanceof Error ? error.message : String(error)}`);
+      if (this.#isClosed || (error instanceof ConcordError && FATAL.has(error.code))) return NEVER;
+      this.#deps.received.forget(key, received);
+      this.#reject(`${JSON.stringify(key)}: ${error instanceof Error ? error.message : String(error)}`);
     } finally {
       this.#storing.delete(key);
     }
   }
 
   async #write({ key, version, text, replaced }: Arrival): Promise<void> {
-    const { heard, held, kv, nowMs } = this.#deps;
+    const { received, held, kv, nowMs } = this.#deps;
     for (;;) {
       const values = held.of(key).held;
       if (values.length === 1 && values[0]!.text === text) return;
-      const seen = values.filter((value) => value.text === text || hasSeen(version.clock, value, replaced, heard.of(key)));
+      const seen = values.filter((value) => value.text === text || hasSeen(version.clock, value, replaced, received.of(key)));
       const writtenMs = Math.min(Number(version.writtenNs / NS_PER_MS), nowMs());
       try {
         await kv.write([
@@ -229,7 +229,7 @@ export class Speaker {
         this.counts.taken++;
         return;
       } catch (error) {
-        if (this.#isClosed || !(error instanceof ConcordError && PASSING.has(error.code))) throw error;
+        if (this.#isClosed || !(error instanceof ConcordError && TRANSIENT.has(error.code))) throw error;
       }
       await pause(RETRY_MS);
     }
@@ -239,32 +239,32 @@ export class Speaker {
     this.#isPublishing = true;
     try {
       if (this.#deps.waiting.needsAll) await this.#publishAll();
-      for (let keys = this.#nextKeys(); keys.length > 0; keys = this.#nextKeys()) await this.#publishTogether(keys);
+      for (let keys = this.#nextKeys(); keys.length > 0; keys = this.#nextKeys()) await this.#publishBatch(keys);
     } catch {
-      // The connection is gone. What the broker has not taken is noted again, and goes on when it is back.
+      // The connection broke. Unacknowledged keys are pending again, and are published after the reconnect.
     } finally {
       this.#isPublishing = false;
     }
   }
 
-  /** What is being stored is not news yet. It changes once more when it is. */
+  /** Skips keys for which an external version is being stored. They change again when that write completes. */
   #nextKeys(): string[] {
     if (!this.#mayPublish) return [];
-    return this.#deps.waiting.take(TOGETHER, (key) => !this.#storing.has(key));
+    return this.#deps.waiting.take(IN_FLIGHT_MAX, (key) => !this.#storing.has(key));
   }
 
   async #publishAll(): Promise<void> {
     for (let after: string | undefined = ""; after !== undefined;) {
       if (!this.#mayPublish) return;
       const { entries, cursor } = this.#deps.kv.list({ limit: PAGE_KEYS, ...(after !== "" && { after }) });
-      await this.#publishTogether(entries.map(({ key }) => key));
+      await this.#publishBatch(entries.map(({ key }) => key));
       after = cursor;
     }
     this.#deps.waiting.needsAll = false;
   }
 
   /** Rejects when the connection breaks. */
-  async #publishTogether(keys: readonly string[]): Promise<void> {
+  async #publishBatch(keys: readonly string[]): Promise<void> {
     const sizes = new Map<string, number>();
     const results = await Promise.allSettled(keys.map((key) => this.#publish(key, sizes)));
     results.forEach(({ status }, i) => status === "rejected" && this.#noteChange(keys[i]!));
@@ -272,17 +272,17 @@ export class Speaker {
     if (failed === undefined) return;
     const tooLarge = this.#limit.onBroken(sizes);
     if (tooLarge !== undefined)
-      this.#refuse(`the broker closes the connection over a message of ${tooLarge} bytes: such values are left out`);
+      this.#reject(`the broker closes the connection on a message of ${tooLarge} bytes, so values of this size are not published`);
     throw failed.reason;
   }
 
-  /** `sizes`: of what is under way. */
+  /** `sizes` tracks the messages in flight, by key. */
   async #publish(key: string, sizes: Map<string, number>): Promise<void> {
-    const held = this.#heldOf(key);
+    const held = this.#localKey(key);
     const nowNs = this.#nowNs;
-    const news = held && newsOf(held, this.#deps.heard.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
-    if (news === undefined) return;
-    const { text, clock, writtenNs } = news;
+    const outgoing = held && newsOf(held, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
+    if (outgoing === undefined) return;
+    const { text, clock, writtenNs } = outgoing;
     const message = writeEntry({ key, versions: [{ valueText: JSON.stringify(text), clock, writtenNs, writer: OWN_NAME }] });
     const bytes = Buffer.byteLength(message);
     if (!this.#limit.allows(bytes)) return;
@@ -290,12 +290,12 @@ export class Speaker {
     sizes.set(key, bytes);
     await this.#deps.publish(message);
     sizes.delete(key);
-    this.#deps.heard.hear(key, heardOf(text, clock, writtenNs));
+    this.#deps.received.hear(key, heardOf(text, clock, writtenNs));
     this.counts.published++;
   }
 
-  /** Undefined if the disk has damaged it. It changes when it is put right. */
-  #heldOf(key: string): HeldKey | undefined {
+  /** Undefined if the entry is corrupt. Repairing it triggers another change event. */
+  #localKey(key: string): HeldKey | undefined {
     try {
       return this.#deps.held.of(key);
     } catch {
@@ -311,18 +311,18 @@ export class Speaker {
     return BigInt(Math.floor(this.#deps.nowMs())) * NS_PER_MS;
   }
 
-  #refuse(problem: string): void {
+  #reject(problem: string): void {
     this.counts.refused++;
     this.#deps.onRefused(problem);
   }
 }
 
-/** Never resolves: the broker is not to hear that the message has arrived. */
+/** Never resolves, so the message is not acknowledged. */
 const NEVER = new Promise<never>(() => undefined);
 
 /**
- * What the broker takes at once. Some close the connection over a message that is too large for them, and do not say why. If that happens twice while the same
- * message was the largest under way, it was that.
+ * Learns the broker's message size limit. Some brokers close the connection on an oversized message without giving a reason. If that
+ * happens twice while the same key was the largest in flight, its message is taken to be too large.
  */
 class SizeLimit {
   #bytesMax = Infinity;
@@ -332,22 +332,22 @@ class SizeLimit {
     return bytes <= this.#bytesMax;
   }
 
-  /** `sizes`: of what was under way, by key. Returns the size that is too large, if that is clear now. */
+  /** `sizes` are the messages that were in flight, by key. Returns the size that is too large, once that is established. */
   onBroken(sizes: ReadonlyMap<string, number>): number | undefined {
     const [key, bytes] = [...sizes].reduce((largest, next) => (next[1] > largest[1] ? next : largest), ["", 0]);
-    const isSure = this.#suspect === key && bytes > SURE_BYTES;
-    this.#suspect = bytes > SURE_BYTES ? key : undefined;
-    if (!isSure) return undefined;
+    const isConfirmed = this.#suspect === key && bytes > SAFE_BYTES;
+    this.#suspect = bytes > SAFE_BYTES ? key : undefined;
+    if (!isConfirmed) return undefined;
     this.#bytesMax = bytes - 1;
     return bytes;
   }
 }
 
-/** Whether a version with this clock has seen a value that is held here. */
-function hasSeen(clock: VectorClock, value: HeldValue, replaced: ReadonlySet<string>, heard: readonly HeardVersion[]): boolean {
+/** Whether a version with this clock has seen a local value. */
+function hasSeen(clock: VectorClock, value: HeldValue, replaced: ReadonlySet<string>, received: readonly HeardVersion[]): boolean {
   const mark = markOf(value.text);
   if (replaced.has(mark)) return true;
-  if (heard.some((version) => version.mark === mark)) return false;
+  if (received.some((version) => version.mark === mark)) return false;
   return (clock.get(OWN_NAME) ?? 0n) >= value.writtenNs;
 }
 

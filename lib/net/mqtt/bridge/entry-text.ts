@@ -1,12 +1,12 @@
 /**
- * The messages at `kvstore/replication`: a key with its versions, as JSON.
+ * The message format of `kvstore/replication`: a key with its versions, as JSON.
  *
  *   {"Key":"hello","Versions":[{"value":"world","vector_clock":{"entries":[{"node_id":"n1","counter":1}]},
  *                               "timestamp":1766400000000000000,"writer_node_id":"n1"}]}
  *
- * This is what Go makes of a structure whose versions are protocol buffers, and what this node writes. Programs in other languages, and Go without protocol
- * buffers, spell it otherwise. So names are read in any case and with or without underscores, the clock also as {"n1":1}, and numbers also as texts. A `Value`
- * with a capital is one of Go's own structures, where bytes stand as base64.
+ * This node writes the format above, which is how Go serialises a struct of protobuf messages. Other programs spell it differently, so the
+ * parser is lenient: names ignore case and underscores, the clock may be {"n1":1}, and numbers may be strings. A capitalised `Value` comes
+ * from a plain Go struct, where bytes are encoded as base64.
  */
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
@@ -16,7 +16,7 @@ export interface OutsideVersion {
   /** JSON text, nearly always a string. */
   readonly valueText: string;
   readonly clock: VectorClock;
-  /** Nanoseconds since 1970; 0 if it does not say. */
+  /** Unix time in nanoseconds; 0 if the message has none. */
   readonly writtenNs: bigint;
   readonly writer: string;
   /** It came with neither a clock nor a timestamp. Its clock is the time of arrival, so a repeat looks like a new write. */
@@ -30,12 +30,12 @@ export interface OutsideEntry {
 
 export type ReadEntry = { readonly ok: true; readonly entry: OutsideEntry } | { readonly ok: false; readonly problem: string };
 
-/** More nodes than write to one key. */
+/** Far more than the number of nodes that write one key. */
 const CLOCK_ENTRIES_MAX = 1_024;
 
 const NODE_ID_LENGTH_MAX = 255;
 
-/** `nowNs`: the time of a version that does not say its own. */
+/** `nowNs` is used for a version without a timestamp. */
 export function readEntry(text: string, nowNs: bigint): ReadEntry {
   const checked = validateJson(text);
   if (!checked.ok) return { ok: false, problem: `it is not JSON: ${checked.problem}` };
@@ -60,24 +60,24 @@ export function writeEntry({ key, versions }: OutsideEntry): string {
   return `{"Key":${JSON.stringify(key)},"Versions":[${texts.join(",")}]}`;
 }
 
-/** A text as its letters, anything else as JSON: so the others hold it. */
+/** Unquotes a JSON string and leaves other JSON unchanged, which is how external stores hold values. */
 export function lettersOf(valueText: string): string {
   return valueText.startsWith('"') ? (JSON.parse(valueText) as string) : valueText;
 }
 
-/** A version, or what is wrong with it. */
+/** Returns the version, or an error message. */
 function readVersion(text: string, nowNs: bigint): OutsideVersion | string {
   const members = foldedMembers(text);
-  if (members === undefined) return "it is no object";
+  if (members === undefined) return "it is not an object";
   const writtenNs = numberIn(members.get("timestamp")?.text) ?? 0n;
   const writer = textIn(members.get("writernodeid")?.text) ?? "";
   const clockText = members.get("vectorclock")?.text ?? "null";
-  // Without a clock it replaces what the same writer has said before.
+  // A version without a clock replaces the earlier versions of the same writer.
   const clock = clockText === "null" ? new Map([[writer, writtenNs === 0n ? nowNs : writtenNs]]) : readClock(clockText);
   if (clock === undefined) return 'its "vector_clock" has no entries such as {"node_id":"n1","counter":1}';
   const value = members.get("value");
   return {
-    // Go leaves out a text that is empty.
+    // Go omits empty strings.
     valueText: value === undefined ? '""' : value.name === "Value" ? withoutBase64(value.text) : value.text,
     clock,
     writtenNs,
@@ -86,7 +86,7 @@ function readVersion(text: string, nowNs: bigint): OutsideVersion | string {
   };
 }
 
-/** Undefined for one that cannot be read. */
+/** Returns undefined for an invalid clock. */
 function readClock(text: string): VectorClock | undefined {
   const inside = foldedMembers(text);
   const list = elementsOf(text) ?? elementsOf(inside?.get("entries")?.text ?? "null");
@@ -106,12 +106,12 @@ function readClock(text: string): VectorClock | undefined {
 }
 
 interface Member {
-  /** As it is written. */
+  /** The original spelling. */
   readonly name: string;
   readonly text: string;
 }
 
-/** By their names in small letters, without underscores. */
+/** Indexed by lower-case name without underscores. */
 function foldedMembers(text: string): Map<string, Member> | undefined {
   const members = membersOf(text);
   return members && new Map([...members].map(([name, member]) => [name.toLowerCase().replaceAll("_", ""), { name, text: member }]));
@@ -121,21 +121,21 @@ function textIn(text: string | undefined): string | undefined {
   return text?.startsWith('"') === true ? (JSON.parse(text) as string) : undefined;
 }
 
-/** Of 64 bits. Some programs write them as texts, because JavaScript would round them. */
+/** Parses a 64-bit integer. Some programs write it as a string, because JavaScript would round it. */
 function numberIn(text: string | undefined): bigint | undefined {
   const digits = /^"?(\d{1,20})"?$/.exec(text ?? "")?.[1];
   return digits === undefined ? undefined : BigInt.asUintN(64, BigInt(digits));
 }
 
 /**
- * A text that can only be base64 of a text: with its padding, or with capitals and digits in the middle as no word has them, and readable when it is decoded.
- * Anything else stays as it is.
+ * Decodes a string that is almost certainly base64: it has padding, or capitals or digits after its first character, and it decodes to
+ * readable text. Any other string is returned unchanged.
  */
 function withoutBase64(text: string): string {
-  const given = textIn(text) ?? "";
-  if (!/^(?:[\w+/]{4})+$|^(?:[\w+/]{4})*[\w+/]{2}(?:==|[\w+/]=)$/.test(given) || !/.[A-Z0-9+/=]/.test(given)) return text;
-  const bytes = Buffer.from(given, "base64");
+  const content = textIn(text) ?? "";
+  if (!/^(?:[\w+/]{4})+$|^(?:[\w+/]{4})*[\w+/]{2}(?:==|[\w+/]=)$/.test(content) || !/.[A-Z0-9+/=]/.test(content)) return text;
+  const bytes = Buffer.from(content, "base64");
   const decoded = bytes.toString("utf8");
-  const isReadable = bytes.toString("base64") === given && !/[\x00-\x08\x0e-\x1f\x7f\ufffd]/.test(decoded);
+  const isReadable = bytes.toString("base64") === content && !/[\x00-\x08\x0e-\x1f\x7f\ufffd]/.test(decoded);
   return isReadable ? JSON.stringify(decoded) : text;
 }

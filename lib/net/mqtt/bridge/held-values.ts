@@ -1,4 +1,4 @@
-/** What a key holds here, as other stores see it: each value as a text, with the time of its write. */
+/** The local values of a key as external stores see them: strings with timestamps. */
 import { siblingsIn } from "../../../core/data/codec.ts";
 import { isExpired, type Sibling } from "../../../core/data/entry.ts";
 import { entryAt, keyToBytes } from "../../../core/data/layout.ts";
@@ -12,15 +12,15 @@ import type { StorageReader } from "../../../core/ports.ts";
 
 export interface HeldValue {
   readonly text: string;
-  /** In nanoseconds since 1970, later than that of any write that it has seen. */
+  /** Unix time in nanoseconds, later than that of every write that this one has seen. */
   readonly writtenNs: bigint;
   readonly sibling: Sibling;
 }
 
 export interface HeldKey {
-  /** The latest one last. */
+  /** Oldest first. */
   readonly held: readonly HeldValue[];
-  /** What a reader is shown; undefined if there is nothing. */
+  /** The value that a read returns; undefined if the key is absent. */
   readonly text: string | undefined;
 }
 
@@ -50,13 +50,13 @@ export class HeldValues {
     return { held: held.sort((a, b) => (a.writtenNs < b.writtenNs ? -1 : 1)), text: shown && textOf(shown) };
   }
 
-  /** For a write that has seen these values and no others. */
+  /** The token for a write that has seen exactly these values. */
   tokenOf(key: string, seen: readonly HeldValue[]): string {
     return encodeToken(this.#options.digestKey, keyToBytes(key), dotsSeenIn(seen.map(({ sibling }) => sibling)));
   }
 }
 
-/** A JSON string is its letters. What is no text at all stands as base64, because a text is all that the others can hold. */
+/** Unquotes a JSON string. Binary data becomes base64, because external stores only hold strings. */
 function textOf({ contentType, value }: { readonly contentType: string; readonly value: Uint8Array }): string {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   if (contentType !== "") return textOfType(contentType, value) ?? bytes.toString("base64");
@@ -64,7 +64,7 @@ function textOf({ contentType, value }: { readonly contentType: string; readonly
   return json.startsWith('"') ? (JSON.parse(json) as string) : json;
 }
 
-/** The tick, which tells writes of one millisecond apart, stands for nanoseconds. */
+/** The tick, which orders writes within a millisecond, serves as the nanoseconds. */
 function nsOf({ stamp }: Sibling): bigint {
   return BigInt(stamp.ms) * NS_PER_MS + BigInt(stamp.tick);
 }

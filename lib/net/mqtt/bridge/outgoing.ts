@@ -1,8 +1,8 @@
 /**
- * What there is to tell the other stores of a key, given what it holds here and what they have heard of it.
+ * Decides which version of a key to publish, from its local values and the versions that external stores already know.
  *
- * The clock of what is published has seen the versions that they know and that are not held here any more: those were replaced here. One that is still held
- * stays with them too, as a concurrent one.
+ * The published clock covers the known versions that have been replaced locally. It does not cover a version that is still a sibling here,
+ * so external stores keep that one as concurrent.
  */
 import { markOf, OWN_NAME, type HeardVersion } from "./received-versions.ts";
 import type { HeldKey } from "./held-values.ts";
@@ -15,21 +15,21 @@ export interface News {
   readonly writtenNs: bigint;
 }
 
-/** `nowNs`: the time of a deletion, later than that of any write. Undefined if there is nothing to tell. */
-export function newsOf({ held, text: shown = "" }: HeldKey, heard: readonly HeardVersion[], nowNs: bigint): News | undefined {
+/** `nowNs` is the timestamp for a deletion, later than every write. Returns undefined if there is nothing to publish. */
+export function newsOf({ held, text: shown = "" }: HeldKey, received: readonly HeardVersion[], nowNs: bigint): News | undefined {
   const writtenNs = held.at(-1)?.writtenNs ?? nowNs;
-  if (heard.length === 0) return { text: shown, clock: new Map([[OWN_NAME, writtenNs]]), writtenNs };
-  const heardMarks = new Set(heard.map(({ mark }) => mark));
+  if (received.length === 0) return { text: shown, clock: new Map([[OWN_NAME, writtenNs]]), writtenNs };
+  const knownMarks = new Set(received.map(({ mark }) => mark));
   const isMerged = held.length > 0 && held.every((value) => value.text !== shown);
-  const untold = heardMarks.has(markOf(shown)) && !isMerged ? held.findLast((value) => !heardMarks.has(markOf(value.text))) : undefined;
-  const text = untold?.text ?? shown;
+  const unpublished = knownMarks.has(markOf(shown)) && !isMerged ? held.findLast((value) => !knownMarks.has(markOf(value.text))) : undefined;
+  const text = unpublished?.text ?? shown;
   const marks = new Set([text, ...held.map((value) => value.text)].map(markOf));
-  const gone = heard.filter(({ mark }) => !marks.has(mark)).map(({ clock }) => clock);
-  if (heardMarks.has(markOf(text)) && gone.length === 0) return undefined;
-  // What has the same text is the same version, and goes on.
-  const same = heard.filter(({ mark }) => mark === markOf(text)).map(({ clock }) => clock);
-  const clock = joinClocks([...gone, ...same]);
-  const last = joinClocks(heard.map((version) => version.clock)).get(OWN_NAME) ?? 0n;
+  const replaced = received.filter(({ mark }) => !marks.has(mark)).map(({ clock }) => clock);
+  if (knownMarks.has(markOf(text)) && replaced.length === 0) return undefined;
+  // A known version with the same text is the same version, so its clock is carried forward.
+  const same = received.filter(({ mark }) => mark === markOf(text)).map(({ clock }) => clock);
+  const clock = joinClocks([...replaced, ...same]);
+  const last = joinClocks(received.map((version) => version.clock)).get(OWN_NAME) ?? 0n;
   clock.set(OWN_NAME, writtenNs > last ? writtenNs : last + 1n);
   return { text, clock, writtenNs };
 }

@@ -1,33 +1,33 @@
 /**
- * The keys whose changes other stores have still to hear of, in the order in which they changed.
+ * The changed keys that still have to be published to external stores, in the order of their changes.
  *
- * While the broker is away they are written to a file of the data folder about once a second, so that a restart forgets none. With more keys than there is room
- * for, only that is remembered, and everything is published.
+ * While the broker is down, they are saved to a file in the data folder about once a second, so that they survive a restart. If there are
+ * too many, only the overflow is recorded, and all keys are published.
  */
 import { appendFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
 export const WAITING_FILE = "concord-mqtt-waiting";
 
-/** Some 10 MB. */
+/** About 10 MB. */
 const KEYS_MAX = 100_000;
 
 const FILE_MODE = 0o600;
 
-/** Stands in the file for all keys; no key is empty. */
+/** Marks an overflow in the file. No real key is empty. */
 const ALL = "";
 
 export class WaitingKeys {
   readonly #path: string | undefined;
-  /** Since when each has waited. */
+  /** The time at which each key became pending. */
   readonly #keys = new Map<string, number>();
   readonly #unsaved = new Set<string>();
-  /** They stand in the file, and perhaps wait no longer. */
+  /** The keys in the file. Some may no longer be pending. */
   readonly #saved = new Set<string>();
-  /** There were too many: all that is stored is to be published. */
+  /** The queue overflowed, so every stored key must be published. */
   needsAll = false;
 
-  /** `folder`: undefined keeps them in memory. */
+  /** Without a `folder`, the keys are only kept in memory. */
   constructor(folder: string | undefined, nowMs: number) {
     this.#path = folder === undefined ? undefined : join(folder, WAITING_FILE);
     for (const key of readKeys(this.#path)) {
@@ -45,13 +45,13 @@ export class WaitingKeys {
     return this.#keys.has(key);
   }
 
-  /** `othersWait`: another node publishes, so that the oldest may be dropped when there are too many. */
-  add(key: string, nowMs: number, othersWait: boolean): void {
+  /** `isStandby`: another node publishes, so the oldest key may be dropped on overflow. */
+  add(key: string, nowMs: number, isStandby: boolean): void {
     this.#keys.delete(key);
     this.#keys.set(key, nowMs);
     if (!this.needsAll && !this.#saved.has(key)) this.#unsaved.add(key);
     if (this.#keys.size <= KEYS_MAX) return;
-    if (othersWait) return this.delete(this.#keys.keys().next().value!);
+    if (isStandby) return this.delete(this.#keys.keys().next().value!);
     this.#keys.clear();
     this.#unsaved.clear();
     this.#unsaved.add(ALL);
@@ -63,7 +63,7 @@ export class WaitingKeys {
     this.#unsaved.delete(key);
   }
 
-  /** Takes out the oldest ones that may be taken now. */
+  /** Removes and returns the oldest keys that `mayTake` allows. */
   take(keysMax: number, mayTake: (key: string) => boolean): string[] {
     const taken: string[] = [];
     for (const key of this.#keys.keys()) {
@@ -74,7 +74,7 @@ export class WaitingKeys {
     return taken;
   }
 
-  /** Drops those that have waited since before then. */
+  /** Drops the keys that became pending at or before `untilMs`. */
   expire(untilMs: number): void {
     for (const [key, sinceMs] of this.#keys) {
       if (sinceMs > untilMs) return;
@@ -82,7 +82,7 @@ export class WaitingKeys {
     }
   }
 
-  /** The broker is away, or this node stops. Throws when the file cannot be written. */
+  /** Call while the broker is down, and at shutdown. Throws if the file cannot be written. */
   save(): void {
     if (this.#path === undefined || this.#unsaved.size === 0) return;
     const lines = [...this.#unsaved].map((key) => `${JSON.stringify(key)}\n`);
@@ -91,7 +91,7 @@ export class WaitingKeys {
     this.#unsaved.clear();
   }
 
-  /** Nothing waits any more. Throws when the file cannot be removed. */
+  /** Removes the file; call when nothing is pending. Throws if that fails. */
   forget(): void {
     if (this.#saved.size === 0 || this.#path === undefined) return;
     rmSync(this.#path, { force: true });
@@ -104,14 +104,14 @@ function readKeys(path: string | undefined): string[] {
   try {
     text = path === undefined ? "" : readFileSync(path, "utf8");
   } catch {
-    // The usual case.
+    // Usually the file does not exist.
   }
   return text.split("\n").flatMap((line) => {
     try {
       const key: unknown = JSON.parse(line);
       return typeof key === "string" ? [key] : [];
     } catch {
-      // The last line may have been cut short.
+      // A crash may have truncated the last line.
       return [];
     }
   });

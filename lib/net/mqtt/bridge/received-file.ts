@@ -1,6 +1,6 @@
 /**
- * The file of what was heard (heard-versions.ts): a line for each change, the last one of a key counts. It is written anew when it has grown to several times
- * what it says. A line that was cut short by a crash is passed over.
+ * Persists the received versions (received-versions.ts) in an append-only file. Each change is one line, and the last line of a key wins.
+ * The file is compacted when most of its lines are obsolete. A line that a crash has truncated is skipped.
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,10 +10,13 @@ export const HEARD_FILE = "concord-mqtt-heard";
 
 const FILE_MODE = 0o600;
 
-/** Beyond twice as many lines as there are keys. */
+/** The file is compacted when it has this many lines more than twice the number of keys. */
 const LINES_SPARE = 10_000;
 
-/** `folder`: undefined keeps it in memory. `onProblem` is told once when the file cannot be written; then it is in memory as well. */
+/**
+ * Without a `folder`, the versions are only kept in memory. After a write error, `onProblem` is called once and the file is no longer
+ * updated.
+ */
 export function openHeard(folder: string | undefined, onProblem: (problem: string) => void): HeardVersions {
   if (folder === undefined) return new HeardVersions([], () => undefined);
   const path = join(folder, HEARD_FILE);
@@ -22,7 +25,7 @@ export function openHeard(folder: string | undefined, onProblem: (problem: strin
   const change = (key: string, versions: readonly HeardVersion[]): void => {
     if (lines < 0) return;
     try {
-      if (lines > 2 * heard.size + LINES_SPARE) lines = rewrite(path, heard);
+      if (lines > 2 * received.size + LINES_SPARE) lines = rewrite(path, received);
       else appendFileSync(path, lineOf(key, versions), { mode: FILE_MODE });
       lines++;
     } catch (error) {
@@ -30,20 +33,20 @@ export function openHeard(folder: string | undefined, onProblem: (problem: strin
       onProblem(error instanceof Error ? error.message : String(error));
     }
   };
-  const heard = new HeardVersions(before, change);
-  return heard;
+  const received = new HeardVersions(before, change);
+  return received;
 }
 
-function rewrite(path: string, heard: HeardVersions): number {
-  const text = [...heard.all()].map(([key, versions]) => lineOf(key, versions)).join("");
+function rewrite(path: string, received: HeardVersions): number {
+  const text = [...received.all()].map(([key, versions]) => lineOf(key, versions)).join("");
   writeFileSync(`${path}.new`, text, { mode: FILE_MODE });
   renameSync(`${path}.new`, path);
-  return heard.size;
+  return received.size;
 }
 
 function lineOf(key: string, versions: readonly HeardVersion[]): string {
-  const said = versions.map(({ mark, clock }) => [mark, Object.fromEntries([...clock].map(([node, counter]) => [node, String(counter)]))]);
-  return `${JSON.stringify([key, said])}\n`;
+  const rows = versions.map(({ mark, clock }) => [mark, Object.fromEntries([...clock].map(([node, counter]) => [node, String(counter)]))]);
+  return `${JSON.stringify([key, rows])}\n`;
 }
 
 function readLines(path: string): Map<string, readonly HeardVersion[]> {
@@ -52,16 +55,16 @@ function readLines(path: string): Map<string, readonly HeardVersion[]> {
   try {
     text = readFileSync(path, "utf8");
   } catch {
-    // The first start.
+    // The file does not exist at the first start.
   }
   for (const line of text.split("\n")) {
     try {
-      const [key, said] = JSON.parse(line) as [string, [string, Record<string, string>][]];
-      const versions = said.map(([mark, clock]) => ({ mark, clock: new Map(Object.entries(clock).map(([node, n]) => [node, BigInt(n)])) }));
+      const [key, rows] = JSON.parse(line) as [string, [string, Record<string, string>][]];
+      const versions = rows.map(([mark, clock]) => ({ mark, clock: new Map(Object.entries(clock).map(([node, n]) => [node, BigInt(n)])) }));
       keys.delete(key);
       if (versions.length > 0) keys.set(key, versions);
     } catch {
-      // The last line, or what an editor has left.
+      // A truncated or hand-edited line.
     }
   }
   return keys;

@@ -1,39 +1,38 @@
 /**
- * What was heard of the keys that other stores write too: the clock of each version that is not replaced, and a short hash in place of its value.
+ * For each key that external stores also write: the clock of every current version, and a short hash of its value.
  *
- * This is what such a store keeps itself. By it a node tells whether a version is news, which values it replaces, and what its own next write has seen. Keys
- * that only nodes of Concord write need none of this, because their clock follows from the time of the write (speaker.ts). Of one that was deleted there is no
- * such time to be found any more, so it is kept until the next write.
+ * The bridge uses this to decide whether a version is new, which values it replaces, and what the next local write has seen. Keys that only
+ * Concord writes need no record, because their clock follows from the write's timestamp (bridge.ts). A deleted key has no timestamp left,
+ * so its record is kept until the next write.
  *
- * The memory is bounded, and lies in a file of the data folder, so that a restart changes nothing. When it is lost, values are kept beside each other that need
- * not be, until the next write.
+ * The records are bounded, and are saved in the data folder. If they are lost, a key may keep unnecessary siblings until its next write.
  */
 import { hash } from "node:crypto";
 import { compareClocks, type VectorClock } from "./vector-clock.ts";
 
-/** The name under which all nodes of a cluster stand in the clocks: for other stores they are one. */
+/** The single name that represents the whole cluster in vector clocks. */
 export const OWN_NAME = "concord";
 
 export interface HeardVersion {
   readonly mark: string;
   readonly clock: VectorClock;
-  /** Written by a node of Concord, with a clock that says no more than when: nothing has to be kept of it. */
+  /** Written by Concord with a clock that only holds its timestamp, so it needs no record. */
   readonly isPlain?: boolean;
 }
 
-/** Marks of the versions that were replaced; undefined when the version was known, or is older than one that was. */
+/** The marks of the replaced versions; undefined if the version is already known or obsolete. */
 export type Replaced = ReadonlySet<string> | undefined;
 
-/** Some 20 MB. */
+/** About 20 MB. */
 export const HEARD_KEYS_MAX = 50_000;
 
-const NOTHING: readonly HeardVersion[] = [];
+const NONE: readonly HeardVersion[] = [];
 
 export class HeardVersions {
   readonly #keys = new Map<string, readonly HeardVersion[]>();
   readonly #onChange: (key: string, versions: readonly HeardVersion[]) => void;
 
-  /** `onChange` is told of each key whose versions have changed. */
+  /** `onChange` is called for each key whose versions change. */
   constructor(
     before: Iterable<readonly [string, readonly HeardVersion[]]>,
     onChange: (key: string, versions: readonly HeardVersion[]) => void,
@@ -46,41 +45,41 @@ export class HeardVersions {
     return this.#keys.size;
   }
 
-  /** None for a key that only nodes of Concord have written. */
+  /** Empty for a key that only Concord has written. */
   of(key: string): readonly HeardVersion[] {
-    return this.#keys.get(key) ?? NOTHING;
+    return this.#keys.get(key) ?? NONE;
   }
 
   all(): IterableIterator<readonly [string, readonly HeardVersion[]]> {
     return this.#keys.entries();
   }
 
-  /** What a version would replace. Nothing changes. */
+  /** Returns what a version would replace, without recording it. */
   judge(key: string, { clock }: HeardVersion): Replaced {
     const replaced = new Set<string>();
-    for (const heard of this.of(key)) {
-      const order = compareClocks(heard.clock, clock);
+    for (const known of this.of(key)) {
+      const order = compareClocks(known.clock, clock);
       if (order === "same" || order === "after") return undefined;
-      if (order === "before") replaced.add(heard.mark);
+      if (order === "before") replaced.add(known.mark);
     }
     return replaced;
   }
 
-  /** From now on the version is known. */
+  /** Records a version, and returns what it replaces. */
   hear(key: string, version: HeardVersion): Replaced {
     const replaced = this.judge(key, version);
     if (replaced === undefined) return undefined;
     const versions = this.of(key);
-    const left = [...versions.filter(({ clock }) => compareClocks(clock, version.clock) === "concurrent"), version];
-    const isWorthKeeping = left.some(({ isPlain }) => isPlain !== true);
-    if (versions.length > 0 || isWorthKeeping) this.#change(key, isWorthKeeping ? left : []);
+    const remaining = [...versions.filter(({ clock }) => compareClocks(clock, version.clock) === "concurrent"), version];
+    const isWorthKeeping = remaining.some(({ isPlain }) => isPlain !== true);
+    if (versions.length > 0 || isWorthKeeping) this.#change(key, isWorthKeeping ? remaining : []);
     return replaced;
   }
 
-  /** The version could not be taken. If it comes again, it is news. */
+  /** Removes a version that could not be stored, so that it counts as new if it arrives again. */
   forget(key: string, { clock }: HeardVersion): void {
-    const left = this.of(key).filter((heard) => compareClocks(heard.clock, clock) !== "same");
-    if (left.length < this.of(key).length) this.#change(key, left);
+    const remaining = this.of(key).filter((known) => compareClocks(known.clock, clock) !== "same");
+    if (remaining.length < this.of(key).length) this.#change(key, remaining);
   }
 
   #change(key: string, versions: readonly HeardVersion[]): void {
@@ -89,7 +88,7 @@ export class HeardVersions {
     this.#onChange(key, versions);
   }
 
-  /** The keys heard of last stay. */
+  /** Evicts the least recently changed key when full. */
   #keep(key: string, versions: readonly HeardVersion[]): void {
     this.#keys.delete(key);
     this.#keys.set(key, versions);
@@ -97,13 +96,13 @@ export class HeardVersions {
   }
 }
 
-/** What is to be kept of a version. `text`: the value, as other stores see it; empty for a deletion. */
+/** Builds the record of a version. `text` is the value as external stores see it; empty for a deletion. */
 export function heardOf(text: string, clock: VectorClock, writtenNs: bigint): HeardVersion {
   const isPlain = text !== "" && clock.size === 1 && clock.get(OWN_NAME) === writtenNs;
   return { mark: markOf(text), clock, ...(isPlain && { isPlain }) };
 }
 
-/** Stands for a value. `text`: as other stores see it. */
+/** A short hash that identifies a value. `text` is the value as external stores see it. */
 export function markOf(text: string): string {
   return hash("sha256", text, "base64url").slice(0, 16);
 }

@@ -1,10 +1,10 @@
 /**
- * Vector clocks, by which the other stores at a broker tell what is newer: for each node how many of its writes a version has seen. Counters are whole
- * numbers of 64 bits, and some begin with a time in nanoseconds, which is more than a JavaScript number holds exactly.
+ * Vector clocks, which external stores use to order versions. Counters are 64-bit integers. Some stores start them at a time in
+ * nanoseconds, which a JavaScript number cannot hold exactly.
  */
 export type VectorClock = ReadonlyMap<string, bigint>;
 
-/** `before`: the second has seen the first, and more. */
+/** `before`: the second clock dominates the first. */
 export type ClockOrder = "same" | "before" | "after" | "concurrent";
 
 export function compareClocks(a: VectorClock, b: VectorClock): ClockOrder {
@@ -15,7 +15,7 @@ export function compareClocks(a: VectorClock, b: VectorClock): ClockOrder {
   return isAhead ? "after" : "same";
 }
 
-/** What has seen all that these have seen. */
+/** The element-wise maximum. */
 export function joinClocks(clocks: Iterable<VectorClock>): Map<string, bigint> {
   const joined = new Map<string, bigint>();
   for (const clock of clocks) for (const [node, counter] of clock) if (counter > (joined.get(node) ?? 0n)) joined.set(node, counter);

@@ -1,7 +1,7 @@
 /**
- * The law of the exchange: whatever is written where, and in whatever order it is heard, a cluster and the stores beside it end up with the same values.
+ * Convergence: for any writes and any delivery order, a cluster and the external stores end up with the same values.
  *
- * The stores are a model of those that the topic was made for; the node is a real one, without a port.
+ * The external stores are a model. The node is real, but has no listener.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -18,7 +18,7 @@ import { holdsAsync } from "../../../support/property.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
 
-/** Delivers to each reader in the order in which it was published, each when the test says so. */
+/** Delivers messages to each subscriber in publication order, one at a time under the test's control. */
 class Topic {
   readonly #readers: { readonly hear: (text: string) => Promise<void> | void; readonly queue: string[] }[] = [];
 
@@ -30,7 +30,7 @@ class Topic {
     for (const { queue } of this.#readers) queue.push(text);
   }
 
-  /** Returns whether there was something. `again`: the broker does not know that it has arrived. */
+  /** Returns whether a message was delivered. `again` simulates a lost acknowledgement. */
   async deliver(reader: number, again = false): Promise<boolean> {
     const { hear, queue } = this.#readers[reader % this.#readers.length]!;
     const text = queue.shift();
@@ -48,7 +48,7 @@ class Topic {
   }
 }
 
-/** A store as the topic was made for: versions with vector clocks, of which those stay that no other has seen. */
+/** A model of an external store. It keeps the versions whose vector clocks no other version dominates. */
 class ModelStore {
   readonly #name: string;
   readonly #topic: Topic;
@@ -84,31 +84,31 @@ class ModelStore {
   }
 }
 
-/** `aheadMs`: how far the clock of the node that speaks is ahead of that of the node that writes. */
+/** `aheadMs`: how far the clock of the active bridge is ahead of the writing node's. */
 async function createWorld(aheadMs: number) {
   const topic = new Topic();
   const storage = createMemoryStorage();
   const node = await createNode({ storage, log: { silent: true }, createTicker: () => ({ stop: () => undefined }) });
   await node.ready;
   const nowMs = (): number => Date.now() + aheadMs;
-  const speaker = new Speaker({
-    ...{ kv: node.kv, heard: new HeardVersions([], () => undefined), waiting: new WaitingKeys(undefined, 0), nowMs },
+  const bridge = new Speaker({
+    ...{ kv: node.kv, received: new HeardVersions([], () => undefined), waiting: new WaitingKeys(undefined, 0), nowMs },
     held: new HeldValues({ storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
     ...{ isSpeaker: () => true, canPublish: () => true, onRefused: (problem) => assert.fail(problem) },
     publish: async (text) => topic.publish(text),
   });
-  topic.read((text) => speaker.take(Buffer.from(text)));
+  topic.read((text) => bridge.take(Buffer.from(text)));
   const stores = ["n1", "n2"].map((name) => new ModelStore(name, topic));
   const settle = async (): Promise<void> => {
     do {
       await new Promise((resolve) => setImmediate(resolve));
-      speaker.tick();
+      bridge.tick();
       await topic.deliverAll();
-    } while (speaker.isBusy);
+    } while (bridge.isBusy);
     for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
     await topic.deliverAll();
   };
-  const close = async (): Promise<void> => (speaker.close(), node.stop());
+  const close = async (): Promise<void> => (bridge.close(), node.stop());
   return { topic, node, stores, settle, close };
 }
 

@@ -1,4 +1,4 @@
-/** Versions of other stores as pure data: how they are spelled, what is newer, and what there is to tell them. */
+/** External versions as pure data: parsing, ordering, and what to publish. */
 import test from "ava";
 import { lettersOf, readEntry, writeEntry } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
 import { heardOf, HeardVersions, markOf, type HeardVersion } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
@@ -27,19 +27,19 @@ for (const [spelling, version] of Object.entries({
   "of Go, the value as bytes": `{"Value":"d29ybGQ=","VectorClock":{"Entries":[{"NodeId":"n1","Counter":${COUNTER}}]},"Timestamp":5,"WriterNodeId":"n1"}`,
   "of protocol buffers as JSON": `{"value":"world","vectorClock":{"entries":[{"nodeId":"n1","counter":"${COUNTER}"}]},"timestamp":"5","writerNodeId":"n1"}`,
 })) {
-  test(`a message is read in the spelling ${spelling}`, (t) => {
+  test(`a message is parsed in the spelling ${spelling}`, (t) => {
     t.deepEqual(read(`{"Key":"hello","Versions":[${version}]}`), [["world", { n1: COUNTER }, "5", "n1"]]);
   });
 }
 
-test("a version without a clock counts by its time", (t) => {
+test("a version without a clock is ordered by its timestamp", (t) => {
   t.deepEqual(read('{"Key":"k","Versions":[{"value":"a"},{"value":"b","timestamp":5,"writer_node_id":"n1"}]}'), [
     ["a", { "": "77" }, "0", ""],
     ["b", { n1: "5" }, "5", "n1"],
   ]);
 });
 
-test("texts that could be base64 stay texts, unless nothing else makes sense", (t) => {
+test("a string that could be base64 is only decoded if it cannot be plain text", (t) => {
   const valueOf = (name: string, value: string) => {
     const entry = read(`{"key":"k","versions":[{"${name}":${JSON.stringify(value)},"vectorclock":{"n":1}}]}`) as unknown[][];
     return entry[0]![0];
@@ -49,14 +49,14 @@ test("texts that could be base64 stay texts, unless nothing else makes sense", (
   t.is(valueOf("value", "d29ybGQ="), "d29ybGQ=");
 });
 
-test("what is written can be read", (t) => {
+test("a written message can be parsed again", (t) => {
   const version = { valueText: '"a \\"text\\""', clock: clockOf({ concord: 7, "n 1": 2 }), writtenNs: 9n, writer: "concord" };
   const text = writeEntry({ key: 'k"', versions: [version] });
   t.deepEqual(read(text), [['a "text"', { concord: "7", "n 1": "2" }, "9", "concord"]]);
   t.deepEqual(Object.keys(JSON.parse(text) as object), ["Key", "Versions"]);
 });
 
-test("vector clocks: before, after, the same and neither", (t) => {
+test("vector clocks: before, after, same and concurrent", (t) => {
   const order = (a: Record<string, number>, b: Record<string, number>) => compareClocks(clockOf(a), clockOf(b));
   t.deepEqual([order({ a: 1 }, { a: 2 }), order({ a: 2, b: 1 }, { a: 2 }), order({ a: 1 }, { a: 1, b: 0 })], ["before", "after", "same"]);
   t.is(order({ a: 1 }, { b: 1 }), "concurrent");
@@ -65,7 +65,7 @@ test("vector clocks: before, after, the same and neither", (t) => {
 
 const version = (text: string, clock: Readonly<Record<string, number>>): HeardVersion => ({ mark: markOf(text), clock: clockOf(clock) });
 
-test("what was heard: in any order, and however often, the versions that nobody has replaced are left", (t) => {
+test("received versions: in any order and with repeats, only the versions that were not replaced remain", (t) => {
   const versions = [
     version("a", { n1: 1 }),
     version("b", { n1: 2 }),
@@ -76,11 +76,11 @@ test("what was heard: in any order, and however often, the versions that nobody 
   const left = [version("d", { n1: 2, n2: 1, n3: 1 }), version("e", { n2: 2 })].map(({ mark }) => mark).sort();
   for (let first = 0; first < versions.length; first++) {
     for (const step of [1, 2, 3, 4]) {
-      const heard = new HeardVersions([], () => undefined);
+      const received = new HeardVersions([], () => undefined);
       const order = versions.map((_, i) => versions[(first + i * step) % versions.length]!);
-      for (const each of [...order, ...order, ...versions]) heard.hear("k", each);
+      for (const each of [...order, ...order, ...versions]) received.hear("k", each);
       t.deepEqual(
-        heard
+        received
           .of("k")
           .map(({ mark }) => mark)
           .sort(),
@@ -90,11 +90,11 @@ test("what was heard: in any order, and however often, the versions that nobody 
   }
 });
 
-test("what was heard: nothing is kept of what only nodes of Concord write, but for deletions and clocks that were pushed on", (t) => {
-  const heard = new HeardVersions([], () => undefined);
+test("received versions: keys that only Concord writes need no record, except for deletions and advanced clocks", (t) => {
+  const received = new HeardVersions([], () => undefined);
   const hear = (text: string, clock: Record<string, number>, writtenNs: number) => {
-    heard.hear("k", heardOf(text, clockOf(clock), BigInt(writtenNs)));
-    return heard.size;
+    received.hear("k", heardOf(text, clockOf(clock), BigInt(writtenNs)));
+    return received.size;
   };
   t.deepEqual(
     [hear("a", { concord: 5 }, 5), hear("", { concord: 9 }, 9), hear("b", { concord: 10 }, 7), hear("c", { concord: 11 }, 11)],
@@ -102,31 +102,31 @@ test("what was heard: nothing is kept of what only nodes of Concord write, but f
   );
   t.deepEqual([hear("d", { n1: 1 }, 1), hear("e", { n1: 1, concord: 12 }, 12), hear("d", { n1: 1 }, 1)], [1, 1, 1]);
   t.deepEqual(
-    heard.of("k").map(({ mark }) => mark),
+    received.of("k").map(({ mark }) => mark),
     [markOf("e")],
   );
 });
 
-test("news: the clock has seen what was replaced here, and not what is still beside it", (t) => {
+test("an outgoing clock covers the replaced versions, but not the remaining siblings", (t) => {
   const held = (...texts: string[]) => ({
     held: texts.map((text, i) => ({ text, writtenNs: BigInt(10 + i), sibling: undefined as never })),
     text: texts.at(-1),
   });
-  const tell = (key: Parameters<typeof newsOf>[0], ...heard: HeardVersion[]) => {
-    const news = newsOf(key, heard, 99n);
+  const outgoing = (key: Parameters<typeof newsOf>[0], ...received: HeardVersion[]) => {
+    const news = newsOf(key, received, 99n);
     return news && [news.text, Object.fromEntries([...news.clock].map(([node, counter]) => [node, Number(counter)]))];
   };
-  t.deepEqual(tell(held("ours")), ["ours", { concord: 10 }]);
-  t.deepEqual(tell(held()), ["", { concord: 99 }]);
-  t.is(tell(held("theirs"), version("theirs", { n1: 1 })), undefined);
-  t.deepEqual(tell(held("ours"), version("theirs", { n1: 1 })), ["ours", { concord: 10, n1: 1 }]);
-  t.deepEqual(tell(held("theirs", "ours"), version("theirs", { n1: 1 })), ["ours", { concord: 11 }]);
-  t.deepEqual(tell(held("ours", "theirs"), version("theirs", { n1: 1 })), ["ours", { concord: 11 }], "also when theirs is shown");
+  t.deepEqual(outgoing(held("ours")), ["ours", { concord: 10 }]);
+  t.deepEqual(outgoing(held()), ["", { concord: 99 }]);
+  t.is(outgoing(held("theirs"), version("theirs", { n1: 1 })), undefined);
+  t.deepEqual(outgoing(held("ours"), version("theirs", { n1: 1 })), ["ours", { concord: 10, n1: 1 }]);
+  t.deepEqual(outgoing(held("theirs", "ours"), version("theirs", { n1: 1 })), ["ours", { concord: 11 }]);
+  t.deepEqual(outgoing(held("ours", "theirs"), version("theirs", { n1: 1 })), ["ours", { concord: 11 }], "also when theirs is shown");
   t.deepEqual(
-    tell(held("b"), version("a", { n1: 1 }), version("b", { n2: 1 })),
+    outgoing(held("b"), version("a", { n1: 1 }), version("b", { n2: 1 })),
     ["b", { concord: 10, n1: 1, n2: 1 }],
     "a conflict is settled",
   );
-  t.deepEqual(tell(held("ours"), version("old", { concord: 50 })), ["ours", { concord: 51 }], "whatever the clocks of the machines say");
-  t.deepEqual(tell(held(), version("theirs", { n1: 3 })), ["", { concord: 99, n1: 3 }]);
+  t.deepEqual(outgoing(held("ours"), version("old", { concord: 50 })), ["ours", { concord: 51 }], "whatever the clocks of the machines say");
+  t.deepEqual(outgoing(held(), version("theirs", { n1: 3 })), ["", { concord: 99, n1: 3 }]);
 });
