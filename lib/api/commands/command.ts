@@ -64,7 +64,7 @@ export function syntaxError(problem: string): Refused {
   return new Refused(`ERR syntax error: ${problem}`);
 }
 
-/** Throws Refused. */
+/** Throws CommandError. */
 export function wholeNumber(arg: Buffer): number {
   const text = arg.toString("latin1");
   const number = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
@@ -72,7 +72,7 @@ export function wholeNumber(arg: Buffer): number {
   throw new Refused("ERR value is not an integer or out of range: the maximum is 2^53 - 1");
 }
 
-/** Throws Refused. */
+/** Throws CommandError. */
 export function checkCount(
   { name, count: [min, max], takes }: Pick<Command, "name" | "count" | "takes">,
   args: readonly unknown[],

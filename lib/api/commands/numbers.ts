@@ -78,7 +78,7 @@ async function runIfKind<T>(kind: Kind, store: Store, key: Buffer, run: () => Pr
   return run();
 }
 
-/** Throws Refused. */
+/** Throws CommandError. */
 function checkKind(kind: Kind, { values }: Store, key: Buffer): void {
   const current = values.get(key);
   if (current !== undefined && values.kindOf(keyOf(key), current) !== kind)
@@ -91,7 +91,7 @@ function fieldIn({ values }: Store, key: Buffer, field: Buffer): string | undefi
   return json === undefined ? undefined : lettersOf(json);
 }
 
-/** Throws Refused. */
+/** Throws CommandError. */
 function floatOf(arg: Buffer): Decimal {
   // Redis accepts `.5`, `+5` and `5.` as numbers.
   const text = arg

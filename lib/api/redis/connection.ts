@@ -345,7 +345,7 @@ export class Connection implements Session, Listener {
     return command.run(this.#deps.store, args);
   }
 
-  /** Counts a data command, and throws Refused unless this connection may run it. */
+  /** Counts a data command, and throws CommandError unless this connection may run it. */
   #admit(command: Command, args: readonly Buffer[]): void {
     const needed = command.effect === "read" ? "read" : "write";
     this.#deps.counts[needed]++;
@@ -373,7 +373,7 @@ export class Connection implements Session, Listener {
     return command.run(this, args);
   }
 
-  /** Throws Refused. */
+  /** Throws CommandError. */
   #checkRole(needed: "read" | "write"): void {
     const { access } = this.#deps;
     if (access?.tokens === undefined) return;

@@ -19,11 +19,11 @@ export interface Session {
   name: string;
   /** Takes effect with the next reply. */
   speak(protocol: Protocol): void;
-  /** Throws Refused. */
+  /** Throws CommandError. */
   authenticate(token: string, namesUser: boolean): void;
   /** Throws CommandError if the client still has to authenticate. */
   checkKnown(): void;
-  /** Throws Refused unless the token may write. */
+  /** Throws CommandError unless the token may write. */
   checkWriter(): void;
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;

@@ -96,7 +96,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   let state: BrokerView["state"] = "connecting";
   let sinceMs = nowMs();
   let whyDown: string | undefined;
-  let hasLookedAround = false;
+  let isDiscovered = false;
   let loggedMs = -Infinity;
   let helloMs = 0;
   let timer: NodeJS.Timeout | undefined;
@@ -119,7 +119,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   const identity = (): Guest => ({ id: formatIncarnation(self.id), instance: formatIncarnation(self.instance), name: self.name, sinceMs });
   const discover = (ticks: number, upSinceMs: number): void => {
     if (state !== "up" || sinceMs !== upSinceMs) return;
-    if (ticks === 0) hasLookedAround = true;
+    if (ticks === 0) isDiscovered = true;
     else setTimeout(() => discover(ticks - 1, upSinceMs), DISCOVERY_TICK_MS).unref();
   };
   const peers = createBrokerPeers({
@@ -129,16 +129,16 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     address: () => addressOf(identity()),
   });
   const isSpeaker = (): boolean | undefined => {
-    if (state !== "up" || !hasLookedAround) return undefined;
+    if (state !== "up" || !isDiscovered) return undefined;
     const me = identity();
     return peers.guests().every((other) => me.sinceMs < other.sinceMs || (me.sinceMs === other.sinceMs && me.id < other.id));
   };
-  const sayHello = (): void => {
+  const announce = (): void => {
     helloMs = performance.now();
     peers.sayHello();
   };
   const tick = (): void => {
-    if (state === "up" && performance.now() - helloMs >= pingEveryMs - TICK_MS / 2) sayHello();
+    if (state === "up" && performance.now() - helloMs >= pingEveryMs - TICK_MS / 2) announce();
     bridge?.tick();
   };
 
@@ -153,12 +153,12 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       },
       onUp() {
         change("up");
-        sayHello();
+        announce();
         discover(DISCOVERY_TICKS, sinceMs);
       },
       onDown(why) {
         change("down", why);
-        hasLookedAround = false;
+        isDiscovered = false;
         peers.onDown(why);
       },
     });
@@ -186,7 +186,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       return peers.pushesUnderWay > 0 || bridge?.isBusy === true;
     },
     get hasLookedAround() {
-      return hasLookedAround || state === "down";
+      return isDiscovered || state === "down";
     },
     send: (to, message) => peers.send(to, message),
     view: () => ({

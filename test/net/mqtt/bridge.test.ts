@@ -183,5 +183,5 @@ test("an invalid message is rejected, logged once, and blocks nothing", async (t
   await other.publish(entry("good", { value: "x", clock: { n1: 1 } }));
   await allHold([node], { good: "x" });
   t.is((await countsOf(node))["refused"], bad.length + 3);
-  t.is(node.lines.filter((line) => line.includes("was refused")).length, 1);
+  t.is(node.lines.filter((line) => line.includes("rejected a message")).length, 1);
 });

@@ -31,7 +31,7 @@ export class LuaThread {
   /** When the current job began; undefined when there is none. */
   busySinceMs: number | undefined;
 
-  /** Rejects with Refused if the job is killed, exceeds a limit, or has waited too long. */
+  /** Rejects with CommandError if the job is killed, exceeds a limit, or has waited too long. */
   run(job: Job, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
     const queuedMs = performance.now();
     const result = this.#last.then(() => {

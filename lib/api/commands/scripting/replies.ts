@@ -2,7 +2,7 @@
 import { Pairs, Refused, Status, type Reply } from "../reply.ts";
 import { ELEMENT_BYTES, MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
-/** The RESP2 form of a reply. Throws Refused before it copies more than the limit: MGET can name one large value thousands of times. */
+/** The RESP2 form of a reply. Throws CommandError before it copies more than the limit: MGET can name one large value thousands of times. */
 export function toValue(whole: Reply): Value {
   let bytes = 0;
   const convert = (reply: Reply): Value => {

@@ -46,7 +46,7 @@ export class Scripts {
     return this.#cache.get(sha1.toString("latin1").toLowerCase());
   }
 
-  /** Rejects with Refused if the script does not compile. */
+  /** Rejects with CommandError if the script does not compile. */
   async load(bytes: Buffer, thread: LuaThread, budget: Budget): Promise<Script> {
     const sha1 = hash("sha1", bytes);
     const known = this.#cache.get(sha1);
