@@ -6,7 +6,7 @@ import type { Channels, SubscriptionKind, Subscriptions } from "../redis/channel
 
 export const PUBLISH: Command = {
   name: "PUBLISH",
-  takes: "channel message",
+  usage: "channel message",
   count: [2, 2],
   effect: "write",
   keys: NO_KEYS,

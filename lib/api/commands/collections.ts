@@ -119,7 +119,7 @@ export const SET_COMMANDS: readonly Command[] = [
   ),
   {
     name: "SINTERCARD",
-    takes: "count key [key ...] [LIMIT limit]",
+    usage: "count key [key ...] [LIMIT limit]",
     count: [2, MANY],
     effect: "read",
     keys: NO_KEYS,
@@ -144,21 +144,21 @@ export const SET_COMMANDS: readonly Command[] = [
 function readCommand(
   kind: PartsKind,
   name: string,
-  takes: string,
+  usage: string,
   count: Command["count"],
   about: string,
   read: (parts: ReadParts, args: readonly Buffer[]) => Reply,
 ): Command {
   const run = ({ values }: Store, [key, ...args]: readonly Buffer[]): Reply =>
     read(readParts(values, kind, keyOf(key!), values.get(key!)), args);
-  return { name, takes, count, effect: "read", keys: ONE_KEY, about, run };
+  return { name, usage, count, effect: "read", keys: ONE_KEY, about, run };
 }
 
 /** `change` modifies the parts in place. */
 function writeCommand(
   kind: PartsKind,
   name: string,
-  takes: string,
+  usage: string,
   count: Command["count"],
   about: string,
   change: (parts: Parts, args: readonly Buffer[]) => Reply,
@@ -175,13 +175,13 @@ function writeCommand(
         reply,
       };
     });
-  return { name, takes, count, effect, keys: ONE_KEY, about, run };
+  return { name, usage, count, effect, keys: ONE_KEY, about, run };
 }
 
 function setOperation(name: string, about: string, combine: (sets: readonly ReadonlySet<string>[]) => readonly string[]): Command {
   const run = ({ values }: Store, keys: readonly Buffer[]): Reply =>
     new Set(combine(keys.map((key) => new Set(readParts(values, "set", keyOf(key), values.get(key)).keys()))));
-  return { name, takes: "key [key ...]", count: [1, MANY], effect: "read", keys: ALL_KEYS, about, run };
+  return { name, usage: "key [key ...]", count: [1, MANY], effect: "read", keys: ALL_KEYS, about, run };
 }
 
 /** Returns all parts in one reply, as Redis does for small collections. */

@@ -34,7 +34,7 @@ export interface Command {
   /** In upper case. */
   readonly name: string;
   /** The arguments, in the notation of a manual. */
-  readonly takes: string;
+  readonly usage: string;
   /** The allowed number of arguments. */
   readonly count: readonly [min: number, max: number];
   readonly effect: Effect;
@@ -74,11 +74,11 @@ export function wholeNumber(arg: Buffer): number {
 
 /** Throws CommandError. */
 export function checkCount(
-  { name, count: [min, max], takes }: Pick<Command, "name" | "count" | "takes">,
+  { name, count: [min, max], usage }: Pick<Command, "name" | "count" | "usage">,
   args: readonly unknown[],
 ): void {
   if (args.length >= min && args.length <= max) return;
-  throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${takes}`.trimEnd());
+  throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${usage}`.trimEnd());
 }
 
 /** An option name in upper case. */

@@ -15,7 +15,7 @@ const CONDITIONS = ["NX", "XX", "GT", "LT"];
 export const FIELD_TIME_COMMANDS: readonly Command[] = [
   {
     name: "HSETEX",
-    takes:
+    usage:
       "key [FNX | FXX] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL] FIELDS count field value [field value ...]",
     count: [5, MANY],
     effect: "change",
@@ -29,7 +29,7 @@ export const FIELD_TIME_COMMANDS: readonly Command[] = [
   expireCommand("HPEXPIREAT", "milliseconds", "PXAT"),
   {
     name: "HPERSIST",
-    takes: "key FIELDS count field [field ...]",
+    usage: "key FIELDS count field [field ...]",
     count: [4, MANY],
     effect: "change",
     keys: ONE_KEY,
@@ -102,7 +102,7 @@ function setWithExpiry(store: Store, [key, ...args]: readonly Buffer[]): Promise
 function expireCommand(name: string, time: string, unit: string): Command {
   return {
     name,
-    takes: `key ${time} [NX | XX | GT | LT] FIELDS count field [field ...]`,
+    usage: `key ${time} [NX | XX | GT | LT] FIELDS count field [field ...]`,
     count: [5, MANY],
     effect: "change",
     keys: ONE_KEY,
@@ -131,7 +131,7 @@ function expireCommand(name: string, time: string, unit: string): Command {
 function ttlCommand(name: string, about: string, convert: (atMs: number, nowMs: number) => number): Command {
   return {
     name,
-    takes: "key FIELDS count field [field ...]",
+    usage: "key FIELDS count field [field ...]",
     count: [4, MANY],
     effect: "read",
     keys: ONE_KEY,

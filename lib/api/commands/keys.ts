@@ -24,7 +24,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   existsCommand("TOUCH"),
   {
     name: "TYPE",
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
@@ -44,7 +44,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   ttlCommand("PEXPIRETIME", "Returns the expiry in Unix milliseconds", ({ expiresAtMs }) => expiresAtMs),
   {
     name: "PERSIST",
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "change",
     keys: ONE_KEY,
@@ -56,7 +56,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "SCAN",
-    takes: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
+    usage: "cursor [MATCH pattern] [COUNT count] [TYPE type]",
     count: [1, 7],
     effect: "read",
     keys: NO_KEYS,
@@ -66,7 +66,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "KEYS",
-    takes: "pattern",
+    usage: "pattern",
     count: [1, 1],
     effect: "read",
     keys: NO_KEYS,
@@ -76,7 +76,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "DBSIZE",
-    takes: "",
+    usage: "",
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
@@ -86,7 +86,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "RANDOMKEY",
-    takes: "",
+    usage: "",
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
@@ -96,7 +96,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "TIME",
-    takes: "",
+    usage: "",
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
@@ -105,7 +105,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: "MEMORY",
-    takes: "USAGE key [SAMPLES count]",
+    usage: "USAGE key [SAMPLES count]",
     count: [2, 4],
     effect: "read",
     keys: [2, 2, 1],
@@ -130,7 +130,7 @@ const KEYS_MAX = 100_000;
 function existsCommand(name: string): Command {
   return {
     name,
-    takes: "key [key ...]",
+    usage: "key [key ...]",
     count: [1, MANY],
     effect: "read",
     keys: ALL_KEYS,
@@ -142,7 +142,7 @@ function existsCommand(name: string): Command {
 function deleteCommand(name: string): Command {
   return {
     name,
-    takes: "key [key ...]",
+    usage: "key [key ...]",
     count: [1, MANY],
     effect: "write",
     keys: ALL_KEYS,
@@ -157,7 +157,7 @@ function deleteCommand(name: string): Command {
 function flushCommand(name: string): Command {
   return {
     name,
-    takes: "[ASYNC | SYNC]",
+    usage: "[ASYNC | SYNC]",
     count: [0, 1],
     effect: "change",
     keys: NO_KEYS,
@@ -179,7 +179,7 @@ function flushCommand(name: string): Command {
 function ttlCommand(name: string, about: string, convert: (value: KvValue) => number): Command {
   return {
     name,
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
@@ -195,7 +195,7 @@ function ttlCommand(name: string, about: string, convert: (value: KvValue) => nu
 function expireCommand(name: string, time: string, unit: string): Command {
   return {
     name,
-    takes: `key ${time} [NX | XX | GT | LT]`,
+    usage: `key ${time} [NX | XX | GT | LT]`,
     count: [2, 4],
     effect: "change",
     keys: ONE_KEY,

@@ -11,7 +11,7 @@ const TWO_KEYS = [1, 2, 1] as const;
 export const SEVERAL_COMMANDS: readonly Command[] = [
   {
     name: "COPY",
-    takes: "source destination [DB 0] [REPLACE]",
+    usage: "source destination [DB 0] [REPLACE]",
     count: [2, 5],
     effect: "change",
     keys: TWO_KEYS,
@@ -26,7 +26,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
   },
   {
     name: "RENAME",
-    takes: "key new",
+    usage: "key new",
     count: [2, 2],
     effect: "change",
     keys: TWO_KEYS,
@@ -43,7 +43,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
   },
   {
     name: "RENAMENX",
-    takes: "key new",
+    usage: "key new",
     count: [2, 2],
     effect: "change",
     keys: TWO_KEYS,
@@ -52,7 +52,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
   },
   {
     name: "SMOVE",
-    takes: "source destination element",
+    usage: "source destination element",
     count: [3, 3],
     effect: "change",
     keys: TWO_KEYS,
@@ -80,7 +80,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
 function storeCommand(name: string, from: string): Command {
   return {
     name,
-    takes: "destination key [key ...]",
+    usage: "destination key [key ...]",
     count: [2, MANY],
     effect: "change",
     keys: ALL_KEYS,

@@ -15,7 +15,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
   incrementCommand("DECRBY", -1, "decrement"),
   {
     name: "INCRBYFLOAT",
-    takes: "key increment",
+    usage: "key increment",
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
@@ -25,7 +25,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
   },
   {
     name: "HINCRBY",
-    takes: "key field increment",
+    usage: "key field increment",
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
@@ -41,7 +41,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
   },
   {
     name: "HINCRBYFLOAT",
-    takes: "key field increment",
+    usage: "key field increment",
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
@@ -58,7 +58,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
 function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
   return {
     name,
-    takes: by === undefined ? "key" : `key ${by}`,
+    usage: by === undefined ? "key" : `key ${by}`,
     count: by === undefined ? [1, 1] : [2, 2],
     effect: "change",
     keys: ONE_KEY,

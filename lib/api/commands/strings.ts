@@ -24,7 +24,7 @@ const EMPTY = new Uint8Array(0);
 export const STRING_COMMANDS: readonly Command[] = [
   {
     name: "GET",
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
@@ -33,7 +33,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "SET",
-    takes: "key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]",
+    usage: "key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]",
     count: [2, 7],
     effect: "write",
     keys: ONE_KEY,
@@ -44,7 +44,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   setExpiringCommand("PSETEX", "key milliseconds value", "PX"),
   {
     name: "SETNX",
-    takes: "key value",
+    usage: "key value",
     count: [2, 2],
     effect: "write",
     keys: ONE_KEY,
@@ -53,7 +53,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "GETSET",
-    takes: "key value",
+    usage: "key value",
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
@@ -63,7 +63,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "GETDEL",
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "change",
     keys: ONE_KEY,
@@ -73,7 +73,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "GETEX",
-    takes: "key [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | PERSIST]",
+    usage: "key [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | PERSIST]",
     count: [1, 3],
     effect: "change",
     keys: ONE_KEY,
@@ -82,7 +82,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "MGET",
-    takes: "key [key ...]",
+    usage: "key [key ...]",
     count: [1, MANY],
     effect: "read",
     keys: ALL_KEYS,
@@ -91,7 +91,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "MSET",
-    takes: "key value [key value ...]",
+    usage: "key value [key value ...]",
     count: [2, MANY],
     effect: "write",
     keys: [1, -1, 2],
@@ -103,7 +103,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "MSETNX",
-    takes: "key value [key value ...]",
+    usage: "key value [key value ...]",
     count: [2, MANY],
     effect: "write",
     keys: [1, -1, 2],
@@ -115,7 +115,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "STRLEN",
-    takes: "key",
+    usage: "key",
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
@@ -124,7 +124,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "GETRANGE",
-    takes: "key start end",
+    usage: "key start end",
     count: [3, 3],
     effect: "read",
     keys: ONE_KEY,
@@ -138,7 +138,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "SETRANGE",
-    takes: "key offset value",
+    usage: "key offset value",
     count: [3, 3],
     effect: "change",
     keys: ONE_KEY,
@@ -159,7 +159,7 @@ export const STRING_COMMANDS: readonly Command[] = [
   },
   {
     name: "APPEND",
-    takes: "key value",
+    usage: "key value",
     count: [2, 2],
     effect: "change",
     keys: ONE_KEY,
@@ -246,10 +246,10 @@ export function effectOf({ name, effect }: Command, args: readonly Buffer[]): Ef
   return args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(wordOf(option))) ? "change" : effect;
 }
 
-function setExpiringCommand(name: string, takes: string, unit: string): Command {
+function setExpiringCommand(name: string, usage: string, unit: string): Command {
   return {
     name,
-    takes,
+    usage,
     count: [3, 3],
     effect: "write",
     keys: ONE_KEY,

@@ -70,16 +70,17 @@ export function createCalls(deps: GrpcDeps): Calls {
     has: (path) => handlers.has(path),
     answer(path, incoming, outgoing) {
       const { handler, route } = handlers.get(path)!;
-      const isConversation = handler.method.methodKind !== "unary";
-      Object.assign(outgoing, { route, isConversation });
-      if (isConversation) {
+      const isStreaming = handler.method.methodKind !== "unary";
+      Object.assign(outgoing, { route });
+      outgoing.isConversation = isStreaming;
+      if (isStreaming) {
         streams++;
         outgoing.stream.once("close", () => streams--);
       }
       const caller = callerOf(deps, unread, incoming, outgoing);
       const request = universalRequestFromNodeRequest(incoming, outgoing, undefined, createContextValues().set(CALLER, caller));
       clampDeadline(request.header);
-      const body = isConversation ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
+      const body = isStreaming ? request.body : counted(request.body as AsyncIterable<Uint8Array>, reading);
       const begin = async (): Promise<void> => {
         const isOpen = OPEN_SERVICES.includes(handler.service);
         const problem = streams > STREAMS_MAX ? TOO_MANY_STREAMS : isOpen ? undefined : readAccessError(caller);

@@ -49,7 +49,7 @@ export interface AboutNode {
   readonly commands: ReadonlyMap<string, AboutCommand>;
 }
 
-export type AboutCommand = Pick<Command, "name" | "takes" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
+export type AboutCommand = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
 
 export interface SessionCommand extends Omit<Command, "effect" | "run"> {
   /** Allowed before authentication. */
@@ -64,7 +64,7 @@ export interface SessionCommand extends Omit<Command, "effect" | "run"> {
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
   {
     name: "PING",
-    takes: "[message]",
+    usage: "[message]",
     count: [0, 1],
     keys: NO_KEYS,
     about: "Returns PONG, or the message",
@@ -74,10 +74,10 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
       return message ?? new Status("PONG");
     },
   },
-  { name: "ECHO", takes: "message", count: [1, 1], keys: NO_KEYS, about: "Returns the message", run: (_, [message]) => message! },
+  { name: "ECHO", usage: "message", count: [1, 1], keys: NO_KEYS, about: "Returns the message", run: (_, [message]) => message! },
   {
     name: "AUTH",
-    takes: "[name] token",
+    usage: "[name] token",
     count: [1, 2],
     keys: NO_KEYS,
     about: "Authenticates with one of the node's tokens; the name is ignored",
@@ -89,17 +89,17 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   },
   {
     name: "HELLO",
-    takes: "[version [AUTH name token] [SETNAME name]]",
+    usage: "[version [AUTH name token] [SETNAME name]]",
     count: [0, 6],
     keys: NO_KEYS,
     about: "Selects the protocol version, 2 or 3",
     isFirst: true,
     run: hello,
   },
-  { name: "SELECT", takes: "0", count: [1, 1], keys: NO_KEYS, about: "Selects a database; only 0 exists", run: select },
+  { name: "SELECT", usage: "0", count: [1, 1], keys: NO_KEYS, about: "Selects a database; only 0 exists", run: select },
   {
     name: "QUIT",
-    takes: "",
+    usage: "",
     count: [0, MANY],
     keys: NO_KEYS,
     about: "Closes the connection",
@@ -118,7 +118,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   { ...transactionCommand("UNWATCH", "Stops watching all keys", (transaction) => transaction.unwatch()), isOfTransactions: false },
   {
     name: "WAIT",
-    takes: "nodes milliseconds",
+    usage: "nodes milliseconds",
     count: [2, 2],
     keys: NO_KEYS,
     about: "Waits until this many other nodes hold the connection's writes; returns how many do",
@@ -138,7 +138,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   ),
   {
     name: "PUBSUB",
-    takes: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT",
+    usage: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT",
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Describes the subscriptions on this node",
@@ -146,7 +146,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   },
   {
     name: "CLIENT",
-    takes: "ID | GETNAME | SETNAME name | SETINFO name value",
+    usage: "ID | GETNAME | SETNAME name | SETINFO name value",
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Returns the connection's id, or gets or sets its name",
@@ -154,16 +154,16 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   },
   {
     name: "COMMAND",
-    takes: "[COUNT | LIST | INFO name ... | DOCS name ...]",
+    usage: "[COUNT | LIST | INFO name ... | DOCS name ...]",
     count: [0, MANY],
     keys: NO_KEYS,
     about: "Describes the supported commands",
     run: command,
   },
-  { name: "INFO", takes: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
+  { name: "INFO", usage: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
   {
     name: "CONFIG",
-    takes: "GET pattern ... | SET notify-keyspace-events flags",
+    usage: "GET pattern ... | SET notify-keyspace-events flags",
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Returns settings under their Redis names, or configures keyspace notifications",
@@ -177,19 +177,19 @@ function transactionCommand(
   run: (transaction: Transaction, keys: readonly Buffer[]) => Reply | Promise<Reply>,
   count: Command["count"] = [0, 0],
 ): SessionCommand {
-  const takes = count[1] === 0 ? "" : "key [key ...]";
+  const usage = count[1] === 0 ? "" : "key [key ...]";
   const keys = count[1] === 0 ? NO_KEYS : ALL_KEYS;
-  return { name, takes, count, keys, about, isOfTransactions: true, run: ({ transaction }, args) => run(transaction, args) };
+  return { name, usage, count, keys, about, isOfTransactions: true, run: ({ transaction }, args) => run(transaction, args) };
 }
 
 function subscriptionCommand(
   name: string,
-  takes: string,
+  usage: string,
   about: string,
   run: (subscriptions: Subscriptions, names: readonly Buffer[]) => Reply,
 ): SessionCommand {
-  const count = [takes.startsWith("[") ? 0 : 1, MANY] as const;
-  return { name, takes, count, keys: NO_KEYS, about, isOfListeners: true, run: ({ subscriptions }, names) => run(subscriptions, names) };
+  const count = [usage.startsWith("[") ? 0 : 1, MANY] as const;
+  return { name, usage, count, keys: NO_KEYS, about, isOfListeners: true, run: ({ subscriptions }, names) => run(subscriptions, names) };
 }
 
 function hello(session: Session, [version, ...options]: readonly Buffer[]): Reply {
@@ -251,7 +251,7 @@ function command({ about: { commands } }: Session, [subcommand, ...names]: reado
   return new Map(
     wanted.flatMap((one) => {
       if (one === undefined) return [];
-      const summary = `${one.name} ${one.takes}: ${one.about}`;
+      const summary = `${one.name} ${one.usage}: ${one.about}`;
       return [[one.name.toLowerCase(), new Map([["summary", summary]])] as const];
     }),
   );

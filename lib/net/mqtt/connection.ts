@@ -18,13 +18,13 @@ export interface ConnectionOptions {
   /** Must be unique among the broker's connections. */
   readonly clientId: () => string;
   /** Use a persistent session: the broker queues QoS 1 messages while this node is disconnected. */
-  readonly isLasting: boolean;
+  readonly isPersistent: boolean;
   /** Try MQTT 5 before 3.1.1. It lets the broker hold more messages for a slow subscriber. */
   readonly prefersVersion5?: boolean;
   /** The topics to subscribe to, with their QoS: 0 is at most once, 1 is at least once. */
   readonly topics: () => Readonly<Record<string, 0 | 1>>;
   /** The MQTT will, which the broker publishes if the connection breaks. */
-  readonly lastWords?: (() => { readonly topic: string; readonly payload: string }) | undefined;
+  readonly getWill?: (() => { readonly topic: string; readonly payload: string }) | undefined;
   /** Called when the connection is established and subscribed. */
   onUp(): void;
   /** Called once per outage. */
@@ -150,17 +150,17 @@ export function openConnection(options: ConnectionOptions): Connection {
 }
 
 function clientOptions(
-  { broker, tls, clientId, isLasting, lastWords }: ConnectionOptions,
+  { broker, tls, clientId, isPersistent, getWill }: ConnectionOptions,
   isVersion5: boolean,
 ): Parameters<ConnectMqtt>[0] {
   const { host, port, isSecure, username, password } = broker;
-  const will = lastWords?.();
+  const will = getWill?.();
   return {
     ...{ protocol: isSecure ? "mqtts" : "mqtt", host, port, reconnectPeriod: 0, connectTimeout: CONNECT_MS, keepalive: KEEP_ALIVE_S },
-    ...{ clientId: clientId(), clean: !isLasting, queueQoSZero: false, resubscribe: false, timerVariant: "native" },
+    ...{ clientId: clientId(), clean: !isPersistent, queueQoSZero: false, resubscribe: false, timerVariant: "native" },
     ...(isVersion5 && {
       protocolVersion: 5,
-      properties: { receiveMaximum: UNACKNOWLEDGED_MAX, sessionExpiryInterval: isLasting ? SESSION_NEVER_EXPIRES : 0 },
+      properties: { receiveMaximum: UNACKNOWLEDGED_MAX, sessionExpiryInterval: isPersistent ? SESSION_NEVER_EXPIRES : 0 },
     }),
     ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),

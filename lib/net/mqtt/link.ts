@@ -128,7 +128,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     connection: () => own,
     address: () => addressOf(identity()),
   });
-  const isSpeaker = (): boolean | undefined => {
+  const isActiveBridge = (): boolean | undefined => {
     if (state !== "up" || !isDiscovered) return undefined;
     const me = identity();
     return peers.guests().every((other) => me.sinceMs < other.sinceMs || (me.sinceMs === other.sinceMs && me.id < other.id));
@@ -145,10 +145,10 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   const shared = { connect: access.connect, broker, tls: deps.tls };
   const openOwn = (): Connection =>
     openConnection({
-      ...{ ...shared, isLasting: false, clientId: () => `concord-${identity().instance}` },
+      ...{ ...shared, isPersistent: false, clientId: () => `concord-${identity().instance}` },
       ...{
         topics: () => peers.topics(),
-        lastWords: () => peers.lastWords(),
+        getWill: () => peers.lastWords(),
         onMessage: (topic, payload) => void peers.take(topic, payload),
       },
       onUp() {
@@ -169,7 +169,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   const openSubscriber = (): Connection =>
     openConnection({
       // An in-memory node gets a new id at each start, so its persistent session would never be resumed.
-      ...{ ...shared, isLasting: deps.folder !== undefined, clientId: () => `concord-${identity().id}-kv` },
+      ...{ ...shared, isPersistent: deps.folder !== undefined, clientId: () => `concord-${identity().id}-kv` },
       ...{ topics: () => ({ [topic]: 1 }), prefersVersion5: true, onUp: () => undefined },
       onMessage: (_, payload, isRetained) => bridge?.take(payload, isRetained),
       onDown: onBridgeDown,
@@ -177,7 +177,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   // Separate and in MQTT 3.1.1: in MQTT 5, mosquitto 2.0.11 answers an oversized message with an invalid PUBACK, which ends the connection.
   const openPublisher = (): Connection =>
     openConnection({
-      ...{ ...shared, isLasting: false, clientId: () => `concord-${identity().instance}-out`, topics: () => ({}) },
+      ...{ ...shared, isPersistent: false, clientId: () => `concord-${identity().instance}-out`, topics: () => ({}) },
       ...{ onUp: () => undefined, onMessage: () => undefined, onDown: onBridgeDown },
     });
 
@@ -195,8 +195,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
         state,
         sinceMs,
         why: whyDown,
-        speaks: deps.hasBridge && isSpeaker() === true,
-        waiting: !deps.hasBridge || isSpeaker() === false ? 0 : waiting.size,
+        speaks: deps.hasBridge && isActiveBridge() === true,
+        waiting: !deps.hasBridge || isActiveBridge() === false ? 0 : waiting.size,
       },
       ...(bridge?.counts ?? { published: 0, taken: 0, refused: 0 }),
     }),
@@ -205,7 +205,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
       bridge = new Speaker({
-        ...{ kv: deps.kv(), held: new HeldValues(deps), waiting, isSpeaker, nowMs },
+        ...{ kv: deps.kv(), held: new HeldValues(deps), waiting, isActiveBridge, nowMs },
         received: openHeard(deps.folder, (problem) => log.write("warn", `cannot save the versions received on ${topic}: ${problem}`)),
         canPublish: () => subscriber!.isUp && publisher!.isUp,
         publish: (text) => publisher!.publish(topic, text, 1),

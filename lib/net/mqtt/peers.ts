@@ -22,7 +22,7 @@ export interface ServedNode {
   readonly backlog: { readonly isFull: boolean };
   receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
-  moving(to: string, exchange: number, heard: boolean): void;
+  moving(to: string, exchange: number, isResponding: boolean): void;
   /** A node was discovered at the broker. Ids are in their internal format: eight characters, one per byte. */
   sighted(sighting: { readonly address: string; readonly name: string; readonly id: string; readonly instance: string }): void;
 }

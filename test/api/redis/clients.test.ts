@@ -338,7 +338,7 @@ test("ioredis: keyspace notifications, including changes from another node", asy
   t.deepEqual(await redis.config("GET", "notify-keyspace-events"), ["notify-keyspace-events", ""]);
   t.is(await redis.config("SET", "notify-keyspace-events", "KEA"), "OK");
   t.deepEqual(await redis.config("GET", "notify-keyspace-events"), ["notify-keyspace-events", "AKE"]);
-  await t.throwsAsync(redis.config("SET", "notify-keyspace-events", "Q"), { message: /Q is none/ });
+  await t.throwsAsync(redis.config("SET", "notify-keyspace-events", "Q"), { message: /, not Q$/ });
   await t.throwsAsync(redis.config("SET", "maxmemory", "1"), { message: /other settings are flags; see concord help serve/ });
   await redis.set("a", "1", "PX", 20);
   await until(t, "it expires", () => received.includes("__keyevent@0 expired a"), [node]);

@@ -19,15 +19,15 @@ const CONNECTION_COMMANDS: CommandTable = new Map(
   ].map((command) => [command.name, command]),
 );
 
-function connectionCommand(name: string, takes: string, least: number, run: Command["run"]): Command {
-  return { name, takes, count: [least, 1], effect: "read", keys: NO_KEYS, about: "", run };
+function connectionCommand(name: string, usage: string, least: number, run: Command["run"]): Command {
+  return { name, usage, count: [least, 1], effect: "read", keys: NO_KEYS, about: "", run };
 }
 
 /** `commands` returns the commands that a script may call. */
 export function scriptCommands(commands: () => CommandTable): readonly Command[] {
   const evalCommand = (name: string, by: "script" | "sha1", role: "ro" | "rw"): Command => ({
     name,
-    takes: `${by} count [key ...] [argument ...]`,
+    usage: `${by} count [key ...] [argument ...]`,
     count: [2, MANY],
     effect: role === "ro" ? "read" : "change",
     keys: NO_KEYS,
@@ -42,7 +42,7 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
     evalCommand("EVALSHA_RO", "sha1", "ro"),
     {
       name: "SCRIPT",
-      takes: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
+      usage: "LOAD script | EXISTS sha1 ... | FLUSH | KILL",
       count: [1, MANY],
       effect: "change",
       keys: NO_KEYS,

@@ -30,7 +30,7 @@ export interface SpeakerDeps {
   /** Resolves when the broker acknowledges the message. Rejects if the connection breaks first. */
   publish(text: string): Promise<void>;
   /** Whether this node is the active bridge; undefined during discovery and while the broker is down. */
-  readonly isSpeaker: () => boolean | undefined;
+  readonly isActiveBridge: () => boolean | undefined;
   readonly nowMs: () => number;
   /** Called for each rejected message, and for a value that cannot be published. */
   onRefused(problem: string): void;
@@ -128,9 +128,9 @@ export class Speaker {
     const text = lettersOf(version.valueText);
     const received = heardOf(text, version.clock, version.writtenNs);
     if (version.writer === OWN_NAME) return this.#onPublished(key, received);
-    while (this.#deps.isSpeaker() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
+    while (this.#deps.isActiveBridge() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
     if (this.#isClosed) return NEVER;
-    const isActive = this.#deps.isSpeaker() === true;
+    const isActive = this.#deps.isActiveBridge() === true;
     // The broker repeats a retained message on each connect. Without a date, it is only safe to apply to a key that is new here.
     if (isRetained && version.isUndated === true && (!isActive || this.#isKnown(key))) return;
     const replaced = this.#deps.received.judge(key, received);
@@ -149,8 +149,8 @@ export class Speaker {
 
   /** Call about once a second. */
   tick(): void {
-    const { waiting, isSpeaker, nowMs } = this.#deps;
-    const isActive = isSpeaker();
+    const { waiting, isActiveBridge, nowMs } = this.#deps;
+    const isActive = isActiveBridge();
     if (this.#isClosed) return;
     if (isActive === undefined) return this.#ignoreErrors(() => waiting.save());
     const untilMs = nowMs() - STANDBY_MS;
@@ -167,7 +167,7 @@ export class Speaker {
   }
 
   close(): void {
-    if (this.#deps.isSpeaker() !== false) this.#ignoreErrors(() => this.#deps.waiting.save());
+    if (this.#deps.isActiveBridge() !== false) this.#ignoreErrors(() => this.#deps.waiting.save());
     this.#isClosed = true;
     this.#unwatch();
   }
@@ -182,8 +182,8 @@ export class Speaker {
   }
 
   #noteChange(key: string): void {
-    const { waiting, nowMs, isSpeaker } = this.#deps;
-    waiting.add(key, nowMs(), isSpeaker() === false);
+    const { waiting, nowMs, isActiveBridge } = this.#deps;
+    waiting.add(key, nowMs(), isActiveBridge() === false);
   }
 
   /** The active node, perhaps this one, has published a version. If it matches the local value, the key is no longer pending. */
@@ -304,7 +304,7 @@ export class Speaker {
   }
 
   get #mayPublish(): boolean {
-    return !this.#isClosed && this.#deps.isSpeaker() === true && this.#deps.canPublish();
+    return !this.#isClosed && this.#deps.isActiveBridge() === true && this.#deps.canPublish();
   }
 
   get #nowNs(): bigint {

@@ -94,7 +94,7 @@ async function createWorld(aheadMs: number) {
   const bridge = new Speaker({
     ...{ kv: node.kv, received: new HeardVersions([], () => undefined), waiting: new WaitingKeys(undefined, 0), nowMs },
     held: new HeldValues({ storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
-    ...{ isSpeaker: () => true, canPublish: () => true, onRefused: (problem) => assert.fail(problem) },
+    ...{ isActiveBridge: () => true, canPublish: () => true, onRefused: (problem) => assert.fail(problem) },
     publish: async (text) => topic.publish(text),
   });
   topic.read((text) => bridge.take(Buffer.from(text)));
