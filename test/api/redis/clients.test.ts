@@ -54,11 +54,11 @@ test("ioredis: values are bytes, and HTTP reads and writes the same ones", async
   const large = "ü".repeat(200_000);
   await redis.set("bytes", bytes);
   await redis.set("large", large);
-  await redis.set("text", 'send "hi"');
+  await redis.set("text", 'say "hi"');
   t.deepEqual(await redis.getBuffer("bytes"), bytes);
   t.is(await redis.get("large"), large);
-  t.like((await send(node.url, "GET", "/store/key?key=text")).json, { value: 'send "hi"' });
-  t.is((await send(node.url, "GET", "/v1/kv/text")).text, 'send "hi"');
+  t.like((await send(node.url, "GET", "/store/key?key=text")).json, { value: 'say "hi"' });
+  t.is((await send(node.url, "GET", "/v1/kv/text")).text, 'say "hi"');
   await send(node.url, "POST", "/store", { body: '{"key":"json","value":{"a":[1.50]}}' });
   await send(node.url, "POST", "/store", { body: '{"key":"letters","value":"grüße \\n"}' });
   t.deepEqual(await redis.mget("json", "letters"), ['{"a":[1.50]}', "grüße \n"]);

@@ -14,7 +14,7 @@ const HTTP = "GET /ping HTTP/1.1\r\nhost: localhost\r\n";
 interface RawClient {
   readonly socket: Socket;
   /** Sends the text, and returns the data received since then once it ends with `end`. */
-  readonly sendRaw: (text: string, end?: string) => Promise<string>;
+  readonly roundTrip: (text: string, end?: string) => Promise<string>;
 }
 
 async function rawClient(t: ExecutionContext, socket: Socket, event = "connect"): Promise<RawClient> {
@@ -24,7 +24,7 @@ async function rawClient(t: ExecutionContext, socket: Socket, event = "connect")
   await once(socket, event);
   return {
     socket,
-    async sendRaw(text, end = "\r\n") {
+    async roundTrip(text, end = "\r\n") {
       received = "";
       socket.write(text);
       await until(t, `an answer to ${JSON.stringify(text)}`, () => received.endsWith(end) || socket.destroyed);
@@ -35,21 +35,21 @@ async function rawClient(t: ExecutionContext, socket: Socket, event = "connect")
 
 test("one port serves HTTP, RESP and inline commands", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { sendRaw } = await rawClient(t, connect(port, "127.0.0.1"));
-  t.is(await sendRaw(PING), "+PONG\r\n");
+  const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
+  t.is(await roundTrip(PING), "+PONG\r\n");
   t.is((await send(url, "GET", "/ping")).status, 200);
-  t.is(await sendRaw("SET a 'b c'\r\n"), "+OK\r\n");
-  t.is(await sendRaw("HELLO 3\r\nGET none\r\nGET a\r\n", "b c\r\n").then((text) => text.slice(text.indexOf("_"))), "_\r\n$3\r\nb c\r\n");
+  t.is(await roundTrip("SET a 'b c'\r\n"), "+OK\r\n");
+  t.is(await roundTrip("HELLO 3\r\nGET none\r\nGET a\r\n", "b c\r\n").then((text) => text.slice(text.indexOf("_"))), "_\r\n$3\r\nb c\r\n");
   t.is((await sendRaw(url, "GET a\r\nQUIT\r\n")).text, "$3\r\nb c\r\n+OK\r\n");
 });
 
 test("pipelined writes fail individually and keep their order", async (t) => {
   const { port } = await startTestNode(t);
-  const { sendRaw } = await rawClient(t, connect(port, "127.0.0.1"));
+  const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048577\r\n${"x".repeat(1_048_577)}\r\n`;
   const set = (value: string): string => `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n${value}\r\n`;
   const get = "*2\r\n$3\r\nGET\r\n$1\r\na\r\n";
-  const replies = await sendRaw(`${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`, "PONG\r\n");
+  const replies = await roundTrip(`${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`, "PONG\r\n");
   t.deepEqual(
     replies.split("\r\n").map((line) => line.slice(0, 4)),
     ["+OK", "-ERR", "$1", "1", ":1", "+OK", "+OK", ":1", "$-1", "+OK", "$1", "4", "+PON", ""],
@@ -58,8 +58,8 @@ test("pipelined writes fail individually and keep their order", async (t) => {
 
 test("metrics count commands and connections", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { sendRaw } = await rawClient(t, connect(port, "127.0.0.1"));
-  await sendRaw("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "supported commands\r\n");
+  const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
+  await roundTrip("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "supported commands\r\n");
   const { text } = await send(url, "GET", "/metrics");
   const metrics = text.split("\n").filter((line) => line.startsWith("concord_redis_"));
   t.deepEqual(metrics, [
@@ -74,11 +74,11 @@ test("metrics count commands and connections", async (t) => {
 test("a client that stalls within a command is disconnected, and an idle one is not", async (t) => {
   const { port } = await startTestNode(t);
   const [half, idle] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
-  for (const { sendRaw } of [half, idle]) t.is(await sendRaw(PING), "+PONG\r\n");
+  for (const { roundTrip } of [half, idle]) t.is(await roundTrip(PING), "+PONG\r\n");
   const closed = once(half.socket, "close");
   half.socket.write("*2\r\n$3\r\nGET\r\n$1");
   await closed;
-  t.is(await idle.sendRaw(PING), "+PONG\r\n");
+  t.is(await idle.roundTrip(PING), "+PONG\r\n");
 });
 
 test("Redis commands in or after an HTTP body are not run, and garbage gets an HTTP error", async (t) => {
@@ -103,8 +103,8 @@ test("an HTTP request on a Redis connection closes it before the body is read", 
 
 test("a client that half-closes right after sending gets all its replies", async (t) => {
   const { port } = await startTestNode(t);
-  const { socket, sendRaw } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
-  const answers = sendRaw("SET a b\r\nGET a\r\nINCR n\r\nGET n\r\n", "$1\r\n1\r\n");
+  const { socket, roundTrip } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
+  const answers = roundTrip("SET a b\r\nGET a\r\nINCR n\r\nGET n\r\n", "$1\r\n1\r\n");
   const closed = once(socket, "close");
   socket.end();
   t.is(await answers, "+OK\r\n$1\r\nb\r\n:1\r\n$1\r\n1\r\n");
@@ -113,8 +113,8 @@ test("a client that half-closes right after sending gets all its replies", async
 
 test("a closed connection is released even if the client keeps its side open", async (t) => {
   const { port, url } = await startTestNode(t);
-  const { sendRaw } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
-  t.is(await sendRaw("QUIT\r\n"), "+OK\r\n");
+  const { roundTrip } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
+  t.is(await roundTrip("QUIT\r\n"), "+OK\r\n");
   await until(t, "it is gone", async () => /^concord_redis_connections 0$/m.test((await send(url, "GET", "/metrics")).text));
 });
 
@@ -125,19 +125,19 @@ test("a protocol error closes the connection with an error reply", async (t) => 
 
 test("Redis uses the same tokens and roles as HTTP", async (t) => {
   const { port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
-  const { sendRaw } = await rawClient(t, connect(port, "127.0.0.1"));
-  t.regex(await sendRaw("GET a\r\n"), /^-NOAUTH /);
-  t.regex(await sendRaw("PING\r\n"), /^-NOAUTH /);
-  t.regex(await sendRaw("HELLO 3\r\n"), /^-NOAUTH /);
-  t.regex(await sendRaw("AUTH a-token-of-nobody\r\n"), /^-WRONGPASS /);
-  t.is(await sendRaw(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
-  t.is(await sendRaw("GET a\r\n"), "$-1\r\n");
-  t.regex(await sendRaw("SET a b\r\n"), /^-NOPERM /);
-  t.regex(await sendRaw(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);
-  t.is(await sendRaw("SET a b\r\n"), "+OK\r\n");
+  const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
+  t.regex(await roundTrip("GET a\r\n"), /^-NOAUTH /);
+  t.regex(await roundTrip("PING\r\n"), /^-NOAUTH /);
+  t.regex(await roundTrip("HELLO 3\r\n"), /^-NOAUTH /);
+  t.regex(await roundTrip("AUTH a-token-of-nobody\r\n"), /^-WRONGPASS /);
+  t.is(await roundTrip(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
+  t.is(await roundTrip("GET a\r\n"), "$-1\r\n");
+  t.regex(await roundTrip("SET a b\r\n"), /^-NOPERM /);
+  t.regex(await roundTrip(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);
+  t.is(await roundTrip("SET a b\r\n"), "+OK\r\n");
   const anonymous = await rawClient(t, connect(port, "127.0.0.1"));
   t.regex(
-    await anonymous.sendRaw(`*2\r\n$4\r\nAUTH\r\n$${1024 * 1024}\r\n`),
+    await anonymous.roundTrip(`*2\r\n$4\r\nAUTH\r\n$${1024 * 1024}\r\n`),
     /^-ERR Protocol error: invalid bulk length: a command is limited to 16384 bytes/,
   );
 });
@@ -145,9 +145,9 @@ test("Redis uses the same tokens and roles as HTTP", async (t) => {
 test("protocol detection also works over TLS", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const { port, kv } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tls: certificates.paths("localhost") });
-  const { sendRaw } = await rawClient(t, connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false }), "secureConnect");
-  t.is(await sendRaw("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n"), "+OK\r\n");
-  t.is(await sendRaw("GET a\r\n"), "$1\r\nb\r\n");
+  const { roundTrip } = await rawClient(t, connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false }), "secureConnect");
+  t.is(await roundTrip("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n"), "+OK\r\n");
+  t.is(await roundTrip("GET a\r\n"), "$1\r\nb\r\n");
   t.is(kv.get("a")?.contentType, "text/plain; charset=utf-8");
 });
 
@@ -162,11 +162,11 @@ test("shutdown replies to accepted commands, and does not wait for idle clients"
   };
   const node = await startTestNode(t, { storage });
   const [idle, busy] = [await rawClient(t, connect(node.port, "127.0.0.1")), await rawClient(t, connect(node.port, "127.0.0.1"))];
-  t.is(await idle.sendRaw(PING), "+PONG\r\n");
-  t.is(await busy.sendRaw(PING), "+PONG\r\n");
+  t.is(await idle.roundTrip(PING), "+PONG\r\n");
+  t.is(await busy.roundTrip(PING), "+PONG\r\n");
   const closed = once(idle.socket, "close");
   isHeld = true;
-  const answer = busy.sendRaw("SET a b\r\n");
+  const answer = busy.roundTrip("SET a b\r\n");
   await until(t, "the write has arrived", () => busy.socket.bytesWritten > PING.length);
   await pause(50);
   const stopped = node.stop();
@@ -186,23 +186,23 @@ test("unread replies stop the node from reading more commands", async (t) => {
   socket.write("GET large\r\n".repeat(1_000));
   await pause(500);
   t.true(process.memoryUsage().arrayBuffers - before < 100_000_000);
-  t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
+  t.is((await roundTrip(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
 
 test("a subscriber that does not read is disconnected, and the others get every message", async (t) => {
   const { port, lines } = await startTestNode(t);
   const [slow, quick] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
-  for (const { sendRaw } of [slow, quick]) t.is(await sendRaw("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
-  t.is(await quick.sendRaw("PING\r\n"), "*2\r\n$4\r\npong\r\n$0\r\n\r\n");
-  t.regex(await quick.sendRaw("GET a\r\n"), /^-ERR Can't execute 'get'/);
+  for (const { roundTrip } of [slow, quick]) t.is(await roundTrip("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+  t.is(await quick.roundTrip("PING\r\n"), "*2\r\n$4\r\npong\r\n$0\r\n\r\n");
+  t.regex(await quick.roundTrip("GET a\r\n"), /^-ERR Can't execute 'get'/);
   slow.socket.pause();
   let bytes = 0;
   quick.socket.on("data", (some: Buffer) => (bytes += some.length));
-  const { sendRaw } = await rawClient(t, connect(port, "127.0.0.1"));
+  const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   const message = "x".repeat(1024 * 1024);
   let published = 0;
   for (let received = 2; received === 2; published++)
-    received = Number((await sendRaw(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)).slice(1));
+    received = Number((await roundTrip(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)).slice(1));
   t.regex(lines.join("\n"), /disconnected a subscriber: it has more than \d+ bytes of unread messages/);
   await until(t, "the other has all", () => bytes > published * message.length);
 });
@@ -214,10 +214,10 @@ test("partly written replies arrive whole and in order while other clients are s
   const get = (i: number): string => `*2\r\n$3\r\nGET\r\n$1\r\n${i}\r\n`;
   const answer = (i: number): string => `$70001\r\n${values[i]}\r\n`;
   const [slow, other] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
-  await slow.sendRaw(PING);
+  await slow.roundTrip(PING);
   slow.socket.pause();
-  const all = slow.sendRaw((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
-  for (let i = 0; i < 5; i++) t.true((await other.sendRaw(get(2), "c\r\n")) === answer(2));
+  const all = slow.roundTrip((get(0) + get(1)).repeat(100) + PING, "+PONG\r\n");
+  for (let i = 0; i < 5; i++) t.true((await other.roundTrip(get(2), "c\r\n")) === answer(2));
   slow.socket.resume();
   t.true((await all) === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`);
 });
@@ -225,9 +225,9 @@ test("partly written replies arrive whole and in order while other clients are s
 test("a partial command is not corrupted by the packets of other clients", async (t) => {
   const { port } = await startTestNode(t);
   const [one, other] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
-  for (const { sendRaw } of [one, other]) await sendRaw(PING);
-  await one.sendRaw(`${PING}*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nabc`);
-  await other.sendRaw(`SET b ${"x".repeat(100)}\r\n`);
-  t.is(await one.sendRaw("def\r\n"), "+OK\r\n");
-  t.is(await other.sendRaw("GET a\r\n"), "$6\r\nabcdef\r\n");
+  for (const { roundTrip } of [one, other]) await roundTrip(PING);
+  await one.roundTrip(`${PING}*3\r\n$3\r\nSET\r\n$1\r\na\r\n$6\r\nabc`);
+  await other.roundTrip(`SET b ${"x".repeat(100)}\r\n`);
+  t.is(await one.roundTrip("def\r\n"), "+OK\r\n");
+  t.is(await other.roundTrip("GET a\r\n"), "$6\r\nabcdef\r\n");
 });
