@@ -104,7 +104,7 @@ test("Redis commands work with both a local and a remote node", async (t) => {
       t.is(await reply("scan 0"), '1) "0"\n2) 1) "h"');
       t.is(await reply("hget h none"), "(nil)");
       t.is(await reply("smembers none"), "(empty array)");
-      t.is(await reply('getrange h "'), "Error: a quote stays open");
+      t.is(await reply('getrange h "'), "Error: unbalanced quotes");
       t.is(await reply("hget h"), "Error: wrong number of arguments for 'hget' command: HGET key field");
       t.is(await reply('append bytes "\\xff\\x1b"'), "(integer) 2");
       t.is(await reply("getrange bytes 0 -1"), '"\\xff\\x1b"');

@@ -37,7 +37,10 @@ export const checks: Readonly<Record<string, Check>> = {
     await waitFor("the write to be published", () => received.some((line) => /^\{"Key":"hello",.*"value":"world"/.test(line)));
     broker.publish({ Key: "town", Versions: [{ value: "Bern", vector_clock: { entries: [{ node_id: "n1", counter: 2 }] } }] });
     assert.deepEqual({ ...(await sameData(nodes, 2)) }, { hello: "world", town: "Bern" });
-    broker.publish({ Key: "town", Versions: [{ Value: "Basel", VectorClock: { n1: 1 }, Timestamp: Date.now() * 1e6, WriterNodeID: "n1" }] });
+    broker.publish({
+      Key: "town",
+      Versions: [{ Value: "Basel", VectorClock: { n1: 1 }, Timestamp: Date.now() * 1e6, WriterNodeID: "n1" }],
+    });
     broker.publish({ Key: "last", Versions: [{ value: "1" }] });
     assert.deepEqual({ ...(await sameData(nodes, 3)) }, { hello: "world", town: "Bern", last: "1" });
   },

@@ -41,10 +41,7 @@ export const section: Section = {
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
   ["lists, sorted sets and streams are not supported", /ERR (?:[LR]PUSH|Z[A-Z]+|X[A-Z]+) is not supported/],
   ["bitmaps and LCS are not supported", /ERR [SG]ETBIT is not supported|unknown command 'LCS'/],
-  [
-    "Redis internals: OBJECT, DUMP, DEBUG, CONFIG SET",
-    /unknown command '(?:OBJECT|DUMP|DEBUG)'|no such variable|ERR CONFIG SET takes/,
-  ],
+  ["Redis internals: OBJECT, DUMP, DEBUG, CONFIG SET", /unknown command '(?:OBJECT|DUMP|DEBUG)'|no such variable|ERR CONFIG SET takes/],
   ["fields and elements are UTF-8", /hashes and sets can only hold UTF-8 text/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
   ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],

@@ -179,8 +179,15 @@ async function withIoredis(url: string, use: (client: Redis) => Promise<void>): 
 
 async function useIoredis(client: Redis): Promise<void> {
   const answers = await client.pipeline().set("io", "1").incr("io").hincrby("io:h", "n", 5).exec();
-  assert.deepEqual(answers, [[null, "OK"], [null, 2], [null, 5]]);
-  assert.deepEqual(await client.multi().get("io").del("io").exec(), [[null, "2"], [null, 1]]);
+  assert.deepEqual(answers, [
+    [null, "OK"],
+    [null, 2],
+    [null, 5],
+  ]);
+  assert.deepEqual(await client.multi().get("io").del("io").exec(), [
+    [null, "2"],
+    [null, 1],
+  ]);
   client.defineCommand("double", { numberOfKeys: 1, lua: "return redis.call('incrby', KEYS[1], redis.call('get', KEYS[1]))" });
   await client.set("io:d", 21);
   assert.equal(await (client as Redis & { double(key: string): Promise<number> }).double("io:d"), 42);

@@ -152,7 +152,7 @@ test("whoever loses the right to enter is out, also where a stream or a channel 
   await until(t, "it listens", async () => (await pause(50), heard.includes("subscribe")));
   await writeFile(file, `rw ${WRITE_TOKEN}\n`);
   await until(t, "the reader is out", async () => (await pause(100), !reader.isOpen && redis.closed));
-  t.regex(heard, /-NOAUTH the token is not one of this node's any more\r\n$/);
+  t.regex(heard, /-NOAUTH the token has been revoked\r\n$/);
   t.true(writer.isOpen);
   await writeFile(file, "none\n");
   await until(t, "so is the writer", async () => (await pause(100), !writer.isOpen));

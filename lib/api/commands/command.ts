@@ -73,10 +73,7 @@ export function wholeNumber(arg: Buffer): number {
 }
 
 /** Throws CommandError. */
-export function checkCount(
-  { name, count: [min, max], usage }: Pick<Command, "name" | "count" | "usage">,
-  args: readonly unknown[],
-): void {
+export function checkCount({ name, count: [min, max], usage }: Pick<Command, "name" | "count" | "usage">, args: readonly unknown[]): void {
   if (args.length >= min && args.length <= max) return;
   throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${usage}`.trimEnd());
 }

@@ -3,7 +3,19 @@
  * of two writes decides both the value and the expiry.
  */
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
-import { keepTime, MANY, mayExpire, ONE_KEY, syntaxError, timeToLive, TIMES, wholeNumber, wordOf, type Command, type Store } from "./command.ts";
+import {
+  keepTime,
+  MANY,
+  mayExpire,
+  ONE_KEY,
+  syntaxError,
+  timeToLive,
+  TIMES,
+  wholeNumber,
+  wordOf,
+  type Command,
+  type Store,
+} from "./command.ts";
 import { partsIn, textFor, type Parts } from "./collections.ts";
 import { Refused, type Reply } from "./reply.ts";
 import { keyOf, partOf, textOfPart } from "./values.ts";

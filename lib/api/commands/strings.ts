@@ -211,8 +211,7 @@ function setOptions(args: readonly Buffer[], nowMs: number): SetOptions {
     if (TIMES.includes(word)) {
       ttlMs = timeToLive(word, args[++at], nowMs, "SET");
       if (wholeNumber(args[at]!) <= 0) throw new Refused("ERR invalid expire time in 'set' command");
-    } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word))
-      throw syntaxError(`SET has no option ${JSON.stringify(word.slice(0, 40))}`);
+    } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word)) throw syntaxError(`SET has no option ${JSON.stringify(word.slice(0, 40))}`);
     words.add(word);
   }
   const keepsTtl = words.has("KEEPTTL");

@@ -173,10 +173,7 @@ function mapErrors({ log }: GrpcDeps): Interceptor {
   const toConnectError = (error: unknown): ConnectError => {
     if (error instanceof ConnectError) return error;
     if (error instanceof ConcordError) return new ConnectError(error.message, CODES[error.code] ?? Code.Unavailable);
-    log.write(
-      "error",
-      `a gRPC call failed unexpectedly: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
-    );
+    log.write("error", `a gRPC call failed unexpectedly: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
     return new ConnectError("internal error; see the node's log", Code.Internal);
   };
   return (next) => async (request) => {

@@ -90,7 +90,8 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
       count: 0,
       add(kind, name) {
         if (own[kind].has(name)) return recount();
-        if (recount() >= SUBSCRIPTIONS_MAX) throw new Refused(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
+        if (recount() >= SUBSCRIPTIONS_MAX)
+          throw new Refused(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
         own[kind].add(name);
         const existing = subscribersAt(kind, name);
         (existing ?? register(kind, name)).add(subscriber);

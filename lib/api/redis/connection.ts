@@ -215,10 +215,7 @@ export class Connection implements Session, Listener {
       if (this.#socket.writableLength > UNREAD_BYTES_MAX)
         throw new Refused(`it has more than ${UNREAD_BYTES_MAX} bytes of unread messages`);
     } catch (error) {
-      this.#deps.log.write(
-        "warn",
-        `disconnected a subscriber: ${error instanceof Error ? error.message : String(error)}`,
-      );
+      this.#deps.log.write("warn", `disconnected a subscriber: ${error instanceof Error ? error.message : String(error)}`);
       return void this.#socket.destroy();
     }
     this.#flush();
@@ -359,10 +356,7 @@ export class Connection implements Session, Listener {
   #runForSession(name: string, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#deps.counts.other++;
     if (HTTP_WORDS.has(name)) {
-      this.#deps.log.write(
-        "warn",
-        "closed a Redis connection that sent HTTP; this may be a cross-protocol attack from a web page",
-      );
+      this.#deps.log.write("warn", "closed a Redis connection that sent HTTP; this may be a cross-protocol attack from a web page");
       this.#socket.destroy();
       this.#isEnding = true;
     }

@@ -54,8 +54,7 @@ export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
     },
     set flags(value) {
       const unknown = [...value].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
-      if (unknown !== undefined)
-        throw new Refused(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
+      if (unknown !== undefined) throw new Refused(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
       flags = value.replaceAll("A", CLASSES);
       updateWatch();
     },

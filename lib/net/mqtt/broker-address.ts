@@ -41,7 +41,9 @@ export function readBrokerAddress(input: string): BrokerAddress {
   const host = url.hostname.replace(/^\[(.*)\]$/, "$1");
   const port = url.port === "" ? defaultPort : Number(url.port);
   if (isEmbedded && !isLoopback(host) && url.password === "") {
-    throw invalid(`a broker at ${host} needs a password, or anyone on that network could read and change the data: use embedded://NAME:PASSWORD@${url.host}`);
+    throw invalid(
+      `a broker at ${host} needs a password, or anyone on that network could read and change the data: use embedded://NAME:PASSWORD@${url.host}`,
+    );
   }
   return {
     isEmbedded,

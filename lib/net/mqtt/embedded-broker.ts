@@ -40,6 +40,7 @@ export async function startBroker({ host, port, username, password }: BrokerAddr
 
 function listenError(error: NodeJS.ErrnoException, host: string, port: number): ConcordError {
   const advice = `use the existing broker, with --mqtt=mqtt://${host}:${port}, or another port, with --mqtt=embedded:${port + 1}`;
-  const why = error.code === "EADDRINUSE" ? `port ${port} is in use: ${advice}` : `cannot listen at ${host}, port ${port}: ${error.message}`;
+  const why =
+    error.code === "EADDRINUSE" ? `port ${port} is in use: ${advice}` : `cannot listen at ${host}, port ${port}: ${error.message}`;
   return new ConcordError("invalid", `the embedded broker: ${why}`, { cause: error });
 }

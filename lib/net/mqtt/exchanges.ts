@@ -71,7 +71,9 @@ export class Exchanges {
     const conversation = this.#conversationWith(instance);
     if (conversation === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
     const line = { ...ROUTE, from: this.#deps.self().from };
-    return conversation.exchange(line, body, (_, part, sign) => this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress));
+    return conversation.exchange(line, body, (_, part, sign) =>
+      this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress),
+    );
   }
 
   /** Handles a message in this node's inbox. */

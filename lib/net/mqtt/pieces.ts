@@ -116,7 +116,8 @@ function readPiece(payload: Uint8Array): Piece | undefined {
     return undefined;
   }
   const { kind, number, from, at, status, sign, piece = 0, pieces = 1 } = fields ?? {};
-  if ((kind !== "ask" && kind !== "answer") || !isNonNegativeInteger(number) || typeof from !== "string" || typeof at !== "string") return undefined;
+  if ((kind !== "ask" && kind !== "answer") || !isNonNegativeInteger(number) || typeof from !== "string" || typeof at !== "string")
+    return undefined;
   if (!isNonNegativeInteger(piece) || !isNonNegativeInteger(pieces) || piece >= pieces || pieces > PIECES_MAX) return undefined;
   if ((status !== undefined && !isNonNegativeInteger(status)) || (sign !== undefined && typeof sign !== "string")) return undefined;
   return { head: { kind, number, from, at, status, sign }, body: payload.subarray(end + 1), piece, pieces };

@@ -74,7 +74,12 @@ test("commands run in unary and streaming calls, and report their errors", async
   t.is(String((await run("hget", "h", "name")).value), "Ann");
   t.is((await run("HSET", "h", "town", "Bern")).result, "number");
   const { fields } = (await run("HGETALL", "h")).fields as { fields: Record<string, Buffer> };
-  t.deepEqual(Object.entries(fields).map(([name, value]) => `${name}=${value.toString()}`).sort(), ["name=Ann", "town=Bern"]);
+  t.deepEqual(
+    Object.entries(fields)
+      .map(([name, value]) => `${name}=${value.toString()}`)
+      .sort(),
+    ["name=Ann", "town=Bern"],
+  );
   t.is((await run("HDEL", "h", "name", "town")).number, "2");
   t.is(String((await run("SET", "s", "1")).value), "OK");
   t.is((await run("EXPIRE", "s", "1000")).number, "1");
@@ -96,7 +101,10 @@ test("commands run in unary and streaming calls, and report their errors", async
   for (let i = 0; i < 50; i++) conversation.write({ command: "INCR", key: "n" });
   conversation.end({ command: "NONSENSE" });
   await once(conversation, "end");
-  t.deepEqual(answers.slice(0, 50).map(({ number }) => number), Array.from({ length: 50 }, (_, i) => String(i + 1)));
+  t.deepEqual(
+    answers.slice(0, 50).map(({ number }) => number),
+    Array.from({ length: 50 }, (_, i) => String(i + 1)),
+  );
   t.regex(answers[50]!.error_message, /unknown command/);
 
   const heartbeat = await call("Heartbeat", { node_id: "me" });

@@ -78,7 +78,10 @@ test("ioredis: concurrent increments each return a distinct number", async (t) =
   await redis.set("n", "text");
   await t.throwsAsync(redis.incr("n"), { message: /^ERR value is not an integer or out of range/ });
   const visits = await Promise.all(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? redis : other).hincrby("h", `f${i % 4}`, 1)));
-  t.deepEqual(visits.toSorted((a, b) => a - b), Array.from({ length: 100 }, (_, i) => 1 + Math.floor(i / 4)));
+  t.deepEqual(
+    visits.toSorted((a, b) => a - b),
+    Array.from({ length: 100 }, (_, i) => 1 + Math.floor(i / 4)),
+  );
   await t.throwsAsync(redis.incr("h"), { message: /^WRONGTYPE/ });
   await redis.set("price", "10.50");
   t.deepEqual(await Promise.all([redis.incrbyfloat("price", 0.1), redis.incrbyfloat("price", "2.0e2")]), ["10.6", "210.6"]);
@@ -87,8 +90,18 @@ test("ioredis: concurrent increments each return a distinct number", async (t) =
   await t.throwsAsync(redis.incrbyfloat("price", "much"), { message: /^ERR value is not a valid float/ });
   t.is(await redis.hincrbyfloat("h", "f0", "-.5"), "24.5");
   await t.throwsAsync(redis.hincrby("h", "f0", 1), { message: "ERR hash value is not an integer" });
-  const together = await redis.multi().hincrby("h", "f1", 5).hincrby("h", "f1", 1).hincrbyfloat("h", "new", "0.1").hget("h", "f1").incrbyfloat("price", "0.4").exec();
-  t.deepEqual(together!.map(([, answer]) => answer), [30, 31, "0.1", "31", "211"]);
+  const together = await redis
+    .multi()
+    .hincrby("h", "f1", 5)
+    .hincrby("h", "f1", 1)
+    .hincrbyfloat("h", "new", "0.1")
+    .hget("h", "f1")
+    .incrbyfloat("price", "0.4")
+    .exec();
+  t.deepEqual(
+    together!.map(([, answer]) => answer),
+    [30, 31, "0.1", "31", "211"],
+  );
   t.deepEqual(await redis.hmget("h", "f1", "new"), ["31", "0.1"]);
 });
 
@@ -243,7 +256,10 @@ test("ioredis: conflicting transactions all take effect, and one with WATCH abor
     Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? redis : other).multi().incr("n").append("log", "x").get("n").exec()),
   );
   const numbers = replies.map((answers) => answers!.map(([, answer]) => answer));
-  t.deepEqual(numbers.toSorted((a, b) => Number(a[0]) - Number(b[0])), Array.from({ length: 20 }, (_, i) => [i + 1, i + 1, String(i + 1)]));
+  t.deepEqual(
+    numbers.toSorted((a, b) => Number(a[0]) - Number(b[0])),
+    Array.from({ length: 20 }, (_, i) => [i + 1, i + 1, String(i + 1)]),
+  );
   await redis.watch("n");
   await other.incr("n");
   t.is(await redis.multi().set("late", "x").exec(), null);
@@ -267,7 +283,10 @@ test("ioredis: each script is one batch and reads its own writes", async (t) => 
     Array.from({ length: 12 }, (_, i) => (i % 2 === 0 ? redis : other).eval(take, 2, "left", "h", "10")),
   );
   const replies = all.flatMap((one) => (one.status === "fulfilled" ? [(one.value as number[])[0]!] : []));
-  t.deepEqual(replies.toSorted((a, b) => b - a), [9, 8, 7, 6, 5, 4, 3, 2, 1, 0]);
+  t.deepEqual(
+    replies.toSorted((a, b) => b - a),
+    [9, 8, 7, 6, 5, 4, 3, 2, 1, 0],
+  );
   t.deepEqual([await redis.get("left"), await redis.hget("h", "taken")], ["0", "10"]);
   const sha = (await redis.script("LOAD", "return 2 ^ 40 + 100000 * 100000 + ARGV[1]")) as string;
   t.is(await redis.evalsha(sha, 0, "1"), 2 ** 40 + 1e10 + 1);
@@ -316,7 +335,10 @@ test("two nodes: published messages reach the subscribers on both, in order", as
   t.deepEqual(await one.pubsub("CHANNELS", "ne*"), ["news"]);
   t.deepEqual(await one.pubsub("NUMSUB", "news", "none"), ["news", 1, "none", 0]);
   t.is(Number(await other.pubsub("NUMPAT")), 1);
-  t.deepEqual(await one.multi().set("a", "1").publish("news", "together").exec(), [[null, "OK"], [null, 1]]);
+  t.deepEqual(await one.multi().set("a", "1").publish("news", "together").exec(), [
+    [null, "OK"],
+    [null, 1],
+  ]);
   await until(t, "the message is published at the commit", () => received.one.at(-1) === "news together", nodes);
   await t.throwsAsync(listener.call("GET", "a"), { message: /Can't execute 'get'|subscriber mode/ });
   t.is(await listener.unsubscribe(), 0);
@@ -327,7 +349,10 @@ test("ioredis: keyspace notifications, including changes from another node", asy
   const listen = async (node: TestNode): Promise<string[]> => {
     const received: string[] = [];
     const listener = connectIoredis(t, node);
-    listener.on("pmessage", (_pattern, channel: string, message: string) => void received.push(`${channel.replace("__:", " ")} ${message}`));
+    listener.on(
+      "pmessage",
+      (_pattern, channel: string, message: string) => void received.push(`${channel.replace("__:", " ")} ${message}`),
+    );
     await listener.ping();
     await listener.psubscribe("__key*__:*");
     return received;

@@ -48,7 +48,13 @@ test("a script sees the field expiries that it has set, and commits them in one 
   t.deepEqual(await runner.run("EVAL", [script, "1", "h"]), [10, -1, 5]);
   t.deepEqual(await runner.run("HTTL", ["h", "FIELDS", "3", "a", "b", "c"]), [10, -1, 5]);
   clock.advance(5_100);
-  t.deepEqual(await runner.run("HGETALL", ["h"]), new Map([["a", "2"], ["b", "3"]]));
+  t.deepEqual(
+    await runner.run("HGETALL", ["h"]),
+    new Map([
+      ["a", "2"],
+      ["b", "3"],
+    ]),
+  );
 });
 
 test("the parse cache of a large hash reflects field expiry, but not rejected changes or changes to an equal hash", async (t) => {

@@ -49,7 +49,10 @@ test("pipelined writes fail individually and keep their order", async (t) => {
   const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048577\r\n${"x".repeat(1_048_577)}\r\n`;
   const set = (value: string): string => `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n${value}\r\n`;
   const get = "*2\r\n$3\r\nGET\r\n$1\r\na\r\n";
-  const replies = await roundTrip(`${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`, "PONG\r\n");
+  const replies = await roundTrip(
+    `${set("1")}${large}${get}DEL a\r\n${set("2")}${set("3")}DEL a b\r\n${get}${set("4")}${get}PING\r\n`,
+    "PONG\r\n",
+  );
   t.deepEqual(
     replies.split("\r\n").map((line) => line.slice(0, 4)),
     ["+OK", "-ERR", "$1", "1", ":1", "+OK", "+OK", ":1", "$-1", "+OK", "$1", "4", "+PON", ""],
@@ -186,13 +189,14 @@ test("unread replies stop the node from reading more commands", async (t) => {
   socket.write("GET large\r\n".repeat(1_000));
   await pause(500);
   t.true(process.memoryUsage().arrayBuffers - before < 100_000_000);
-  t.is((await roundTrip(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
+  t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
 
 test("a subscriber that does not read is disconnected, and the others get every message", async (t) => {
   const { port, lines } = await startTestNode(t);
   const [slow, quick] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
-  for (const { roundTrip } of [slow, quick]) t.is(await roundTrip("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
+  for (const { roundTrip } of [slow, quick])
+    t.is(await roundTrip("SUBSCRIBE a\r\n", ":1\r\n"), "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n");
   t.is(await quick.roundTrip("PING\r\n"), "*2\r\n$4\r\npong\r\n$0\r\n\r\n");
   t.regex(await quick.roundTrip("GET a\r\n"), /^-ERR Can't execute 'get'/);
   slow.socket.pause();

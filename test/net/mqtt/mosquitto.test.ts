@@ -64,7 +64,8 @@ test.serial("the broker keeps messages for a stopped node, and does not repeat t
   const { url } = await startMosquitto(t);
   const folder = await temporaryFolder(t);
   const client = await connectClient(t, url);
-  const publish = (key: string): Promise<unknown> => client.publishAsync(TOPIC, `{"Key":"${key}","Versions":[{"value":"theirs"}]}`, { qos: 1 });
+  const publish = (key: string): Promise<unknown> =>
+    client.publishAsync(TOPIC, `{"Key":"${key}","Versions":[{"value":"theirs"}]}`, { qos: 1 });
   const first = await startAt(t, url, { folder });
   await caughtUp(first, client);
   await publish("before");

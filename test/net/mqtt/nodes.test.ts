@@ -45,7 +45,8 @@ test("with a cluster key, nodes authenticate each other and ignore a node withou
   const [a, b, other] = await Promise.all([startAt(t, url, key), startAt(t, url, key), startAt(t, url)]);
   await put(a, "hello", "world");
   await allHold([a, b], { hello: "world" });
-  const isLogged = (lines: readonly string[]): boolean => lines.some((line) => /^mqtt:.*: rejected a message: .*--cluster-key-file/.test(line));
+  const isLogged = (lines: readonly string[]): boolean =>
+    lines.some((line) => /^mqtt:.*: rejected a message: .*--cluster-key-file/.test(line));
   await waitFor("the node without the key to be rejected", () => isLogged(a.lines) || isLogged(b.lines));
   t.is(other.kv.status().peers.filter(({ status }) => status === "alive").length, 0);
   t.deepEqual(

@@ -95,7 +95,8 @@ function valueAfter(current: KvValue | undefined, op: KvOperation, tag: string, 
   const partsExpireAtMs = expiriesAfter(current, op, nowMs);
   const fresh = { token: "", tag, dot: "", siblings: 1, writer: "", writtenMs: 0, rule, partsExpireAtMs } as const;
   if (!isIncrement(op)) return value === undefined ? undefined : { ...fresh, ...expiry, contentType, value };
-  const kept = ttlMs === undefined && current !== undefined ? { expiresInMs: current.expiresInMs, expiresAtMs: current.expiresAtMs } : expiry;
+  const kept =
+    ttlMs === undefined && current !== undefined ? { expiresInMs: current.expiresInMs, expiresAtMs: current.expiresAtMs } : expiry;
   const text = increments === undefined ? incremented(current, op.increment!) : fieldsAfter(current, increments);
   return { ...fresh, ...kept, contentType: "", value: Buffer.from(text) };
 }
@@ -130,7 +131,8 @@ function incremented(current: KvValue | undefined, by: number | string): string 
 }
 
 function fieldsAfter(current: KvValue | undefined, increments: Increments): string {
-  const fields = current === undefined ? new Map<string, string>() : current.contentType === "" ? membersOf(textOf(current.value)) : undefined;
+  const fields =
+    current === undefined ? new Map<string, string>() : current.contentType === "" ? membersOf(textOf(current.value)) : undefined;
   if (fields === undefined) throw new ConcordError("invalid", "the key does not hold an object");
   for (const [name, by] of increments) {
     const number = decimalOf(lettersOf(fields.get(name) ?? "0"));

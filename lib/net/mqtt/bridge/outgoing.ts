@@ -21,7 +21,8 @@ export function newsOf({ held, text: shown = "" }: HeldKey, received: readonly H
   if (received.length === 0) return { text: shown, clock: new Map([[OWN_NAME, writtenNs]]), writtenNs };
   const knownMarks = new Set(received.map(({ mark }) => mark));
   const isMerged = held.length > 0 && held.every((value) => value.text !== shown);
-  const unpublished = knownMarks.has(markOf(shown)) && !isMerged ? held.findLast((value) => !knownMarks.has(markOf(value.text))) : undefined;
+  const unpublished =
+    knownMarks.has(markOf(shown)) && !isMerged ? held.findLast((value) => !knownMarks.has(markOf(value.text))) : undefined;
   const text = unpublished?.text ?? shown;
   const marks = new Set([text, ...held.map((value) => value.text)].map(markOf));
   const replaced = received.filter(({ mark }) => !marks.has(mark)).map(({ clock }) => clock);

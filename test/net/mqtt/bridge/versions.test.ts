@@ -127,6 +127,10 @@ test("an outgoing clock covers the replaced versions, but not the remaining sibl
     ["b", { concord: 10, n1: 1, n2: 1 }],
     "a conflict is settled",
   );
-  t.deepEqual(outgoing(held("ours"), version("old", { concord: 50 })), ["ours", { concord: 51 }], "whatever the clocks of the machines say");
+  t.deepEqual(
+    outgoing(held("ours"), version("old", { concord: 50 })),
+    ["ours", { concord: 51 }],
+    "whatever the clocks of the machines say",
+  );
   t.deepEqual(outgoing(held(), version("theirs", { n1: 3 })), ["", { concord: 99, n1: 3 }]);
 });
