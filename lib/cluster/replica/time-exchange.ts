@@ -1,5 +1,5 @@
 /**
- * Clock synchronisation. Values expire by a time that all nodes share (lib/core/shared-time). This module adds the node's time to each ping
+ * Clock synchronisation. Values expire by a time that all nodes share (lib/core/time). This module adds the node's time to each ping
  * and pong, and collects the peers' times from their pongs.
  */
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
