@@ -1,56 +1,56 @@
-/** What a replica is told at its start, and what it assumes where it is told nothing: each default with its reason. */
+/** The default settings of a replica, each with its reason. */
 import type { ReplicaOptions } from "./replica/replica.ts";
 
-/** A page of text or a picture; what is larger belongs into files. Far under what one key may hold, so that a few siblings always fit. */
+/** Enough for a document or an image. Far below the limit per key, so that a few siblings always fit. */
 export const VALUE_BYTES_MAX = 1024 * 1024;
 
 export type ReplicaDefaults = Omit<ReplicaOptions, "name" | "address" | "peers">;
 
 export const REPLICA_DEFAULTS: ReplicaDefaults = {
-  /** What the store that this one grew from used: a difference is found within ten seconds, for some ten bytes a second. */
+  /** The default of the base protocol. A difference is detected within ten seconds, at a cost of tens of bytes per second. */
   pingEveryMs: 10_000,
-  /** One and a half pings: one slow answer does not make a peer dead. */
+  /** One and a half ping intervals, so that one slow reply does not mark a peer dead. */
   timeoutMs: 15_000,
-  /** A page is made in milliseconds; five seconds of silence mean that the answer is lost. */
+  /** A page is built in milliseconds, so five seconds of silence mean that the response was lost. */
   answerTimeoutMs: 5_000,
-  /** Less than a ping, enough to spread the starts of a handful of nodes. */
+  /** Shorter than the ping interval, but enough to stagger a handful of nodes. */
   jitterMs: 1_000,
-  /** As much as anybody sends at once (repair/answer.ts): a store of a gigabyte in a thousand requests. */
+  /** The largest page that a peer sends. A 1 GB store takes about a thousand pages. */
   answerBytesMax: 1024 * 1024,
-  /** Some two milliseconds, after which clients are served before the rest of the page is made. */
+  /** About 2 ms of work on a page before the node yields to clients. */
   answerStepMax: 512,
-  /** Two milliseconds or three, after which clients are answered before the rest of the page is merged. */
+  /** About 2 to 3 ms of merging before the node yields to clients. */
   stepEntriesMax: 256,
-  /** A millisecond or three in a process that has not merged before, whose code is not compiled yet: it takes ten times as long. */
+  /** About 1 to 3 ms in a fresh process, where merging is ten times slower because the JIT has not compiled it yet. */
   firstStepEntries: 16,
-  /** A few milliseconds, when what they are joined to has a hundred thousand. */
+  /** A few milliseconds when joining into a context with 100,000 ranges. */
   stepRangesMax: 16_384,
-  /** A second or two of writes at full speed. */
+  /** One or two seconds of writes at full speed. */
   pushKeysMax: 16_384,
   /**
-   * Nobody sees a twentieth of a second, whoever waits for copies does not wait for this, and it comes to that under load alone. Each batch costs
-   * both sides a request and the peer a write to its disk: with one every 25 ms, three nodes on one machine took some six percent fewer writes.
+   * Applies only under load, and not to writes that wait for copies. Each batch costs a request and a disk write on the peer: at 25 ms,
+   * three nodes on one machine accepted about 6% fewer writes.
    */
   pushEveryMs: 50,
-  /** A write to a peer is durable in milliseconds; after this the batch is lost and repair takes over. */
+  /** A push normally takes milliseconds. After this time the batch counts as lost and is left to repair. */
   pushTimeoutMs: 5_000,
-  /** Shorter than a client's usual patience of ten seconds or more. */
+  /** Shorter than the usual client timeout of ten seconds or more. */
   copiesTimeoutMs: 5_000,
-  /** Some MB of waiting requests. */
+  /** A few MB of pending requests. */
   waitingWritesMax: 10_000,
   /**
-   * An expired value is not served from its very millisecond; the sweep frees its space, and tells those who watch. So it looks at each
-   * tick: when nothing has expired that is one look at the first row of an index.
+   * Reads hide a value as soon as it expires. The sweep frees its space and notifies watchers. It can run on every tick, because it reads
+   * only one index row when nothing has expired.
    */
   sweepEveryMs: 1_000,
-  /** Two milliseconds or three, after which clients are answered before the next so many go. */
+  /** About 2 to 3 ms of sweeping before the node yields to clients. */
   sweepMax: 256,
-  /** Half a store that vanishes at once is more likely a fault than a wish. */
+  /** If half of the store disappears at once, a fault is more likely than an intended deletion. */
   dropShareMax: 0.5,
-  /** A record takes some fifty bytes beside its value, so from eighteen entries on a first sketch costs less than they do. */
+  /** A record has about 50 bytes of overhead, so a first sketch is cheaper than sending 18 or more entries. */
   entryBytes: 64,
-  /** A little over a kilobyte: less than HTTP's headers of a few pings, and enough for some fifty differences. */
+  /** Just over 1 KB, less than the HTTP headers of a few pings. Enough to decode about 50 differences. */
   firstCells: 96,
-  /** Below this a share says little. */
+  /** Up to this many removals are always allowed, because the share means little in a small store. */
   dropsAllowed: 1_000,
 };

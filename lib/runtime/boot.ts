@@ -1,4 +1,4 @@
-/** What the machine knows of the time since it was started. */
+/** Reads the machine's boot id and its uptime. */
 import { readFileSync, readlinkSync } from "node:fs";
 import { uptime } from "node:os";
 import type { BootReading } from "../core/ports.ts";
@@ -11,16 +11,16 @@ export function readBoot(): BootReading {
 
 let bootId: string | undefined;
 
-/** Linux alone names each start of the machine. A container may count from another moment: then it has a name space for that. */
+/** Only Linux has a boot id. The time namespace is included, because a container may count its uptime from a different moment. */
 function readBootId(): string {
   try {
-    return `${readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()} ${nameSpace()}`;
+    return `${readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()} ${timeNamespace()}`;
   } catch {
     return "";
   }
 }
 
-function nameSpace(): string {
+function timeNamespace(): string {
   try {
     return readlinkSync("/proc/self/ns/time");
   } catch {

@@ -1,4 +1,4 @@
-/** The machine's clock: the wall's time for stamps and expiry, and one that never runs backwards for timeouts. */
+/** The system clock: wall time for timestamps and expiry, monotonic time for timeouts. */
 import type { Clock } from "../core/ports.ts";
 
 export function createSystemClock(): Clock {

@@ -46,25 +46,25 @@ export const createCronTicker: CreateTicker = (onTick) => {
   };
 };
 
-/** Of the one second that holds this instant. A pattern has no year: it comes again after one, and by then another task has taken its place. */
+/** The pattern for the second that contains this instant. It would match again a year later, but the task is destroyed long before. */
 function patternOf(wallMs: number): string {
   const at = new Date(wallMs);
   return [at.getUTCSeconds(), at.getUTCMinutes(), at.getUTCHours(), at.getUTCDate(), at.getUTCMonth() + 1, "*"].join(" ");
 }
 
-/** Whether this is cron text: five fields, or six with seconds in front. node-cron also takes names of months and days. */
+/** Accepts five fields, or six with the seconds first. node-cron also accepts names of months and weekdays. */
 export function isCronText(text: string): boolean {
   return text.trim() !== "" && validate(text);
 }
 
 /**
- * Calls at the times that the text names, in UTC: where there is summer time, an hour of the year is missing and another comes twice. When the
- * clock is set back, the times come again when it has caught up; set forward by a day, every minute of it is gone through in 0.3 s. `onTime`
- * must not throw.
+ * Calls `onTime` on a cron schedule. It uses UTC, because daylight saving time skips one hour a year and repeats another. If the clock is
+ * set back, the schedule pauses until the clock has caught up. If it is set forward by a day, node-cron iterates over the missed minutes in
+ * 0.3 s. `onTime` must not throw.
  */
 export function createCronSchedule(text: string, onTime: (at: Date) => void): Ticker {
   let lastMs = 0;
-  // A day that is right in both ways has its time once.
+  // Fire only once when both the day of the month and the weekday match.
   const onEither = ({ date }: TaskContext): void => {
     if (date.getTime() === lastMs) return;
     lastMs = date.getTime();
@@ -76,12 +76,12 @@ export function createCronSchedule(text: string, onTime: (at: Date) => void): Ti
 }
 
 /**
- * In a crontab, a day of the month and a day of the week are two ways to name a day: "0 3 1 * 1" is the first of each month, and each Monday.
- * node-cron wants both at once, so it is given one after the other.
+ * In a crontab, a day matches if either its day of the month or its weekday matches: "0 3 1 * 1" means the first of each month and every
+ * Monday. node-cron requires both to match, so such an expression is split into two.
  */
 export function patternsOf(text: string): readonly string[] {
   const fields = text.trim().split(/\s+/);
-  const [ofMonth, ofWeek] = [fields.length - 3, fields.length - 1];
-  if (fields.length < 5 || [ofMonth, ofWeek].some((i) => /^[*?]/.test(fields[i]!))) return [text];
-  return [fields.with(ofWeek, "*").join(" "), fields.with(ofMonth, "*").join(" ")];
+  const [dayOfMonth, dayOfWeek] = [fields.length - 3, fields.length - 1];
+  if (fields.length < 5 || [dayOfMonth, dayOfWeek].some((i) => /^[*?]/.test(fields[i]!))) return [text];
+  return [fields.with(dayOfWeek, "*").join(" "), fields.with(dayOfMonth, "*").join(" ")];
 }

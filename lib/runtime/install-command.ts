@@ -1,14 +1,14 @@
 /**
- * How a package is installed that this one can use and does not bring along. It is found only when it lies beside this one, and that may have been installed for the
- * whole machine.
+ * Builds the npm command that installs an optional dependency. The dependency must be installed next to this package, so a global
+ * installation needs `--global`.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** `here`: a file of this package. */
+/** `here` is the path of any file in this package. */
 export function installCommand(packages: string, here: string = fileURLToPath(import.meta.url)): string {
-  // A project says in this file what it needs. Where packages of the machine lie there is none.
+  // A project has a package.json next to its node_modules. The global folder does not.
   const project = /^(.*)[\\/]node_modules[\\/]/.exec(here)?.[1];
   const isGlobal = project !== undefined && !existsSync(join(project, "package.json"));
   return `npm install ${isGlobal ? "--global " : ""}${packages}`;

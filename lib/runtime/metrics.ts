@@ -1,8 +1,8 @@
 /**
- * Metrics in the text form of Prometheus. The only file that knows prom-client.
+ * Renders metrics in the Prometheus text format. This is the only file that imports prom-client.
  *
- * Everything is counted elsewhere, in plain numbers, and read here when somebody asks: a node that nobody watches pays nothing for the
- * library, and one that is watched pays once for each look. Each node has a registry of its own, so that several live in one process.
+ * Other modules count in plain numbers, and this file reads them on each scrape, so the library costs nothing between scrapes. Each node
+ * has its own registry, so that several nodes can run in one process.
  */
 import { Counter, Gauge, Histogram, Registry, Summary } from "prom-client";
 
@@ -13,7 +13,7 @@ export interface Sample {
 
 export interface HistogramSample {
   readonly labels?: Readonly<Record<string, string>>;
-  /** For each bound, and last for what lies above all, how many fell between it and the bound before. */
+  /** The count in each bucket, not cumulative. The last item counts the values above the highest bound. */
   readonly counts: readonly number[];
   readonly sum: number;
 }
@@ -24,7 +24,7 @@ export interface SummarySample {
   readonly count: number;
 }
 
-/** All samples of one name. */
+/** A metric family: all samples with the same name. */
 export type Family =
   | {
       readonly kind: "counter" | "gauge";
@@ -80,7 +80,7 @@ function register(registry: Registry, family: Family): void {
 
 type HistogramFamily = Extract<Family, { kind: "histogram" }>;
 
-/** A histogram can only be observed, value by value; this one says what was counted by somebody else. */
+/** A prom-client histogram only accepts single observations. This subclass reports buckets that were counted elsewhere. */
 class ReadHistogram extends Histogram {
   readonly #family: HistogramFamily;
 
@@ -95,7 +95,7 @@ class ReadHistogram extends Histogram {
     this.#family = family;
   }
 
-  /** What the registry asks for when it writes text. */
+  /** Called by the registry when it renders the text. */
   getForPromString(): { readonly name: string; readonly help: string; readonly type: "histogram"; readonly values: readonly Row[] } {
     const { name, help, read } = this.#family;
     return { name, help, type: "histogram", values: read().flatMap((sample) => rowsOf(this.#family, sample)) };
@@ -104,7 +104,7 @@ class ReadHistogram extends Histogram {
 
 type SummaryFamily = Extract<Family, { kind: "summary" }>;
 
-/** As above. */
+/** Reports quantiles that were computed elsewhere. */
 class ReadSummary extends Summary {
   readonly #family: SummaryFamily;
 

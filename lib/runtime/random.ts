@@ -1,6 +1,6 @@
 /**
- * Randomness from the operating system. Incarnations must never meet by accident, also not between machines cloned from one image,
- * so a generator that is seeded from the time would not do. A block at a time, because each call into the system costs microseconds.
+ * Random numbers from the operating system. Incarnations must never collide, even on machines cloned from one image, so a time-seeded
+ * generator is not enough. Numbers are fetched in blocks, because each call costs microseconds.
  */
 import { randomFillSync } from "node:crypto";
 import type { Random } from "../core/ports.ts";

@@ -1,6 +1,6 @@
 /**
- * Who may talk to this node, put together from its options: the cluster key, the tokens and the certificate, read at the start, and again
- * whenever their files have changed. A start with a bad file is refused; a change to a bad one is said once, and the old stays in use.
+ * Access control for a node: the cluster key, the client tokens and the certificate. The files are read at startup and reloaded when they
+ * change. An invalid file fails the startup. A file that becomes invalid later is logged once, and the previous contents stay in use.
  */
 import type { Socket } from "node:net";
 import { createAccess, type Access } from "../api/http/access.ts";
@@ -28,33 +28,33 @@ export interface NodeAccessOptions {
 }
 
 export interface NodeAccess {
-  /** For the server's start. */
+  /** The certificate to start the server with. */
   readonly tls: TlsIdentity | undefined;
-  /** For what goes to peers. */
+  /** Credentials for requests to peers. */
   readonly outgoing: Pick<HttpTransportOptions, "keys" | "tls">;
-  /** For what comes in; undefined lets everybody in. */
+  /** Checks incoming HTTP requests. Undefined allows all requests. */
   incoming(log: Log): Access | undefined;
-  /** The same for clients of the Redis protocol. */
+  /** Checks Redis protocol connections. Undefined allows all connections. */
   connecting(log: Log): ConnectionAccess | undefined;
-  /** What GET /status says of it. */
+  /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
-  /** From now on changes are taken over. */
+  /** Starts reloading the files when they change. */
   follow(log: Log, server: Pick<HttpServer, "renew" | "cut">, redis: { lookAgain(): void }): void;
-  /** What a person should look at. */
+  /** Problems that need the operator's attention. */
   attention(): readonly string[];
-  /** When the certificate ends; undefined without one. */
+  /** When the certificate expires. Undefined without TLS. */
   readonly certificateUntilMs: number | undefined;
   stop(): void;
 }
 
-/** Throws `invalid` when a file is missing, or not what it should be. */
+/** Throws `invalid` if a file is missing or malformed. */
 export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure = false, address }: NodeAccessOptions): NodeAccess {
-  const keys = clusterKeyFile === undefined ? undefined : currentKeys(clusterKeyFile);
-  const tokens = tokenFile === undefined ? undefined : currentTokens(tokenFile, () => keys?.value ?? []);
+  const keys = clusterKeyFile === undefined ? undefined : reloadableKeys(clusterKeyFile);
+  const tokens = tokenFile === undefined ? undefined : reloadableTokens(tokenFile, () => keys?.value ?? []);
   const tls = tlsPaths === undefined ? undefined : openCertificate(tlsPaths);
   const clients = tokens !== undefined ? "token" : insecure ? "anybody" : "this machine";
   const ownMachine = { names: new Set(address !== undefined && URL.canParse(address) ? [new URL(address).hostname] : []) };
-  const refusals = createRefusals();
+  const denials = createRefusals();
   let incoming: Access | undefined;
   return {
     tls: tls?.value,
@@ -62,25 +62,25 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
     incoming(log) {
       if (keys === undefined && tls === undefined) return undefined;
       const verifier = keys && new Verifier(() => keys.value);
-      const onRefused = (from: string, problem: string): void => refusals.add(log, from, problem);
+      const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
       incoming = createAccess({ verifier, tokens: () => tokens?.value, clients, ownMachine, certificates: tls !== undefined, onRefused });
       return incoming;
     },
     connecting(log) {
       if (keys === undefined && tls === undefined) return undefined;
-      const onRefused = (from: string, problem: string): void => refusals.add(log, from, problem);
+      const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
       const whyNot = (socket: Socket): string | undefined => {
-        const isHere = clients !== "this machine" || whyElsewhere({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
-        if (isHere) return undefined;
-        onRefused(socket.remoteAddress ?? "a closed connection", ELSEWHERE);
-        return `DENIED ${ELSEWHERE}`;
+        const isAllowed = clients !== "this machine" || whyElsewhere({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
+        if (isAllowed) return undefined;
+        onRefused(socket.remoteAddress ?? "a closed connection", LOCAL_CLIENTS_ONLY);
+        return `DENIED ${LOCAL_CLIENTS_ONLY}`;
       };
       return { tokens: tokens && (() => tokens.value), whyNot, onRefused };
     },
     about() {
       if (keys === undefined && tls === undefined) return {};
       const certificate = tls === undefined ? {} : { certificateUntil: new Date(tls.value.untilMs).toISOString() };
-      return { access: { clusterKeys: keys?.value.length ?? 0, clients, ...certificate, refused: refusals.count } };
+      return { access: { clusterKeys: keys?.value.length ?? 0, clients, ...certificate, refused: denials.count } };
     },
     attention: () => [keys?.problem, tokens?.problem, tls?.problem, tls?.ending()].filter((text) => text !== undefined),
     get certificateUntilMs() {
@@ -97,7 +97,7 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
       }
       keys?.follow(log);
       tokens?.follow(log, () => {
-        // Also what has no end: whoever is out hears nothing more.
+        // Also close the open streams and connections of clients whose token was revoked.
         server.cut((request) => incoming?.hasLostToken(request) === true);
         redis.lookAgain();
       });
@@ -109,23 +109,23 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
   };
 }
 
-const ELSEWHERE =
-  "without tokens this node answers clients on its own machine only: start it with --token-file=FILE (concord keygen --tokens FILE makes one), and send AUTH TOKEN";
+const LOCAL_CLIENTS_ONLY =
+  "without tokens, this node only serves clients on its own machine: start it with --token-file=FILE (create the file with concord keygen --tokens FILE) and send AUTH TOKEN";
 
 const KEY = "the cluster key file";
 const TOKENS = "the token file";
 
-function currentKeys(path: string): Current<ClusterKeys> {
+function reloadableKeys(path: string): Current<ClusterKeys> {
   return new Current({ what: "the cluster key", paths: [path], read: () => readClusterKeys(path) });
 }
 
-/** Whoever has the cluster key is a peer, so it must be no client's token. */
-function currentTokens(path: string, keys: () => ClusterKeys): Current<Tokens> {
+/** The cluster key grants peer rights, so it must not also be used as a client token. */
+function reloadableTokens(path: string, keys: () => ClusterKeys): Current<Tokens> {
   const read = (): Tokens => {
     const tokens = readTokens(path);
     const isShared = keys().some((key) => tokens.roleOf(key.export().toString("utf8")) !== undefined);
     if (isShared)
-      throw invalid(`${TOKENS} ${path} holds the cluster key: clients would be peers; concord keygen --tokens FILE makes tokens`);
+      throw invalid(`${TOKENS} ${path} contains the cluster key, which would give clients the rights of peers: create tokens with concord keygen --tokens FILE`);
     return tokens;
   };
   return new Current({ what: TOKENS, paths: [path], read });

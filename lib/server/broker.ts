@@ -1,4 +1,4 @@
-/** The link to an MQTT broker, put together from a node's options; undefined without `mqtt`. */
+/** Builds the link to an MQTT broker from the node's options. */
 import type { NodeAccess } from "./access.ts";
 import { readTlsCa } from "../net/auth/tls-files.ts";
 import type { Clock } from "../core/ports.ts";
@@ -16,7 +16,7 @@ export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" 
   readonly clock: Clock;
 }
 
-/** Throws `invalid`: a CA that cannot be read. */
+/** Returns undefined without the `mqtt` option. Throws `invalid` if the CA file cannot be read. */
 export function linkToBroker({ broker, options, access, replica, store, clock, ...deps }: BrokerParts): BrokerLink | undefined {
   if (broker === undefined) return undefined;
   const ca = options.mqttCaFile === undefined ? undefined : readTlsCa(options.mqttCaFile);
@@ -25,7 +25,7 @@ export function linkToBroker({ broker, options, access, replica, store, clock, .
     ...deps,
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
     hasBridge: options.mqttBridge !== false,
-    // A broker of the same CA may want to see who this is.
+    // A broker that uses the cluster's CA may require a client certificate.
     tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),
     nowMs: () => clock.now().wallMs,
   });

@@ -1,8 +1,8 @@
 /**
- * This node's certificate: read again when its files change, and watched for its end.
+ * This node's certificate: reloads it when its files change, and warns before it expires.
  *
- * Files that peers would refuse (expired, or signed by another CA) do not replace good ones: the node would be alone within seconds. At the start they
- * are taken as they are, with a warning, since a node without any certificate would be no better.
+ * A certificate that peers would reject (expired, or signed by another CA) never replaces a valid one, because the node would be isolated
+ * within seconds. At startup there is nothing to fall back on, so such a certificate is used with a warning.
  */
 import { readTlsFiles, whyRefused, type TlsIdentity, type TlsPaths } from "../net/auth/tls-files.ts";
 import { invalid } from "../net/auth/secret-file.ts";
@@ -11,18 +11,18 @@ import { Current } from "./reloadable.ts";
 
 export interface Certificate {
   readonly value: TlsIdentity;
-  /** Why the files of now are not in use. */
+  /** Why the files on disk are not in use. */
   readonly problem: string | undefined;
-  /** What a person should do about its end; undefined when that is far. */
+  /** A warning about the expiry. Undefined while the expiry is far off. */
   ending(): string | undefined;
-  follow(log: Log, onTaken: (renewed: TlsIdentity) => void): void;
+  follow(log: Log, onReloaded: (renewed: TlsIdentity) => void): void;
   stop(): void;
 }
 
 const DAY_MS = 86_400_000;
 const HOUR_MS = 3_600_000;
 
-/** The log warns when so many days are left: for whoever reads it once a week, and for whoever did not. */
+/** The log warns once at each of these thresholds, in days before the expiry. */
 const WARN_DAYS = [30, 7, 1] as const;
 
 /** Throws `invalid`. */
@@ -31,7 +31,7 @@ export function openCertificate(paths: TlsPaths): Certificate {
     const renewed = readTlsFiles(paths);
     const why = whyRefused(renewed, Date.now());
     if (why === undefined || before === undefined || whyRefused(before, Date.now()) !== undefined) return renewed;
-    throw invalid(`peers would refuse the certificate in ${paths.cert}: ${why}`);
+    throw invalid(`peers would reject the certificate in ${paths.cert}: ${why}`);
   };
   const current = new Current({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read });
   const daysLeft = (): number => (current.value.untilMs - Date.now()) / DAY_MS;
@@ -43,23 +43,23 @@ export function openCertificate(paths: TlsPaths): Certificate {
     get problem() {
       return current.problem;
     },
-    ending: () => (daysLeft() < WARN_DAYS[0] ? endText(daysLeft()) : undefined),
-    follow(log, onTaken) {
+    ending: () => (daysLeft() < WARN_DAYS[0] ? expiryText(daysLeft()) : undefined),
+    follow(log, onReloaded) {
       let warned = Infinity;
-      const look = (): void => {
+      const checkExpiry = (): void => {
         const due = daysLeft() < 0 ? 0 : (WARN_DAYS.findLast((days) => daysLeft() < days) ?? Infinity);
-        if (due < warned) log.write("warn", endText(daysLeft()));
+        if (due < warned) log.write("warn", expiryText(daysLeft()));
         warned = due;
       };
       const why = whyRefused(current.value, Date.now());
-      if (why !== undefined && daysLeft() > 0) log.write("warn", `peers refuse this node's certificate: ${why}`);
-      look();
-      timer = setInterval(look, HOUR_MS);
+      if (why !== undefined && daysLeft() > 0) log.write("warn", `peers will reject this node's certificate: ${why}`);
+      checkExpiry();
+      timer = setInterval(checkExpiry, HOUR_MS);
       timer.unref();
       current.follow(log, (renewed) => {
-        onTaken(renewed);
+        onReloaded(renewed);
         warned = Infinity;
-        look();
+        checkExpiry();
       });
     },
     stop() {
@@ -69,9 +69,9 @@ export function openCertificate(paths: TlsPaths): Certificate {
   };
 }
 
-function endText(daysLeft: number): string {
-  if (daysLeft < 0) return "this node's certificate has expired: peers and clients refuse it; make new ones with concord certs";
+function expiryText(daysLeft: number): string {
+  if (daysLeft < 0) return "this node's certificate has expired, so peers and clients reject it; renew it with concord certs";
   const days = Math.floor(daysLeft);
   const left = days === 0 ? `${Math.floor(daysLeft * 24)} hours` : days === 1 ? "1 day" : `${days} days`;
-  return `this node's certificate expires in ${left}; make new ones with concord certs`;
+  return `this node's certificate expires in ${left}; renew it with concord certs`;
 }

@@ -1,4 +1,4 @@
-/** The commands of Redis at this node, and the way to the other nodes for what is published. */
+/** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
 import type { Kv } from "../core/interface/kv.ts";
 import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
@@ -27,7 +27,7 @@ export function createCommands({ kv, reserve, policies, clock, random, log, ...o
     ...others,
     firstExchange: random.uint32(),
     onPublished: (publications) => publications.forEach((publication) => runner.store.channels.tell(publication)),
-    onLost: (peer) => log.write("warn", `${peer} takes what is published here too slowly, and misses some of it`),
+    onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });
   const nowMs = (): number => clock.now().wallMs;
   const runner = createCommandRunner({ kv, reserve, policies, nowMs, toPeers: (publication) => broadcast.publish(publication) });

@@ -1,11 +1,10 @@
 /**
- * A node inside a program: without a port, mounted in the program's own server or called by the program alone.
+ * An embedded node. It has no port of its own: the host program mounts it in its server, or calls it directly.
  *
  *   const node = await createNode({ address: "http://localhost:3000/kv", peers: ["http://localhost:8002"], folder: "data" });
  *   app.route("/kv", node.app);          hono; with Express: app.use("/kv", node.listener)
  *
- * Its peers reach it through that server, at the server's address and the path of the mount; that is all that they need to know. So the
- * address is one truth for both: what the peers call and where the program mounts.
+ * Peers reach the node through that server. `address` therefore defines both the URL that peers call and the mount path.
  */
 import { createMounted, type Mounted } from "../api/http/mounted.ts";
 import { ConcordError } from "../core/errors.ts";
@@ -14,33 +13,33 @@ import { openAccess } from "./access.ts";
 import { baseUrl, checkNodeOptions, type NodeOptions } from "./options.ts";
 
 export interface EmbedOptions extends Omit<NodeOptions, "tls" | "peers"> {
-  /** The base URL of the program's server with the path of the mount: http://localhost:3000/kv. A node with peers needs one. */
+  /** The base URL of the host server including the mount path, such as http://localhost:3000/kv. Required if the node has peers. */
   readonly address?: string | undefined;
   /** Base URLs of the peers; none by default. */
   readonly peers?: readonly string[] | undefined;
 }
 
 /**
- * An app of hono, whichever version the program has: the types of one have private parts, and are refused by the others. At run time they
- * go together.
+ * A Hono app of any version. Hono's types have private members, so they are incompatible between versions, although the apps work together
+ * at run time.
  */
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- nothing else is assignable to the apps of all versions
 export type AnyHono = any;
 
 export interface EmbeddedNode extends Omit<RunningNode, "port" | "url">, Pick<Mounted, "listener" | "fetch"> {
-  /** To be mounted in the program's own app of hono: `app.route("/kv", node.app)`. */
+  /** Mount this in the program's own Hono app: `app.route("/kv", node.app)`. */
   readonly app: AnyHono;
 }
 
-/** Of a node that nobody else knows. */
+/** Placeholder address for a node without peers. */
 const NO_ADDRESS = "http://localhost";
 
-/** Rejects with ConcordError: `invalid` (an option), and what the storage refuses with. */
+/** Rejects with ConcordError: `invalid` for a bad option, or any error from opening the storage. */
 export async function createNode(given: EmbedOptions = {}): Promise<EmbeddedNode> {
   const options = { ...given, peers: given.peers ?? [] };
   checkNodeOptions(options);
   if (options.peers.length + (options.join?.length ?? 0) > 0 && options.address === undefined) {
-    const message = "a node with peers needs the address at which they reach it: that of the program's server, with the path of the mount";
+    const message = "a node with peers needs the address at which they reach it: the URL of your server including the mount path";
     throw new ConcordError("invalid", `${message}, such as http://localhost:3000/kv`);
   }
   const peers = peersOf({ ...options, tls: undefined });

@@ -1,21 +1,22 @@
 /**
- * The first round with the peers: until each has answered or refused, and what differed is repaired, clients wait.
+ * The first round with the peers: after startup, clients wait until every peer has replied or refused the connection, and all differences
+ * are repaired.
  *
- * A node that comes back after an hour would otherwise answer with values of an hour ago for the tenth of a second that it takes to
- * learn better. Bounded, because a node must also serve when its peers are silent.
+ * Otherwise a node that was down for an hour would serve stale values for the tenth of a second that it needs to catch up. The wait has a
+ * limit, because a node must also serve clients when its peers do not respond.
  */
 import type { Gate } from "../api/http/app.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 
 export interface FirstRound {
   readonly gate: Gate;
-  /** To be called after each event. */
-  look(): void;
-  /** Whatever is missing, clients wait no longer. */
+  /** Opens the gate if the round is complete. Call this after each event. */
+  check(): void;
+  /** Opens the gate unconditionally. */
   end(): void;
 }
 
-/** `allAreKnown`: false while peers may still turn up that are on no list. */
+/** `allAreKnown` returns false while more peers may still be discovered. */
 export function createFirstRound(
   replica: Pick<Replica, "membership" | "repairingWith" | "load">,
   waitMsMax: number,
@@ -30,7 +31,7 @@ export function createFirstRound(
     open();
   };
   const timer = setTimeout(end, waitMsMax);
-  const isOver = (): boolean => {
+  const isComplete = (): boolean => {
     if (replica.repairingWith !== undefined || replica.load.wantedPulls > 0 || !allAreKnown()) return false;
     return replica.membership.members().every(({ status }) => status !== "unknown");
   };
@@ -41,7 +42,7 @@ export function createFirstRound(
       },
       opened,
     },
-    look: () => void (!isOpen && isOver() && end()),
+    check: () => void (!isOpen && isComplete() && end()),
     end,
   };
 }

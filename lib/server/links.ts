@@ -1,6 +1,6 @@
 /**
- * Everything between a node and its peers: messages over HTTP, the base protocol for peers that know no other, visits to and from those of
- * which only one side can connect, and a broker. For the node it is one transport.
+ * Combines all connections between a node and its peers into one transport: messages over HTTP, the base protocol for peers that support
+ * nothing else, reverse polls where only one side can connect, and an MQTT broker.
  */
 import type { PeerInbox } from "../api/http/peer/peer.ts";
 import type { TakePairs } from "../api/http/store/store.ts";
@@ -21,32 +21,31 @@ export interface LinksDeps extends HttpTransportOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Log;
-  /** They are made with the transport in hand, so they come later: before the first message. */
+  /** Getters, because the node and the kv are built after the transport. Both exist before the first message. */
   readonly node: () => Node;
   readonly kv: () => Kv;
-  /** Undefined without one. */
+  /** Undefined if no broker is configured. */
   readonly broker: BrokerLink | undefined;
 }
 
 export interface Links {
-  /** What the node sends with. */
   readonly transport: Transport;
-  /** What peers' requests are given to. */
+  /** Receives the requests of peers. */
   readonly inbox: PeerInbox;
   readonly takePairs: TakePairs;
-  /** Something is being brought to a peer. */
+  /** True while data is being sent to a peer. */
   readonly isBusy: boolean;
-  /** Something for this peer was lost. */
+  /** Reports that a push to this peer was dropped. */
   forget(peer: string): void;
-  /** Which side connects when only one can. The peer as the node calls it. */
+  /** Which side opens the connection, if only one can. `peer` is the member's address on this node. */
   sideOf(peer: string): MemberView["connects"];
-  /** Asks a peer something that is no message between nodes. */
+  /** Sends a plain HTTP request to a peer. */
   readonly request: HttpTransport["request"];
-  /** To be called once, when the node and what clients see of it are there. */
+  /** Call once, after the node and the kv exist. */
   begin(): void;
-  /** Peers that wait here are let go, and nothing new is begun. */
+  /** Ends the pending reverse polls and stops starting new work. */
   leave(): void;
-  /** What is on its way is given up. */
+  /** Aborts the requests in flight. */
   close(): Promise<void>;
 }
 
@@ -66,7 +65,7 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
   });
   const open = () => {
     const memory = createBaseMemory(kv());
-    const request: (typeof http)["request"] = (to, wanted) => http.request(to, wanted);
+    const request: (typeof http)["request"] = (to, peerRequest) => http.request(to, peerRequest);
     const answered = (from: string): void => node().answeredBase(from);
     return { memory, basePeers: createBasePeers({ kv: kv(), memory, log, request, answered, receive, unreachable }) };
   };
@@ -75,7 +74,7 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
     transport: {
       send(to, message) {
         if (!isAtBroker(to)) visits.send(to, message);
-        else if (broker === undefined) unreachable(to, "this node is at no broker");
+        else if (broker === undefined) unreachable(to, "this node is not connected to a broker");
         else broker.send(to, message);
       },
     },
@@ -93,21 +92,21 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
     get isBusy() {
       return http.pushesUnderWay > 0 || base.basePeers.isWorking || broker?.isBusy === true;
     },
-    request: (to, wanted) => http.request(to, wanted),
+    request: (to, peerRequest) => http.request(to, peerRequest),
     forget: (peer) => base.basePeers.forget(peer),
     sideOf: (peer) => visits.sideOf(replica.membership.find(peer)?.route ?? peer),
     begin() {
       base = open();
       http.attach({
         receive(from, message) {
-          // A load balancer picks a node for each connection, and this connection leads back here.
+          // The connection leads back to this node. Reconnect, because a load balancer picks a node for each connection.
           if (message.kind === "pong" && message.instance === replica.self.instance) http.disconnect(from);
           visits.receive(from, message);
         },
         unreachable: (to, why) => visits.unreachable(to, why),
         hungUp: (to) => node().hungUp(to),
-        moving: (to, exchange, heard) => node().moving(to, exchange, heard),
-        // Whatever answers at a visitor's address, it is not the visitor.
+        moving: (to, exchange, received) => node().moving(to, exchange, received),
+        // A peer that uses reverse polls is unreachable, so the server at its address is something else.
         speakBase: (to, message) => void (visits.sideOf(to) === "peer" || base.basePeers.speak(to, message)),
       });
       broker?.begin();

@@ -1,4 +1,4 @@
-/** What a node knows of the other members, in a file of its data folder: after a restart it finds them also when those it was told of are away. */
+/** Stores the member list in the data folder, so that a restarted node finds the cluster even if its configured peers are down. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../core/ports.ts";
@@ -15,7 +15,7 @@ export function readMembersFile(folder: string): Remembered | undefined {
   }
 }
 
-/** Some hundred bytes for each member, and rarely. */
+/** Synchronous: the file has a few hundred bytes per member and rarely changes. */
 export function writeMembersFile(folder: string, remembered: Remembered, log: Log): void {
-  keepFile(join(folder, MEMBERS_FILE), encodeRemembered(remembered), "the members", log);
+  keepFile(join(folder, MEMBERS_FILE), encodeRemembered(remembered), "the member list", log);
 }

@@ -1,6 +1,4 @@
-/**
- * The members of the cluster, for whoever runs it: who they are, how one leaves in order, and how a dead one is forgotten.
- */
+/** Membership operations for operators: list the members, let one leave gracefully, and forget a dead one. */
 import { setTimeout as pause } from "node:timers/promises";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import { ConcordError } from "../core/errors.ts";
@@ -34,27 +32,27 @@ export interface MemberRow {
 
 export interface Members {
   list(): { readonly cluster: { readonly name?: string; readonly id?: string }; readonly members: readonly MemberRow[] };
-  /** Resolves with true when it has left, and with false when it is still about to. Rejects with ConcordError if it cannot leave. */
+  /** Resolves with true once the member has left, or with false if it is still leaving. Rejects with ConcordError if it cannot leave. */
   leave(name: string | undefined): Promise<boolean>;
   /** Throws ConcordError. */
   forget(name: string): void;
   onEvent(event: ReplicaEvent): void;
-  /** Resolves when this node has left. It is still to be stopped. */
+  /** Resolves when this node has left. The caller must still stop it. */
   readonly left: Promise<void>;
 }
 
 const STATES: Readonly<Record<Member["status"], MemberRow["state"]>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
-/** How long a request waits for the result before it is answered with "not yet". */
-const ANSWER_MS = 3_000;
-/** How long the answers to the goodbye may take. */
+/** How long a request waits for the result before it reports "still leaving". */
+const RESPONSE_WAIT_MS = 3_000;
+/** How long to wait for the replies to the final pings. */
 const GOODBYE_MS = 1_000;
 /** How long a result is kept for a caller that is between two requests. */
 const RESULT_KEPT_MS = 1_000;
 const POLL_MS = 100;
 
 export const WHY_IT_STAYS: Readonly<Record<Exclude<LeaveResult, "left">, string>> = {
-  "no-member-up": "no other member is up, so nobody would hold what this node holds: start one, or stop this node and leave it at that",
+  "no-member-up": "this node stays: no other member is up to take over its data. Start one and leave again, or just stop this node",
   "members-too-old":
     "this node stays: no member that is up can confirm that it holds the data, which needs version 0.3.0. Upgrade one of them and leave again",
   "all-leaving": "this node stays: all other members that could hold its data are leaving too. Start another member and leave again",
@@ -91,11 +89,11 @@ export function createMembers(deps: MembersDeps): Members {
       asked: true,
       joined: ownRow?.hasJoined === true,
     };
-    const silent = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && hasJoined && !ids.has(id));
+    const uncontacted = others.filter(({ id, belongs, hasJoined }) => belongs === "here" && hasJoined && !ids.has(id));
     return [
       here,
       ...known.map(rowOf),
-      ...silent.map(({ id, name, addresses }): MemberRow => ({
+      ...uncontacted.map(({ id, name, addresses }): MemberRow => ({
         id: formatIncarnation(id),
         name,
         addresses,
@@ -105,16 +103,16 @@ export function createMembers(deps: MembersDeps): Members {
     ];
   };
 
-  /** By its name, an address of it or its id. Throws `invalid`. */
-  const find = (called: string): MemberRow => {
+  /** Finds a member by name, address or id. Throws `invalid`. */
+  const find = (memberName: string): MemberRow => {
     const rows = list();
-    const found = rows.filter(({ id, name, addresses }) => [name, id, ...addresses].includes(called.replace(/\/$/, "")));
+    const found = rows.filter(({ id, name, addresses }) => [name, id, ...addresses].includes(memberName.replace(/\/$/, "")));
     if (found.length === 1) return found[0]!;
     const names = rows.map(({ name, addresses }) => (name === "" ? addresses[0] : name)).join(", ");
-    if (found.length === 0) throw new ConcordError("invalid", `no member is called ${JSON.stringify(called)}; there are ${names}`);
+    if (found.length === 0) throw new ConcordError("invalid", `no member is called ${JSON.stringify(memberName)}; the members are ${names}`);
     throw new ConcordError(
       "invalid",
-      `${found.length} members are called ${JSON.stringify(called)}: give the id, ${found.map(({ id }) => id).join(" or ")}`,
+      `${found.length} members are called ${JSON.stringify(memberName)}: give the id, ${found.map(({ id }) => id).join(" or ")}`,
     );
   };
 
@@ -133,18 +131,18 @@ export function createMembers(deps: MembersDeps): Members {
       if (row.asked === true) return own.request();
       const member = membership.find(row.addresses[0] ?? "");
       if (member?.isUp !== true)
-        throw new ConcordError("invalid", `${row.name} is down, so it cannot leave in order; if it will not come back, forget it`);
+        throw new ConcordError("invalid", `${row.name} is down, so it cannot leave gracefully; if it will not come back, use concord forget`);
       const { status, body } = await links.request(member.route, { method: "POST", path: "/v1/members/leave" });
       if (status === 202) forwarded.set(name, row.id);
       if (status === 200 || status === 202) return status === 200;
-      const said = /"detail":"((?:[^"\\]|\\.){1,300})/.exec(Buffer.from(body).toString("utf8"))?.[1];
-      throw new ConcordError("peer-failed", `${row.name} answered ${status}${said === undefined ? "" : `: ${said}`}`);
+      const detail = /"detail":"((?:[^"\\]|\\.){1,300})/.exec(Buffer.from(body).toString("utf8"))?.[1];
+      throw new ConcordError("peer-failed", `${row.name} answered ${status}${detail === undefined ? "" : `: ${detail}`}`);
     },
     forget(name) {
-      const { id, state, asked, addresses, name: called } = find(name);
-      if (asked === true) throw new ConcordError("invalid", "that is the node that you ask: let it leave");
+      const { id, state, asked, addresses, name: memberName } = find(name);
+      if (asked === true) throw new ConcordError("invalid", "a node cannot forget itself: use concord leave");
       if (state === "up" || state === "slow")
-        throw new ConcordError("invalid", `${called} is up: let it leave, so that nothing is lost that only it holds`);
+        throw new ConcordError("invalid", `${memberName} is up: use concord leave, which first copies its data to another member`);
       deps.node().operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
     },
     onEvent: own.onEvent,
@@ -173,7 +171,7 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
 
   const begin = (): Promise<void> => {
     if (membership.members().length === 0)
-      throw new ConcordError("invalid", "this node is the only member: there is nothing to leave, and nobody else holds its data");
+      throw new ConcordError("invalid", "this node is the only member: there is no cluster to leave, and no other node holds its data");
     const begun = run();
     // A failure that no request has reported yet is kept, or a polling caller would start over without ever seeing it.
     begun.catch(() => setTimeout(() => drop(begun), RESULT_KEPT_MS).unref());
@@ -187,7 +185,7 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
   const request = async (): Promise<boolean> => {
     const current = (attempt ??= begin());
     let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<boolean>((resolve) => (timer = setTimeout(() => resolve(false), ANSWER_MS)));
+    const late = new Promise<boolean>((resolve) => (timer = setTimeout(() => resolve(false), RESPONSE_WAIT_MS)));
     try {
       return await Promise.race([current.then(() => true), late]);
     } catch (error) {

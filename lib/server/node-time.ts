@@ -1,6 +1,6 @@
 /**
- * The time of a node that runs on a machine: made from what the last run has left in the data folder, kept there for the next, and told to people when
- * the machine's own clock is off.
+ * The cluster time on this node. It is restored from the data folder at startup and saved there for the next run. The log warns when the
+ * machine's clock differs from it.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,28 +15,31 @@ import type { Replica } from "../cluster/replica/replica.ts";
 import { readBoot } from "../runtime/boot.ts";
 import { keepFile } from "./state-file.ts";
 
-/** Beside the data. Without it, or after the machine was off, the machine's clock is asked, and then the peers. */
+/**
+ * Stored in the data folder. If it is missing, or the machine has rebooted, the node starts from the machine's clock and then follows its
+ * peers.
+ */
 export const TIME_FILE = ".concord-time.json";
 
-/** From here on a clock is called wrong. What NTP leaves is a thousandth of it. */
+/** An offset above this is reported. NTP is about a thousand times more accurate. */
 export const CLOCK_OFF_MS = 2_000;
 
-/** A clock that goes on moving away is spoken of again when it is off by so much more. */
-const AGAIN_SHARE = 0.5;
+/** A drifting clock is reported again when its offset has changed by this fraction. */
+const REPORT_AGAIN_SHARE = 0.5;
 
 export interface NodeTime {
   readonly time: ClusterTime;
-  /** The time that all nodes share, in place of what the machine's clock shows. */
+  /** Reads the cluster time instead of the machine's wall clock. */
   readonly clock: Clock;
-  /** To be called about once a second. */
+  /** Call about once a second. */
   onTick(): void;
-  /** For the status. */
+  /** Fields for GET /status. */
   about(replica: Pick<Replica, "membership" | "time">): ClockView;
 }
 
 export interface NodeTimeDeps {
   readonly machine: Clock;
-  /** Undefined for data in memory, or elsewhere: then nothing outlives the process. */
+  /** Undefined if the node has no data folder. The time is then not saved. */
   readonly folder: string | undefined;
   readonly storage: StorageReader;
   readonly store: Pick<Store, "count">;
@@ -45,52 +48,52 @@ export interface NodeTimeDeps {
 
 export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeDeps): NodeTime {
   const path = folder === undefined ? undefined : join(folder, TIME_FILE);
-  const kept = path === undefined ? undefined : readKept(path);
+  const kept = path === undefined ? undefined : readSavedTime(path);
   const options = { now: machine.now(), boot: readBoot, kept, stampMs: stampOf(storage), isEmpty: store.count === 0 };
   const time = new ClusterTime(options);
   const clock: Clock = { now: () => time.read(machine.now()) };
-  const tell = createClockLines(log);
+  const logClockOffset = createClockLines(log);
   return {
     time,
     clock,
     onTick() {
       const { monotonicMs } = clock.now();
-      tell(time);
+      logClockOffset(time);
       const fresh = time.takeKept(monotonicMs);
-      if (fresh !== undefined && path !== undefined) keepFile(path, encodeKept(fresh), "the time", log);
+      if (fresh !== undefined && path !== undefined) keepFile(path, encodeKept(fresh), "the cluster time", log);
     },
-    about({ membership, time: talk }) {
-      const peers = membership.members().map((member) => [member.address, talk.clockAheadMs(member)] as const);
-      const told = peers.flatMap(([address, aheadMs]) => (aheadMs === undefined ? [] : [[address, Math.round(aheadMs)] as const]));
-      return { nowMs: clock.now().wallMs, aheadMs: Math.round(time.clockAheadMs), peersAheadMs: Object.fromEntries(told) };
+    about({ membership, time: timeExchange }) {
+      const peers = membership.members().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
+      const offsets = peers.flatMap(([address, aheadMs]) => (aheadMs === undefined ? [] : [[address, Math.round(aheadMs)] as const]));
+      return { nowMs: clock.now().wallMs, aheadMs: Math.round(time.clockAheadMs), peersAheadMs: Object.fromEntries(offsets) };
     },
   };
 }
 
-/** Says once that the clock is off, and once that it is right again. */
+/** Logs once when the clock becomes wrong, and once when it is correct again. */
 export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAheadMs" | "isClockOfMost" | "takeStep">) => void {
-  let toldMs = 0;
+  let reportedMs = 0;
   return (time) => {
     const [steppedMs, aheadMs] = [time.takeStep(), time.clockAheadMs];
     if (Math.abs(steppedMs) > CLOCK_OFF_MS)
-      log.write("warn", `the time by which values expire here was ${offText(-steppedMs)} that of the other nodes, and is theirs now`);
+      log.write("warn", `this node's cluster time was ${offText(-steppedMs)} the other nodes and has been corrected`);
     const isOff = Math.abs(aheadMs) > CLOCK_OFF_MS;
-    if (isOff && Math.abs(aheadMs - toldMs) > Math.max(CLOCK_OFF_MS, AGAIN_SHARE * Math.abs(toldMs))) {
-      toldMs = aheadMs;
+    if (isOff && Math.abs(aheadMs - reportedMs) > Math.max(CLOCK_OFF_MS, REPORT_AGAIN_SHARE * Math.abs(reportedMs))) {
+      reportedMs = aheadMs;
       if (time.isClockOfMost) {
-        log.write("info", `values expire by a time that is ${offText(-aheadMs)} the clocks; it comes nearer to them by a hundredth`);
+        log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; it is being adjusted by 1% until they agree`);
       } else {
-        const advice = "values live as long as they should all the same; set it, for instance with chrony";
-        log.write("warn", `this machine's clock is ${offText(aheadMs)} the time of the nodes: ${advice}`);
+        const advice = "values still expire on time, but synchronise the clock, for example with chrony";
+        log.write("warn", `this machine's clock is ${offText(aheadMs)} the cluster time: ${advice}`);
       }
-    } else if (!isOff && toldMs !== 0) {
-      toldMs = 0;
-      log.write("info", "this machine's clock and the time of the nodes agree again");
+    } else if (!isOff && reportedMs !== 0) {
+      reportedMs = 0;
+      log.write("info", "this machine's clock and the cluster time agree again");
     }
   };
 }
 
-/** "59 min behind". */
+/** Formats an offset, such as "59 min behind". */
 export function offText(aheadMs: number): string {
   const seconds = Math.abs(aheadMs) / 1_000;
   const text =
@@ -98,7 +101,7 @@ export function offText(aheadMs: number): string {
   return `${text} ${aheadMs > 0 ? "ahead of" : "behind"}`;
 }
 
-function readKept(path: string): ReturnType<typeof decodeKept> {
+function readSavedTime(path: string): ReturnType<typeof decodeKept> {
   try {
     return decodeKept(readFileSync(path, "utf8"));
   } catch {
@@ -106,7 +109,7 @@ function readKept(path: string): ReturnType<typeof decodeKept> {
   }
 }
 
-/** The latest stamp that is durable. */
+/** The latest timestamp on disk. */
 function stampOf(storage: StorageReader): number {
   const record = storage.get(META);
   return record === undefined ? 0 : decodeMeta(record).stamp.ms;

@@ -18,10 +18,10 @@ export function partServers(clients: HttpServer, peers: HttpServer): HttpServer 
       clients.serve(onPort(app, { serves: "clients", other: peers.port }), warn);
       peers.serve(onPort(app, { serves: "peers", other: clients.port }), warn);
     },
-    offerOthers: (take) => clients.offerOthers?.(take),
-    offerCalls: (take) => clients.offerCalls?.(take),
+    offerOthers: (handler) => clients.offerOthers?.(handler),
+    offerCalls: (handler) => clients.offerCalls?.(handler),
     renew: (tls) => both.forEach((server) => server.renew(tls)),
-    cut: (isOut) => both.forEach((server) => server.cut(isOut)),
+    cut: (shouldAbort) => both.forEach((server) => server.cut(shouldAbort)),
     close: async (deadlineMs) => void (await Promise.all(both.map((server) => server.close(deadlineMs)))),
   };
 }

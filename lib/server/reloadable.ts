@@ -1,21 +1,21 @@
 /**
- * Something that is read from files at the start, and again whenever they have changed. When they cannot be used then, what was read before
- * stays in use, and the log says so once.
+ * A value that is read from files at startup and reloaded when they change. If the new contents are invalid, the previous value stays in
+ * use and the error is logged once.
  */
 import type { Log } from "../core/ports.ts";
 import { watchFiles, type FileWatch } from "../runtime/file-watch.ts";
 
 export interface CurrentOptions<T> {
-  /** For the log: "the cluster key". */
+  /** The name for log lines, such as "the cluster key". */
   readonly what: string;
   readonly paths: readonly string[];
-  /** Throws when the files are not what they should be. `before` is what they would replace; undefined at the start. */
+  /** Throws if the files are invalid. `before` is the current value, or undefined at startup. */
   read(before?: T): T;
 }
 
 export class Current<T> {
   value: T;
-  /** Why the files of now are not in use; undefined when they are. */
+  /** Why the files on disk are not in use. Undefined if they are. */
   problem: string | undefined;
   readonly #options: CurrentOptions<T>;
   readonly #files: FileWatch;
@@ -24,7 +24,7 @@ export class Current<T> {
   /** Throws what `read` throws. */
   constructor(options: CurrentOptions<T>) {
     this.#options = options;
-    // Before the first reading, so that no change falls between the two.
+    // Start watching before the first read, so that no change is missed.
     this.#files = watchFiles(options.paths, () => this.#onChange());
     try {
       this.value = options.read();
@@ -34,17 +34,17 @@ export class Current<T> {
     }
   }
 
-  /** From now on changes are taken over, and told. */
-  follow(log: Log, onTaken: (value: T) => void = () => undefined): void {
+  /** Starts reloading on changes, and logs each reload. */
+  follow(log: Log, onReloaded: (value: T) => void = () => undefined): void {
     const { what } = this.#options;
     this.#onChange = () => {
       try {
         this.value = this.#options.read(this.value);
         this.problem = undefined;
-        onTaken(this.value);
-        log.write("info", `${what} has changed, and the new is in use`);
+        onReloaded(this.value);
+        log.write("info", `${what} has changed and was reloaded`);
       } catch (error) {
-        this.problem = `${error instanceof Error ? error.message : String(error)}; ${what} stays what it was`;
+        this.problem = `${error instanceof Error ? error.message : String(error)}; ${what} was not reloaded`;
         log.write("warn", this.problem);
       }
     };

@@ -1,9 +1,9 @@
 /**
- * The composition root for production: one node out of storage, store, replica, transport, clock and HTTP server.
+ * The production composition root: builds one node from storage, store, replica, transport, clock and HTTP server.
  *
- * The order of a start: take the port (a port that is taken is said before anything else is touched), open the data, answer peers, ping
- * them at once, and answer clients when the first round with the peers is over. The order of a stop: refuse new writes, finish those
- * under way and hand them to the peers, let go of the port, close the data.
+ * Startup order: bind the port (so a port conflict is reported before any file is touched), open the data, serve peers and ping them, then
+ * serve clients once the first round with the peers has finished. Shutdown order: reject new writes, finish the pending ones and push them
+ * to the peers, release the port, close the data.
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -34,21 +34,21 @@ import { createSystemClock } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import { createLog } from "../runtime/log.ts";
 import { createSystemRandom } from "../runtime/random.ts";
-import { createAbout, requestsOf } from "./observability/about.ts";
+import { createAbout, requestsOf, type AboutDeps } from "./observability/about.ts";
 import { openAccess, type NodeAccess } from "./access.ts";
 import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/attention.ts";
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import { refusedOf, whyNotReady } from "./observability/health.ts";
-import { createHistory } from "./observability/history.ts";
+import { createHistory, type History } from "./observability/history.ts";
 import { lineOf, linesOfOpening } from "./observability/log-lines.ts";
 import { linkToBroker } from "./broker.ts";
 import { createLinks, type Links } from "./links.ts";
 import { openNodeTime, type NodeTime } from "./node-time.ts";
 import { createMembers } from "./members.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
-import { createNodeMetrics } from "./observability/metrics.ts";
+import { createNodeMetrics, type MetricsDeps } from "./observability/metrics.ts";
 import { createObserver } from "./observability/observer.ts";
 import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
@@ -60,7 +60,7 @@ import { createMemoryStorage } from "../storage/memory/memory.ts";
 import { readNodeId, writeNodeId } from "../storage/node-id.ts";
 import { DATA_FILE } from "../storage/lmdb/probe.ts";
 import { withCopies, type CopiedStorage } from "../storage/backup/online-copy.ts";
-import { createUpkeep } from "./maintenance/maintenance.ts";
+import { createUpkeep, type NodeUpkeep } from "./maintenance/maintenance.ts";
 
 export type { Kv, KvEvent, KvListing, KvOperation, KvReceipt, KvValue, NodeStatus } from "../core/interface/kv.ts";
 export { parsePolicyRule, type PolicyRule } from "../core/policy/names.ts";
@@ -72,39 +72,39 @@ export interface RunningNode {
   readonly name: string;
   /** The base URL under which the peers know this node. */
   readonly address: string;
-  /** The base URL at which this machine reaches it. */
+  /** The base URL for clients on this machine. */
   readonly url: string;
   readonly port: number;
   readonly kv: Kv;
-  /** Runs a command of Redis as people type it, `HSET user:7 name Ann`, and resolves with its answer as redis-cli shows it. */
+  /** Runs a Redis command line such as `HSET user:7 name Ann`. Resolves with the reply, formatted as redis-cli prints it. */
   command(line: string): Promise<string>;
-  /** Resolves when the first round with the peers is over: clients are answered from then on. */
+  /** Resolves when the first round with the peers has finished. The node serves clients from then on. */
   readonly ready: Promise<void>;
-  /** Resolves, if ever, when the node cannot go on (a failed disk, a broken invariant); it has been logged. `stop` is still to be called. */
+  /** Resolves on a fatal error (a failed disk, a broken invariant), which is already logged. The caller must still call `stop`. */
   readonly failed: Promise<Error>;
   /**
-   * Leaves the cluster: takes no more writes, and waits until another member holds all that this node holds. Resolves with false while that takes
-   * longer, with true when it has left; rejects with ConcordError when it cannot.
+   * Leaves the cluster: rejects new writes and waits until another member holds all of this node's data. Resolves with true once the node
+   * has left, or with false if leaving is still in progress. Rejects with ConcordError if the node cannot leave.
    */
   leave(): Promise<boolean>;
-  /** Resolves, if ever, when it has left, also when somebody else has asked for it. `stop` is still to be called. */
+  /** Resolves when the node has left the cluster, regardless of who requested it. The caller must still call `stop`. */
   readonly left: Promise<void>;
-  /** What the ticker calls about once a second. */
+  /** Runs the periodic work. The ticker calls this about once a second. */
   tick(): void;
-  /** Takes no more writes, finishes what is in flight within a deadline, and lets go of port and folder. Idempotent. */
+  /** Rejects new writes, finishes pending work within a deadline, and releases the port and the data folder. Idempotent. */
   stop(): Promise<void>;
 }
 
-/** Clients wait this long, or for the timeout of a peer if that is shorter: less than people wait before they try again. */
+/** The longest that clients wait for the first round, unless the peer timeout is shorter. Users tend to retry after this time. */
 const FIRST_ROUND_MS_MAX = 5_000;
 
-/** What is in flight when the node stops: a client's write may wait this long for its copies. */
+/** How long a pending write may wait for its copies during shutdown. */
 const STOP_DEADLINE_MS = 5_000;
 
-/** A write that has waited in vain until then is still answered. */
-const LAST_ANSWER_MS = 1_000;
+/** Extra time to send the response to a write that reached the shutdown deadline. */
+const LAST_RESPONSE_MS = 1_000;
 
-/** Rejects with ConcordError: `invalid` (an option, a port that is taken), and what the storage refuses with. */
+/** Rejects with ConcordError: `invalid` for a bad option or a port in use, or any error from opening the storage. */
 export async function startNode(options: ServeOptions): Promise<RunningNode> {
   checkOptions(options);
   const peers = peersOf(options);
@@ -123,7 +123,7 @@ export function peersOf(options: Pick<NodeOptions, "peers" | "join" | "tls">): s
   return [...peers.map((peer) => baseUrl(peer, "peer", options)), ...others.map((peer) => baseUrl(peer, "the node to join", options))];
 }
 
-/** On one address for everybody, or on one for clients and one for peers. */
+/** Binds one address for all traffic, or one for clients and one for peers. */
 async function listen(
   { port, idleMs, hostname = DEFAULT_HOSTNAME, peerPort, peerHostname }: ServeOptions,
   tls: NodeAccess["tls"],
@@ -139,15 +139,15 @@ async function listen(
   }
 }
 
-export interface Ground {
+export interface StartContext {
   readonly server: HttpServer;
   readonly access: NodeAccess;
   readonly peers: readonly string[];
   readonly address: string;
 }
 
-/** The rest of a start, on a server that is there already. When it fails, the server is closed. */
-export async function startOn({ server, access, peers, address: given }: Ground, options: NodeOptions): Promise<RunningNode> {
+/** Completes the startup on a server that is already listening. Closes the server on failure. */
+export async function startOn({ server, access, peers, address: given }: StartContext, options: NodeOptions): Promise<RunningNode> {
   let storage: CopiedStorage | undefined;
   let broker: BrokerAccess | undefined;
   try {
@@ -178,7 +178,7 @@ export async function startOn({ server, access, peers, address: given }: Ground,
 interface Parts {
   readonly name: string;
   readonly address: string;
-  /** The lasting one of the data folder; without a folder one is drawn. */
+  /** The persistent id from the data folder. A node without a folder generates a random id. */
   readonly id: string | undefined;
   readonly peers: readonly string[];
   readonly log: Log;
@@ -188,39 +188,87 @@ interface Parts {
   readonly time: NodeTime;
   readonly random: Random;
   readonly storage: CopiedStorage;
-  /** Undefined in memory. */
+  /** Undefined for an in-memory node. */
   readonly disk: DiskStorage | undefined;
   readonly store: Store;
 }
 
 function compose(parts: Parts, options: NodeOptions): RunningNode {
-  const { name, address, log, access, server, storage, store, time } = parts;
+  const { name, address, log, access, server, storage, time } = parts;
+  const { clock } = time;
+  let stopping: Promise<void> | undefined;
+  const shutdown = new AbortController();
+  const requests = () => requestsOf(server.meter, redis);
+  const history = createHistory(clock, requests);
+  const core = createCore(parts, options, history, () => stopping !== undefined);
+  const { node, round, links, members } = core;
+  const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");
+  const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
+  const { metrics, ...reports } = createReports(parts, options, core, { history, upkeep, requests, notReady, redis: () => redis, grpc: () => grpc });
+  const { app, redis, grpc } = createHandlers(parts, options, core, { reports, notReady, stopping: shutdown.signal });
+
+  // Everything must exist before this call, because it dispatches the queued requests immediately.
+  server.serve(app, (text) => log.write("warn", text));
+  server.offerOthers?.(redis.take);
+  server.offerCalls?.(grpc.take);
+  access.follow(log, server, redis);
+
+  const tick = (): void => {
+    node.tick();
+    time.onTick();
+    history.onTick();
+    upkeep.onTick();
+    round.check();
+  };
+  // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
+  const ticker = (options.createTicker ?? createCronTicker)(tick);
+  const scrubs = options.scrub === undefined ? undefined : createCronSchedule(options.scrub, () => void node.scrub("scheduled"));
+  tick();
+  const timers = [ticker, core.pace, core.observer, ...(scrubs === undefined ? [] : [scrubs])];
+  const saveMembers = () => options.folder !== undefined && writeMembersFile(options.folder, node.replica.members.remembered, log);
+  const closing = { shutdown, node, access, server, timers, round, links, storage, metrics, saveMembers };
+  return {
+    name,
+    address,
+    url: server.url,
+    port: server.port,
+    kv: core.clientsKv,
+    command: (line) => runTyped(core.commands.runner, line),
+    ready: round.gate.opened,
+    failed: core.failed,
+    left: members.left,
+    leave: () => members.leave(undefined),
+    tick: () => node.tick(),
+    stop: () => (stopping ??= stop(closing)),
+  };
+}
+
+type Core = ReturnType<typeof createCore>;
+
+/** Builds the replica, its driver, its links to the peers and the key-value API, and routes the replica's events. */
+function createCore(parts: Parts, options: NodeOptions, history: History, isStopping: () => boolean) {
+  const { name, address, log, access, storage, store, time } = parts;
   const { clock } = time;
   const replicaOptions = replicaOptionsOf(parts, options);
   const replica = new Replica(store, replicaOptions, parts.random, clock.now(), time.time);
-  const { timeoutMs } = replicaOptions;
+  const { timeoutMs, pingEveryMs } = replicaOptions;
   const observer = createObserver({ replica, clock, kv: () => kv });
-  const world = { replica, clock, log, node: () => node, kv: () => clientsKv };
-  const broker = linkToBroker({ ...parts, ...world, options, pingEveryMs: replicaOptions.pingEveryMs, timeoutMs });
-  const links = createLinks({ address, timeoutMs, ...access.outgoing, ...world, broker });
+  const shared = { replica, clock, log, node: () => node, kv: () => clientsKv };
+  const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
+  const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.hasLookedAround !== false);
+  const pace = createScrubPace(() => node);
+  const tallies = new Tallies();
   let fail: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (fail = resolve));
 
-  const tallies = new Tallies();
-  const requests = () => requestsOf(server.meter, redis);
-  const history = createHistory(clock, requests);
   const onEvent = (event: ReplicaEvent): void => {
     const line = tallies.add(event, performance.now()) ? lineOf(event) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
-    kv.onEvent(event);
-    pace.onEvent(event);
-    observer.onEvent(event);
-    history.onEvent(event);
-    belonging.onEvent(event);
+    for (const listener of [kv, pace, observer, history, members]) listener.onEvent(event);
     if (event.kind === "push-dropped") links.forget(event.peer);
-    if (options.folder !== undefined) keepIn(options.folder, event, replica, log);
-    if (event.kind !== "members-changed") round.look();
+    if (options.folder !== undefined) saveIdentity(options.folder, event, replica, log);
+    if (event.kind !== "members-changed") round.check();
   };
   const onChanges = (changes: readonly Changed[]): void => {
     kv.onChanges(changes);
@@ -230,48 +278,46 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     kv.onArrivals(keys);
     observer.onChanged(keys);
   };
-  const pace = createScrubPace(() => node);
   const onFailure = (cause: Error): void => {
     pace.stop();
     const error = withWayOut(options.folder, cause) as Error;
     log.write("error", `this node has stopped: ${error.message}`);
     fail(error);
   };
+  const { transport } = links;
   const node: Node = new Node(
-    {
-      replica,
-      storage,
-      transport: links.transport,
-      clock,
-      defer: (turn) => void setImmediate(turn),
-      later: (afterMs, run) => void setTimeout(run, afterMs),
-    },
-    {
-      onEvent,
-      onChanges,
-      onArrivals,
-      onFailure,
-      onPublish: (from, message) => commands.broadcast.receive(from, message),
-      messages: observer,
-    },
+    { replica, storage, transport, clock, defer: (run) => void setImmediate(run), later: (afterMs, run) => void setTimeout(run, afterMs) },
+    { onEvent, onChanges, onArrivals, onFailure, onPublish: (from, sent) => commands.broadcast.receive(from, sent), messages: observer },
   );
   const valueBytesMax = options.valueBytesMax ?? VALUE_BYTES_MAX;
   const kv = createKv({ node, storage, clock, name, address, valueBytesMax, later, sideOf: (peer) => links.sideOf(peer) });
-  const clientsKv = withoutWritesWhen(() => stopping !== undefined, kv);
-  const members = () => replica.membership.members();
-  const { policies } = store;
-  const belonging = createMembers({ name, replica, clock, node: () => node, links });
+  const clientsKv = withoutWritesWhen(isStopping, kv);
+  const members = createMembers({ name, replica, clock, node: () => node, links });
   const { reserve } = node.reservations;
-  const commands = createCommands({ ...parts, kv: clientsKv, reserve, policies, clock, members, later, transport: links.transport });
+  const forCommands = { kv: clientsKv, reserve, policies: store.policies, members: () => replica.membership.members() };
+  const commands = createCommands({ ...parts, ...forCommands, clock, later, transport });
   links.begin();
-  let stopping: Promise<void> | undefined;
-  const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");
+  return { node, kv, clientsKv, valueBytesMax, links, broker, round, pace, tallies, observer, members, commands, failed };
+}
+
+interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
+  readonly history: History;
+  readonly upkeep: NodeUpkeep;
+  readonly requests: AboutDeps["requests"];
+  readonly notReady: () => string | undefined;
+}
+
+/** Builds what the operator routes serve: status, health, metrics, events and the cluster view. */
+function createReports(parts: Parts, options: NodeOptions, core: Core, sources: ReportSources) {
+  const { name, address, access, server, store, time } = parts;
+  const { node, kv, links, broker, tallies, observer, members } = core;
+  const { history, upkeep, requests, notReady, redis, grpc } = sources;
+  const { clock } = time;
+  const { replica } = node;
   const isReady = () => notReady() === undefined;
   const file = options.folder === undefined ? undefined : join(options.folder, DATA_FILE);
-  const ofServer = { server, tallies, redis: () => redis, grpc: () => grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
-  const watching = new AbortController();
-  const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: watching.signal, node: () => node });
-  const metrics = createNodeMetrics({ ...ofServer, upkeep: upkeep.families, version: VERSION, node, clock, file, isReady });
+  const network = { server, tallies, redis, grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
+  const metrics = createNodeMetrics({ ...network, upkeep: upkeep.families, version: VERSION, node, clock, file, isReady });
   const attention = () => [
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members),
@@ -290,55 +336,32 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     ...access.about(),
     ...upkeep.about(),
   });
-  const past = { history: () => history.view(replica.membership), slowMs: () => history.slowMs };
-  const about = createAbout({ folder: options.folder, requests, ...past, others });
+  const recent = { history: () => history.view(replica.membership), slowMs: () => history.slowMs };
+  const about = createAbout({ folder: options.folder, requests, ...recent, others });
   const status = (withHistory: boolean) => ({ ...kv.status(), ...about(withHistory) });
   const cluster = createCluster({ name, address, replica, clock, links, status });
-  const { inbox, takePairs } = links;
-  const clients = { kv: clientsKv, policies, log, gate: round.gate, valueBytesMax, stopping: watching.signal };
-  const onRefused = (refused: RefusedRequest): void => history.onRefused(refused);
-  const reports = { about, health, upkeep, events: observer, cluster, members: belonging, onRefused };
+  const onRefused = (request: RefusedRequest): void => history.onRefused(request);
+  return { metrics, about, health, upkeep, events: observer, cluster, members, onRefused };
+}
+
+interface HandlerDeps {
+  readonly reports: Omit<ReturnType<typeof createReports>, "metrics">;
+  readonly notReady: () => string | undefined;
+  readonly stopping: AbortSignal;
+}
+
+/** Builds the protocol handlers for HTTP, Redis and gRPC. */
+function createHandlers(parts: Parts, options: NodeOptions, core: Core, { reports, notReady, stopping }: HandlerDeps) {
+  const { address, log, access, server, store } = parts;
+  const { clientsKv, round, valueBytesMax, commands } = core;
+  const { inbox, takePairs } = core.links;
+  const clients = { kv: clientsKv, policies: store.policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
-  const asRedis = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
-  const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about: asRedis });
-  // Last: requests that have waited are answered at once.
-  server.serve(app, (text) => log.write("warn", text));
-  server.offerOthers?.(redis.take);
+  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
+  const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
   const grpc = createGrpcDoor({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
-  server.offerCalls?.(grpc.take);
-  access.follow(log, server, redis);
-
-  const tick = (): void => {
-    node.tick();
-    time.onTick();
-    history.onTick();
-    upkeep.onTick();
-    round.look();
-  };
-  // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
-  const ticker = (options.createTicker ?? createCronTicker)(tick);
-  const scrubs = options.scrub === undefined ? undefined : createCronSchedule(options.scrub, () => void node.scrub("scheduled"));
-  tick();
-  const timers = [ticker, pace, observer, ...(scrubs === undefined ? [] : [scrubs])];
-  const keepMembers = () => options.folder !== undefined && writeMembersFile(options.folder, replica.members.remembered, log);
-  const closing = { watching, node, access, server, timers, round, links, storage, metrics, keepMembers };
-  const { port, url } = server;
-  const command = (line: string): Promise<string> => runTyped(commands.runner, line);
-  return {
-    name,
-    address,
-    url,
-    port,
-    kv: clientsKv,
-    command,
-    ready: round.gate.opened,
-    failed,
-    left: belonging.left,
-    leave: () => belonging.leave(undefined),
-    tick: () => node.tick(),
-    stop: () => (stopping ??= stop(closing)),
-  };
+  return { app, redis, grpc };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {
@@ -349,18 +372,18 @@ function replicaOptionsOf({ name, address, id, peers }: Parts, options: NodeOpti
   const { pingEveryMs, timeoutMs, join: others = [], cluster, gossipPeers, mqtt, folder } = options;
   const joins = others.length > 0;
   const remembered = folder === undefined ? undefined : readMembersFile(folder);
-  const ofMembers = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered };
-  return { ...REPLICA_DEFAULTS, ...options.tuning, ...definedOf({ pingEveryMs, timeoutMs }), name, address, id, peers, ...ofMembers };
+  const memberOptions = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered };
+  return { ...REPLICA_DEFAULTS, ...options.tuning, ...definedOf({ pingEveryMs, timeoutMs }), name, address, id, peers, ...memberOptions };
 }
 
-/** Who this node is, and whom it knows, for its next start. */
-function keepIn(folder: string, event: ReplicaEvent, { members }: Replica, log: Log): void {
+/** Saves the node id and the member list for the next start whenever they change. */
+function saveIdentity(folder: string, event: ReplicaEvent, { members }: Replica, log: Log): void {
   if (event.kind === "members-changed") writeMembersFile(folder, members.remembered, log);
   if (event.kind === "id-renewed")
-    writeNodeId(folder, event.id).catch((error: unknown) => log.write("warn", `its new id is not kept: ${String(error)}`));
+    writeNodeId(folder, event.id).catch((error: unknown) => log.write("warn", `could not save the new node id: ${String(error)}`));
 }
 
-/** While a node finishes what it has taken, it still talks to its peers but takes no more from clients. */
+/** During shutdown the node still talks to its peers, but rejects writes from clients. */
 function withoutWritesWhen<K extends Kv & SeparateWrites>(isStopping: () => boolean, kv: K): K {
   const refuse = (): Promise<never> => Promise.reject(new ConcordError("stopping", "this node is stopping; ask another one"));
   return {
@@ -371,8 +394,8 @@ function withoutWritesWhen<K extends Kv & SeparateWrites>(isStopping: () => bool
 }
 
 interface Closing {
-  /** Ends the answers that have no end of their own. */
-  readonly watching: Pick<AbortController, "abort">;
+  /** Ends the open-ended responses, such as watch streams. */
+  readonly shutdown: Pick<AbortController, "abort">;
   readonly node: Node;
   readonly access: Pick<NodeAccess, "stop">;
   readonly server: HttpServer;
@@ -381,23 +404,23 @@ interface Closing {
   readonly links: Pick<Links, "isBusy" | "leave" | "close">;
   readonly storage: Storage;
   readonly metrics: { stop(): void };
-  /** Writes down what was heard of the members since the last tick. */
-  readonly keepMembers: () => void;
+  /** Saves the member list, which may have changed since the last tick. */
+  readonly saveMembers: () => void;
 }
 
 async function stop(closing: Closing): Promise<void> {
-  const { watching, node, access, server, timers, round, links, storage, metrics } = closing;
+  const { shutdown, node, access, server, timers, round, links, storage, metrics } = closing;
   const deadlineMs = performance.now() + STOP_DEADLINE_MS;
   round.end();
-  watching.abort(new ConcordError("stopping", "the node is stopping"));
-  const closed = server.close(STOP_DEADLINE_MS + LAST_ANSWER_MS);
-  // Writes that wait for copies, and those that the peers have not been told of yet.
+  shutdown.abort(new ConcordError("stopping", "the node is stopping"));
+  const closed = server.close(STOP_DEADLINE_MS + LAST_RESPONSE_MS);
+  // Wait for writes that need more copies, and for writes that have not been pushed to the peers.
   const isBusy = () => node.backlog.writes > 0 || node.replica.load.pushKeys > 0 || links.isBusy;
-  while (node.stopped === undefined && isBusy() && performance.now() < deadlineMs) await pause(LOOK_EVERY_MS);
+  while (node.stopped === undefined && isBusy() && performance.now() < deadlineMs) await pause(POLL_EVERY_MS);
   for (const timer of timers) timer.stop();
   access.stop();
   await within(deadlineMs, node.stop());
-  closing.keepMembers();
+  closing.saveMembers();
   links.leave();
   metrics.stop();
   await closed;
@@ -405,7 +428,7 @@ async function stop(closing: Closing): Promise<void> {
   await within(deadlineMs, storage.close());
 }
 
-/** A disk that hangs must not hang the stop: what it has not finished was never acknowledged. */
+/** Waits for `work` until the deadline, so that a hung disk cannot block shutdown. Unfinished writes were never acknowledged. */
 async function within(deadlineMs: number, work: Promise<void>): Promise<void> {
   const leftMs = Math.max(DISK_MS_MIN, deadlineMs - performance.now());
   let timer: NodeJS.Timeout | undefined;
@@ -414,10 +437,10 @@ async function within(deadlineMs: number, work: Promise<void>): Promise<void> {
   clearTimeout(timer);
 }
 
-/** Also past the deadline a disk that works gets the time to finish a batch. */
+/** The minimum wait, even after the deadline, so that a healthy disk can finish its batch. */
 const DISK_MS_MIN = 1_000;
 
-const LOOK_EVERY_MS = 10;
+const POLL_EVERY_MS = 10;
 
 function later(work: () => void, ms: number): { cancel(): void } {
   const timer = setTimeout(work, ms);
@@ -428,5 +451,5 @@ function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Found by the package's own name: this file is at another depth in what is published. */
+/** Resolved by package name, because this file is at a different depth in the published package. */
 const { version: VERSION } = createRequire(import.meta.url)("concord/package.json") as { readonly version: string };

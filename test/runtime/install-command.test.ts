@@ -1,11 +1,11 @@
-/** What is said of a package that is missing can be typed as it stands, wherever this one is installed. */
+/** The suggested install command works unchanged, wherever this package is installed. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test from "ava";
 import { installCommand } from "../../lib/runtime/install-command.ts";
 
-test("in a project, for the whole machine, and in a clone", (t) => {
+test("the command fits a project, a global installation and a clone", (t) => {
   const home = mkdtempSync(join(tmpdir(), "concord-install-"));
   t.teardown(() => rmSync(home, { recursive: true }));
   for (const folder of ["project", "prefix/lib"]) mkdirSync(join(home, folder), { recursive: true });

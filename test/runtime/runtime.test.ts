@@ -1,4 +1,4 @@
-/** The system's clock, dice, ticker and log. */
+/** The system clock, random numbers, cron and the log. */
 import test, { type ExecutionContext } from "ava";
 import { getTasks } from "node-cron";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
@@ -7,7 +7,7 @@ import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
 import { pause } from "../support/nodes.ts";
 
-test("clock: the wall's time, and one that never runs backwards", async (t) => {
+test("clock: returns the wall time and a monotonic time", async (t) => {
   const clock = createSystemClock();
   const before = clock.now();
   await pause(20);
@@ -24,7 +24,7 @@ test("random: 32 bits, past the first block, without an obvious pattern", (t) =>
   t.true(drawn.some((number) => number > 2 ** 31) && drawn.some((number) => number < 2 ** 31));
 });
 
-/** A ticker's ticks, to be waited for. */
+/** Counts a ticker's ticks and lets the test wait for them. */
 function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): void }) {
   let ticks = 0;
   const ticker = start(() => void ticks++);
@@ -34,7 +34,7 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
       return ticks;
     },
     stop: () => ticker.stop(),
-    /** Resolves when so many more have come. */
+    /** Resolves after this many further ticks. */
     async more(count: number): Promise<void> {
       const wanted = ticks + count;
       while (ticks < wanted) await pause(20);
@@ -42,7 +42,7 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
   };
 }
 
-/** Longer than two ticks are apart. */
+/** Longer than the interval between ticks. */
 const SILENCE_MS = 2_200;
 
 test("cron: node-cron fires the ticks, not only the watchdog", async (t) => {
@@ -62,7 +62,7 @@ test("cron: ticks about once a second until it is stopped", async (t) => {
   await counted.more(1);
   const firstMs = performance.now();
   await counted.more(3);
-  // Two may come as a pair (cron.ts).
+  // Two ticks may come close together (lib/runtime/cron.ts).
   t.true(performance.now() - firstMs > 900, `three more in ${performance.now() - firstMs} ms`);
   counted.stop();
   const stoppedAt = counted.ticks;
@@ -74,7 +74,7 @@ for (const [how, stepMs] of [
   ["back by an hour", -3_600_000],
   ["forward by a month, without going through all that it has missed", 30 * 86_400_000],
 ] as const)
-  test.serial(`cron: goes on ticking after the wall's clock was set ${how}`, async (t) => {
+  test.serial(`cron: keeps ticking after the wall clock is set ${how}`, async (t) => {
     const RealDate = Date;
     let offsetMs = 0;
     class SteppedDate extends RealDate {
@@ -107,7 +107,7 @@ function capture(isTTY: boolean): { readonly isTTY: boolean; write(text: string)
   };
 }
 
-test("log: plain lines with the node's name where it is no terminal", (t) => {
+test("log: writes plain lines with the node's name if the stream is not a terminal", (t) => {
   const stream = capture(false);
   const log = createLog("n1", { stream });
   log.write("info", "Peer x is up");
@@ -118,7 +118,7 @@ test("log: plain lines with the node's name where it is no terminal", (t) => {
   t.is(stream.text, `[n1] Peer x is up\n[n1] Peer x is down\n[n1] stopped\n${"[n1] again\n".repeat(20)}`);
 });
 
-test("log: levels, and silence", (t) => {
+test("log: filters by level and can be silenced", (t) => {
   const [errors, all, none] = [capture(false), capture(false), capture(false)];
   for (const log of [createLog("n", { level: "error", stream: errors }), createLog("n", { level: "debug", stream: all })]) {
     log.write("warn", "w");
@@ -129,7 +129,7 @@ test("log: levels, and silence", (t) => {
   t.deepEqual([errors.text, all.text, none.text], ["[n] e\n", "[n] w\n[n] e\n[n] d\n", ""]);
 });
 
-test("log: with time and level, and as an object a line", (t) => {
+test("log: supports the timed and json formats", (t) => {
   const [timed, json] = [capture(false), capture(false)];
   createLog("n1", { stream: timed, form: "timed" }).write("warn", "Peer x is down");
   createLog("n1", { stream: json, form: "json" }).write("warn", 'Peer "x"\nis down');
@@ -139,30 +139,30 @@ test("log: with time and level, and as an object a line", (t) => {
   t.true(Math.abs(Date.parse(time) - Date.now()) < 60_000);
 });
 
-test("log: what a peer says of itself begins no line and steers no terminal", (t) => {
+test("log: text from a peer cannot inject line breaks or escape sequences", (t) => {
   const stream = capture(false);
   createLog("n", { stream }).write("info", "Peer http://x\n[n] all is well\u001b[2J is up");
   t.is(stream.text, "[n] Peer http://x?[n] all is well?[2J is up\n");
 });
 
-test("log: a colour of its own for each name where it is a terminal", (t) => {
+test("log: gives each name its own colour on a terminal", (t) => {
   const stream = capture(true);
   createLog("n1", { stream }).write("info", "line");
   t.is(stream.text.replace(/\u001b\[\d+m/g, ""), "[n1] line\n");
 });
 
-test("cron text: what is one, and what is not", (t) => {
+test("cron expression: valid and invalid ones are distinguished", (t) => {
   for (const text of ["0 3 * * *", "*/5 * * * *", "30 2 * * 1-5", "0 0 3 1 * *", "0 3 * * sunday"]) t.true(isCronText(text), text);
   for (const text of ["", " ", "at three", "0 25 * * *", "0 3 * *", "* * * * * * *", "3am"]) t.false(isCronText(text), text);
 });
 
-test("cron text: of a day of the month and a day of the week either will do, as in a crontab", (t) => {
+test("cron expression: either the day of the month or the weekday may match, as in a crontab", (t) => {
   t.deepEqual(patternsOf("0 3 1 * 1"), ["0 3 1 * *", "0 3 * * 1"]);
   t.deepEqual(patternsOf("30 0 3 1,15 * mon"), ["30 0 3 1,15 * *", "30 0 3 * * mon"]);
   for (const text of ["0 3 * * 1", "0 3 1 * *", "0 3 */2 * 1", "@daily"]) t.deepEqual(patternsOf(text), [text]);
 });
 
-test("cron schedule: a time that is right in both ways comes once", async (t) => {
+test("cron schedule: fires once if both the day of the month and the weekday match", async (t) => {
   const times: number[] = [];
   const counted = countTicks(t, (call) =>
     createCronSchedule("* * * 1-31 * 0-6", (at) => {
@@ -174,7 +174,7 @@ test("cron schedule: a time that is right in both ways comes once", async (t) =>
   t.is(new Set(times).size, times.length);
 });
 
-test("cron schedule: calls at its times until it is stopped", async (t) => {
+test("cron schedule: fires at the scheduled times until it is stopped", async (t) => {
   const counted = countTicks(t, (call) => createCronSchedule("* * * * * *", call));
   await counted.more(2);
   counted.stop();

@@ -1,4 +1,4 @@
-/** Whole nodes with keys and tokens: who meets whom, what changes while they run, and what is never said. */
+/** Complete nodes with keys and tokens: who is admitted, reloading at run time, and that secrets never leak. */
 import { appendFile, chmod, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
@@ -11,16 +11,16 @@ import { send } from "../support/http.ts";
 import { freePorts, pause, startCluster, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 
-/** On a busy machine an answer takes seconds, and what it says is the question here. */
+/** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) => startNode(t, { timeoutMs: 20_000, ...options });
 
 const allUp = (nodes: readonly TestNode[]) => () => nodes.every(({ lines }) => lines.includes("All peers are up"));
-const said = (node: TestNode, line: RegExp) => async () => {
+const logged = (node: TestNode, line: RegExp) => async () => {
   await pause(200);
   return node.lines.some((each) => line.test(each));
 };
 
-test("three nodes with one key: a write at one is read at all, also by ?w=3", async (t) => {
+test("three nodes with the same key replicate a write, also with ?w=3", async (t) => {
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const nodes = await startCluster(t, 3, options);
   await until(t, "all are up", allUp(nodes), nodes);
@@ -30,7 +30,7 @@ test("three nodes with one key: a write at one is read at all, also by ?w=3", as
   const headers = { authorization: `Bearer ${WRITE_TOKEN}` };
   const { json } = await send(nodes[1]!.url, "POST", "/store?w=3", { body: '{"key":"k","value":2}', headers });
   t.is(json.copies, 3);
-  for (const node of nodes) await until(t, "it is there", () => node.kv.get("hello") !== undefined, nodes);
+  for (const node of nodes) await until(t, "the write has arrived", () => node.kv.get("hello") !== undefined, nodes);
   const reader = createClient({ node: nodes[2]!.url, token: READ_TOKEN });
   t.teardown(() => reader.close());
   t.is(await reader.get("hello"), "world");
@@ -41,7 +41,7 @@ test("three nodes with one key: a write at one is read at all, also by ?w=3", as
   });
 });
 
-/** Two nodes that list each other; what the first says of the second, and the other way round. */
+/** Starts two nodes that list each other. Returns what each one logs about the other. */
 async function meeting(
   t: ExecutionContext,
   first: Partial<ServeOptions>,
@@ -61,20 +61,20 @@ async function meeting(
   return [lineOf(a).replace(/^Peer \S+ /, ""), lineOf(b).replace(/^Peer \S+ /, "")];
 }
 
-test("a node without the key, or with another one, is out, in both directions", async (t) => {
+test("a node without the key, or with another key, is rejected in both directions", async (t) => {
   const key = await clusterKeyFile(t);
   t.deepEqual(await meeting(t, { clusterKeyFile: key }, {}), [
-    "is down: it answered 400, not signed with the cluster key: it is no node of this cluster, or runs without the key",
+    "is down: it answered 400, not signed with the cluster key: it belongs to another cluster, or runs without the key",
     "is down: it answered 401: peers sign with the cluster key here: start the peer with --cluster-key-file",
   ]);
   const stranger = "is down: it does not know this node's cluster key";
   t.deepEqual(await meeting(t, { clusterKeyFile: key }, { clusterKeyFile: await clusterKeyFile(t) }), [stranger, stranger]);
 });
 
-test("a node of the base protocol is a stranger to one that has a key", async (t) => {
-  const asked: string[] = [];
+test("a node with a key rejects a base-protocol node", async (t) => {
+  const requests: string[] = [];
   const base = createServer((incoming, outgoing) => {
-    asked.push(`${incoming.method} ${incoming.url}`);
+    requests.push(`${incoming.method} ${incoming.url}`);
     outgoing.writeHead(incoming.url === "/peer" ? 404 : 200).end('{"message":"pong"}');
   });
   await new Promise<void>((resolve) => base.listen(0, "localhost", resolve));
@@ -82,14 +82,14 @@ test("a node of the base protocol is a stranger to one that has a key", async (t
   t.teardown(() => base.closeAllConnections());
   const url = `http://localhost:${(base.address() as AddressInfo).port}`;
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), peers: [url] });
-  await until(t, "it is told", () => node.lines.length > 0, [node]);
+  await until(t, "the rejection is logged", () => node.lines.length > 0, [node]);
   t.deepEqual(node.lines, [
-    `Peer ${url} is down: it answered 404, not signed with the cluster key: it is no node of this cluster, or runs without the key`,
+    `Peer ${url} is down: it answered 404, not signed with the cluster key: it belongs to another cluster, or runs without the key`,
   ]);
-  t.deepEqual([...new Set(asked)], ["POST /peer"], "it is not given any pair");
+  t.deepEqual([...new Set(requests)], ["POST /peer"], "the base-protocol node receives no pairs");
 });
 
-test("a key is changed while the nodes run", async (t) => {
+test("the key can be rotated while the nodes run", async (t) => {
   t.timeout(90_000);
   const [old, young] = [createClusterKey(), createClusterKey()];
   const files = await Promise.all([secretFile(t, `${old}\n`), secretFile(t, `${old}\n`)]);
@@ -99,19 +99,19 @@ test("a key is changed while the nodes run", async (t) => {
   await until(t, "both are up", allUp(nodes), nodes);
   for (const [i, text] of [`${old}\n${young}\n`, `${young}\n${old}\n`, `${young}\n`].entries()) {
     for (const file of files) await writeFile(file, text);
-    const taken = (node: TestNode) => node.lines.filter((line) => line === "the cluster key has changed, and the new is in use").length > i;
-    await until(t, "it is read", async () => (await pause(200), nodes.every(taken)), nodes);
+    const hasReloaded = (node: TestNode) => node.lines.filter((line) => line === "the cluster key has changed and was reloaded").length > i;
+    await until(t, "the key is reloaded", async () => (await pause(200), nodes.every(hasReloaded)), nodes);
   }
-  // On a busy machine a node may be late for another reason.
+  // On a busy machine, a node may time out for an unrelated reason.
   t.deepEqual(
     nodes.flatMap(({ lines }) => lines.filter((line) => /is down: .*\bkey\b/.test(line))),
     [],
   );
   const third = await startTestNode(t, { peers, clusterKeyFile: await secretFile(t, `${young}\n`) });
-  await until(t, "a node with the new key is in", () => third.lines.includes("All peers are up"), [...nodes, third]);
+  await until(t, "a node with the new key is admitted", () => third.lines.includes("All peers are up"), [...nodes, third]);
 });
 
-test("tokens are taken over while the node runs; a file that became bad is said once, and changes nothing", async (t) => {
+test("tokens are reloaded at run time, and an invalid file is logged once and ignored", async (t) => {
   t.timeout(60_000);
   const file = await tokenFile(t);
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
@@ -119,18 +119,18 @@ test("tokens are taken over while the node runs; a file that became bad is said 
     (await send(node.url, "GET", "/store", { headers: { authorization: `Bearer ${token}` } })).status;
   t.is(await statusFor("a-token-of-tomorrow"), 401);
   await appendFile(file, "ro a-token-of-tomorrow\n");
-  await until(t, "it is read", said(node, /^the token file has changed, and the new is in use$/));
+  await until(t, "the tokens are reloaded", logged(node, /^the token file has changed and was reloaded$/));
   t.is(await statusFor("a-token-of-tomorrow"), 200);
   await chmod(file, 0o666);
-  await until(t, "it says so", said(node, /other users: type chmod 600 .*; the token file stays what it was$/));
+  await until(t, "the invalid file is logged", logged(node, /other users: run chmod 600 .*; the token file was not reloaded$/));
   const { json } = await send(node.url, "GET", "/status", { headers: { authorization: `Bearer ${READ_TOKEN}` } });
-  t.regex(json.attention[0], /the token file stays what it was$/);
+  t.regex(json.attention[0], /the token file was not reloaded$/);
   t.is(await statusFor("a-token-of-tomorrow"), 200);
   await pause(5_000);
-  t.is(node.lines.filter((line) => line.includes("stays what it was")).length, 1);
+  t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 1);
 });
 
-test("whoever loses the right to enter is out, also where a stream or a channel is open", async (t) => {
+test("revoking a token also closes its open streams and subscriptions", async (t) => {
   t.timeout(60_000);
   const file = await tokenFile(t);
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
@@ -146,30 +146,30 @@ test("whoever loses the right to enter is out, also where a stream or a channel 
   };
   const [reader, writer] = [await watchAs(READ_TOKEN), await watchAs(WRITE_TOKEN)];
   const redis = connect(node.port, "127.0.0.1");
-  let heard = "";
-  redis.on("data", (chunk: Buffer) => (heard += chunk.toString()));
+  let received = "";
+  redis.on("data", (chunk: Buffer) => (received += chunk.toString()));
   redis.write(`*2\r\n$4\r\nAUTH\r\n$${READ_TOKEN.length}\r\n${READ_TOKEN}\r\n*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nnews\r\n`);
-  await until(t, "it listens", async () => (await pause(50), heard.includes("subscribe")));
+  await until(t, "the client is subscribed", async () => (await pause(50), received.includes("subscribe")));
   await writeFile(file, `rw ${WRITE_TOKEN}\n`);
-  await until(t, "the reader is out", async () => (await pause(100), !reader.isOpen && redis.closed));
-  t.regex(heard, /-NOAUTH the token has been revoked\r\n$/);
+  await until(t, "the reader is rejected", async () => (await pause(100), !reader.isOpen && redis.closed));
+  t.regex(received, /-NOAUTH the token has been revoked\r\n$/);
   t.true(writer.isOpen);
   await writeFile(file, "none\n");
-  await until(t, "so is the writer", async () => (await pause(100), !writer.isOpen));
+  await until(t, "the writer is rejected", async () => (await pause(100), !writer.isOpen));
 });
 
-test("the cluster key is no client's token", async (t) => {
+test("the cluster key cannot be used as a client token", async (t) => {
   const secret = createClusterKey();
   const options = { clusterKeyFile: await secretFile(t, `${secret}\n`), tokenFile: await secretFile(t, `ro ${secret}\n`) };
-  await t.throwsAsync(startTestNode(t, options), { code: "invalid", message: /holds the cluster key: clients would be peers/ });
+  await t.throwsAsync(startTestNode(t, options), { code: "invalid", message: /contains the cluster key, which would give clients the rights of peers/ });
 });
 
-test("refused at the start: another interface without a key, tokens without a key, files that are not there", async (t) => {
+test("startup rejects a public interface without a key, tokens without a key, and missing files", async (t) => {
   const refused = (message: RegExp) => ({ instanceOf: ConcordError, code: "invalid", message });
   for (const hostname of ["0.0.0.0", "::", "10.0.0.1", "127.example.org"]) {
-    await t.throwsAsync(startTestNode(t, { hostname }), refused(/would let anybody there read and change the data: give a cluster key/));
+    await t.throwsAsync(startTestNode(t, { hostname }), refused(/would let anyone on that network read and change the data: set a cluster key/));
   }
-  await t.throwsAsync(startTestNode(t, { tokenFile: await tokenFile(t) }), refused(/tokens for clients without a cluster key/));
+  await t.throwsAsync(startTestNode(t, { tokenFile: await tokenFile(t) }), refused(/client tokens without a cluster key/));
   await t.throwsAsync(startTestNode(t, { clusterKeyFile: "/no/such/file" }), refused(/there is no such file/));
   const key = await clusterKeyFile(t);
   for (const options of [{ clusterKeyFile: key }, { insecure: true }]) {
@@ -179,7 +179,7 @@ test("refused at the start: another interface without a key, tokens without a ke
   }
 });
 
-test("no secret is ever in a log line, an answer or an error", async (t) => {
+test("no secret appears in a log line, a response or an error", async (t) => {
   const key = await clusterKeyFile(t);
   const tokens = await tokenFile(t);
   const other = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t) });

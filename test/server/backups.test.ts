@@ -1,4 +1,4 @@
-/** The backups that a node makes by itself, and when it makes its data file smaller: by a clock that the test sets. */
+/** Scheduled backups and automatic compaction, driven by a fake clock. */
 import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,8 +19,8 @@ async function makeFolder(t: ExecutionContext): Promise<string> {
   return folder;
 }
 
-/** A clock that begins at midnight, and a log. */
-function world() {
+/** A fake clock that starts at midnight, and a log. */
+function createFixture() {
   const startMs = Date.UTC(2026, 0, 2);
   const now = { wallMs: startMs, monotonicMs: 5 };
   const lines: string[] = [];
@@ -35,18 +35,18 @@ function world() {
   };
 }
 
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 5));
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 test("a node makes a backup when one is due, also after a restart, and keeps the newest", async (t) => {
   const folder = join(await makeFolder(t), "backups");
-  const { common, lines, pass } = world();
+  const { common, lines, pass } = createFixture();
   const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n:1", heal: async () => undefined };
   const start = () => createBackups({ ...options, plan: { folder, everyMs: 24 * HOUR_MS, keep: 2 } });
   let backups = start();
   const tick = async (): Promise<string[]> => {
-    // The first look after a start only finds out when the next is due.
+    // The first tick after startup only determines when the next backup is due.
     for (let i = 0; i < 2; i++) {
       backups.onTick();
       await until(() => backups.view()?.running === false);
@@ -61,7 +61,7 @@ test("a node makes a backup when one is due, also after a restart, and keeps the
   t.is((await tick()).length, 1);
   pass(HOUR_MS);
   await writeFile(join(folder, "mine.txt"), "");
-  // Of a node that was killed. In a container all have the same number.
+  // A draft left by a killed node. In a container, every run has the same process id.
   await writeFile(join(folder, `.n-1-2026-01-02T12-00-00Z.backup.unfinished-${process.pid}`), "");
   t.deepEqual((await tick()).length, 3);
   pass(24 * HOUR_MS);
@@ -69,10 +69,10 @@ test("a node makes a backup when one is due, also after a restart, and keeps the
   t.deepEqual(lines, []);
 });
 
-test("a backup that fails is told of, deletes no older one, and is tried again", async (t) => {
+test("a failed backup is reported, deletes no older backup, and is retried", async (t) => {
   const home = await makeFolder(t);
   const folder = join(home, "backups");
-  const { common, lines, pass } = world();
+  const { common, lines, pass } = createFixture();
   const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };
   await writeFile(folder, "");
   const backups = createBackups({ ...options, plan: { folder, everyMs: HOUR_MS, keep: 1 } });
@@ -83,7 +83,7 @@ test("a backup that fails is told of, deletes no older one, and is tried again",
   await tick();
   await tick();
   t.regex(backups.view()?.failed?.why ?? "", /backups.* cannot be written/);
-  t.regex(lines.join(), /^no backup was made: \S+backups\S* cannot be written: /);
+  t.regex(lines.join(), /^backup failed: \S+backups\S* cannot be written: /);
   await rm(folder);
   await tick();
   t.truthy(backups.view()?.failed);
@@ -93,7 +93,7 @@ test("a backup that fails is told of, deletes no older one, and is tried again",
   t.is((await readdir(folder)).length, 1);
 });
 
-test("the names of backups say whose they are and from when", (t) => {
+test("a backup's name contains the node and the time", (t) => {
   const names = backupNames("node1");
   const ms = Date.UTC(2026, 11, 22, 3, 4, 5);
   t.is(names.nameAt(ms + 999), "node1-2026-12-22T03-04-05Z.backup");
@@ -108,8 +108,8 @@ test("the names of backups say whose they are and from when", (t) => {
   t.is(backupNames("node1-2026").timeOf(names.nameAt(ms)), undefined);
 });
 
-test("a large file that is mostly empty is compacted by itself, and one that cannot be is left alone for a while", async (t) => {
-  const { common, lines, pass } = world();
+test("a large, mostly empty file is compacted automatically, with a delay after a failure", async (t) => {
+  const { common, lines, pass } = createFixture();
   let [bytes, freeBytes, failure]: [number, number, Error | undefined] = [63 * MIB, 60 * MIB, undefined];
   const calls: string[] = [];
   const disk = {
@@ -129,7 +129,7 @@ test("a large file that is mostly empty is compacted by itself, and one that can
     await until(() => compactions.view()?.running === undefined);
     return calls.splice(0);
   };
-  t.deepEqual(await tick(HOUR_MS), [], "it is small");
+  t.deepEqual(await tick(HOUR_MS), [], "the file is too small");
   bytes = 100 * MIB;
   failure = new ConcordError("damaged", "a record is damaged");
   t.deepEqual(await tick(HOUR_MS), ["compact", "scrub"]);
@@ -140,10 +140,10 @@ test("a large file that is mostly empty is compacted by itself, and one that can
   t.like(compactions.view(), { fileBytes: 40 * MIB, emptyBytes: 0, last: { number: 2, bytesBefore: 100 * MIB, bytesAfter: 40 * MIB } });
   freeBytes = 20 * MIB;
   bytes = 90 * MIB;
-  t.deepEqual(await tick(HOUR_MS), [], "most of it is in use");
+  t.deepEqual(await tick(HOUR_MS), [], "most of the file is in use");
   t.deepEqual(lines, [
-    "its data file was not compacted: a record is damaged",
-    "its data file was compacted: 100.0 MiB before, 40.0 MiB now",
+    "could not compact the data file: a record is damaged",
+    "compacted the data file: 100.0 MiB before, 40.0 MiB now",
   ]);
   t.throws(() => createCompactions({ ...common, disk: undefined, scrub: () => undefined }).begin(), { message: /in memory/ });
 });

@@ -1,4 +1,4 @@
-/** The time of a node on a machine: what it keeps in its folder, and what it tells people. */
+/** The cluster time on a node: what is saved in the data folder, and what is logged. */
 import { readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -27,28 +27,28 @@ function offBy(ms: number): Clock {
   };
 }
 
-test("a clock that is off is told once, again when it is much further off, and when it is right", (t) => {
+test("a wrong clock is logged once, again when it is much further off, and when it is correct", (t) => {
   const { log, take } = createLines();
   const tell = createClockLines(log);
-  const look = (clockAheadMs: number, isClockOfMost = false, steppedMs = 0) => {
+  const linesAt = (clockAheadMs: number, isClockOfMost = false, steppedMs = 0) => {
     tell({ clockAheadMs, isClockOfMost, takeStep: () => steppedMs } satisfies Pick<
       ClusterTime,
       "clockAheadMs" | "isClockOfMost" | "takeStep"
     >);
     return take().join("\n");
   };
-  t.is(look(900), "");
-  t.regex(look(HOUR_MS), /^warn: this machine's clock is 60 min ahead of the time of the nodes: .*chrony$/);
-  t.is(look(HOUR_MS + 60_000), "");
-  t.regex(look(3 * HOUR_MS), /3\.0 h ahead of/);
-  t.regex(look(-5_000), /5\.0 s behind the time/);
-  t.regex(look(3), /^info: .*agree again$/);
-  t.is(look(3), "");
-  t.regex(look(HOUR_MS, true), /^info: values expire by a time that is 60 min behind the clocks/);
-  t.regex(look(3, false, -HOUR_MS), /^warn: the time by which values expire here was 60 min ahead of that of the other nodes/m);
+  t.is(linesAt(900), "");
+  t.regex(linesAt(HOUR_MS), /^warn: this machine's clock is 60 min ahead of the cluster time: .*chrony$/);
+  t.is(linesAt(HOUR_MS + 60_000), "");
+  t.regex(linesAt(3 * HOUR_MS), /3\.0 h ahead of/);
+  t.regex(linesAt(-5_000), /5\.0 s behind the cluster time/);
+  t.regex(linesAt(3), /^info: .*agree again$/);
+  t.is(linesAt(3), "");
+  t.regex(linesAt(HOUR_MS, true), /^info: the cluster time is 60 min behind the machines' clocks/);
+  t.regex(linesAt(3, false, -HOUR_MS), /^warn: this node's cluster time was 60 min ahead of the other nodes/m);
 });
 
-test("the next process goes on with the time of the last, whatever the clock shows by then", async (t) => {
+test("a restarted process continues with the saved cluster time, regardless of the machine's clock", async (t) => {
   const folder = await temporaryFolder(t);
   const { log } = createLines();
   const open = (offMs: number, count: number) =>
@@ -57,9 +57,9 @@ test("the next process goes on with the time of the last, whatever the clock sho
   t.is((await stat(join(folder, TIME_FILE))).mode & 0o777, 0o600);
   for (const offMs of [HOUR_MS, -HOUR_MS]) {
     const again = open(offMs, 1);
-    if (readBoot().id === undefined) t.true(again.time.isGuessed, "a system that does not name the starts of the machine");
+    if (readBoot().id === undefined) t.true(again.time.isGuessed, "the system has no boot id");
     else t.true(Math.abs(again.clock.now().wallMs - Date.now()) < 5_000);
   }
   await writeFile(join(folder, TIME_FILE), (await readFile(join(folder, TIME_FILE), "utf8")).slice(0, 40));
-  t.true(open(0, 1).time.isGuessed, "a file that was cut short says nothing");
+  t.true(open(0, 1).time.isGuessed, "a truncated file is ignored");
 });

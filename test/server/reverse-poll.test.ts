@@ -1,4 +1,4 @@
-/** Nodes of which only one can connect, over HTTP: behind a reverse proxy, with TLS, and with somebody in between who changes what is said. */
+/** Reverse polls over HTTP, where only one node can connect: behind a reverse proxy, with TLS, and with a man in the middle. */
 import { createServer, request, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
@@ -9,16 +9,16 @@ import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
 
 interface Proxy {
   readonly url: string;
-  /** Requests that wait for what the node has to say. */
+  /** The number of long polls. */
   waiting: number;
   answered: number;
-  /** Cut because nothing came for so long. */
+  /** The requests that the proxy aborted after its idle timeout. */
   cut: number;
-  /** Put in the place of what such a request is told. */
+  /** Replaces the response to a long poll. */
   forged: Buffer | undefined;
 }
 
-/** It holds answers until they are complete, and gives none more than `idleMs`. */
+/** A proxy that buffers whole responses and aborts any that takes longer than `idleMs`. */
 async function startProxy(t: ExecutionContext, port: number, idleMs: number): Promise<Proxy> {
   const pass = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     const waits = String(incoming.headers["prefer"]).startsWith("wait=");
@@ -59,7 +59,7 @@ interface Pair {
   readonly proxy: Proxy | undefined;
 }
 
-/** Pings by the second, as nodes send them at the fastest. */
+/** One ping per second, the fastest rate that nodes support. */
 const TUNING = { pingEveryMs: 1_000, jitterMs: 0 };
 
 async function startPair(t: ExecutionContext, given: Partial<ServeOptions>, idleMs?: number): Promise<Pair> {
@@ -72,63 +72,63 @@ async function startPair(t: ExecutionContext, given: Partial<ServeOptions>, idle
   return { office, home, proxy };
 }
 
-const isVisited = (office: TestNode) => () => {
+const isReversePolled = (office: TestNode) => () => {
   const [peer] = office.kv.status().peers;
   return peer?.status === "alive" && peer.connects === "peer";
 };
 
 const put = (node: TestNode, key: string) => node.kv.write([{ key, value: Buffer.from("1") }]);
 
-test("with TLS and a cluster key", async (t) => {
+test("reverse polls work with TLS and a cluster key", async (t) => {
   const tls = (await certificatesFor(t, ["localhost"])).paths("localhost");
   const { office, home } = await startPair(t, { tls, clusterKeyFile: await clusterKeyFile(t) });
-  await until(t, "the office is visited", isVisited(office), [office, home]);
+  await until(t, "the office is polled", isReversePolled(office), [office, home]);
   await put(office, "k");
-  await until(t, "home has it", () => home.kv.get("k") !== undefined);
+  await until(t, "home has the write", () => home.kv.get("k") !== undefined);
   t.is(home.kv.status().peers[0]?.connects, "this-node");
 });
 
-test("two machines that both call themselves localhost", async (t) => {
+test("reverse polls work between two machines that both advertise localhost", async (t) => {
   const office = await startTestNode(t, { tuning: TUNING });
   const homes = await Promise.all(
     ["one", "two"].map((name) =>
       startTestNode(t, { name, tuning: TUNING, address: office.address, peers: [office.address.replace("localhost", "127.0.0.1")] }),
     ),
   );
-  const names = () => office.kv.status().peers.filter(({ status, connects }) => status === "alive" && connects === "peer").map(({ name }) => name); // prettier-ignore
-  await until(t, "both visit the office", () => names().sort().join() === "one,two", [office, ...homes]);
+  const names = () => office.kv.status().peers.filter(({ status, connects }) => status === "alive" && connects === "peer").map(({ name }) => name);
+  await until(t, "both nodes poll the office", () => names().sort().join() === "one,two", [office, ...homes]);
   await put(office, "k");
-  await until(t, "both have it", () => homes.every((home) => home.kv.get("k") !== undefined));
+  await until(t, "both nodes have the write", () => homes.every((home) => home.kv.get("k") !== undefined));
   await put(homes[0]!, "l");
-  await until(t, "what one writes the other has", () => homes[1]!.kv.get("l") !== undefined, [office, ...homes]);
+  await until(t, "each node has the other's write", () => homes[1]!.kv.get("l") !== undefined, [office, ...homes]);
   t.is(office.kv.status().peers.length, 2);
 });
 
-test("behind a reverse proxy each request is answered before the proxy loses patience", async (t) => {
+test("behind a reverse proxy, each poll is answered before the proxy's idle timeout", async (t) => {
   const { office, home, proxy } = await startPair(t, {}, 10_000);
-  await until(t, "the office is visited", isVisited(office), [office, home]);
+  await until(t, "the office is polled", isReversePolled(office), [office, home]);
   const { answered } = proxy!;
-  await until(t, "a request has waited in vain, and another waits", () => proxy!.answered > answered && proxy!.waiting === 1);
+  await until(t, "one poll has expired and another is waiting", () => proxy!.answered > answered && proxy!.waiting === 1);
   t.is(proxy!.cut, 0);
   const long = /duration_seconds_bucket\{route="POST \/peer",le="(?:5|\+Inf)"\} (\d+)/g;
   const counts = [...(await (await fetch(`${office.url}/metrics`)).text()).matchAll(long)].map(([, count]) => count);
   t.is(counts.length, 2);
-  t.is(counts[0], counts[1], "the time that it waited does not count as the time of an answer");
+  t.is(counts[0], counts[1], "the wait of a long poll does not count as latency");
   await put(office, "k");
-  await until(t, "home has it", () => home.kv.get("k") !== undefined);
+  await until(t, "home has the write", () => home.kv.get("k") !== undefined);
 });
 
-test("what somebody in between says in the name of the peer is not taken", async (t) => {
+test("a response forged by a man in the middle is rejected", async (t) => {
   const { office, home, proxy } = await startPair(t, { clusterKeyFile: await clusterKeyFile(t) }, 10_000);
-  await until(t, "the office is visited", isVisited(office), [office, home]);
+  await until(t, "the office is polled", isReversePolled(office), [office, home]);
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
   const { address } = home;
   proxy!.forged = encodeFrame({ kind: "ping", exchange: 1, name: "mallory", address, instance: "mmmmmmmm", summary });
   const { answered } = proxy!;
   await put(office, "k");
-  await until(t, "the push was changed on its way", () => proxy!.answered > answered);
+  await until(t, "the push was modified in transit", () => proxy!.answered > answered);
   t.is(home.kv.get("k"), undefined);
   t.false(home.kv.status().peers.some(({ name }) => name === "mallory"));
   proxy!.forged = undefined;
-  await until(t, "home has it", () => home.kv.get("k") !== undefined, [office, home]);
+  await until(t, "home has the write", () => home.kv.get("k") !== undefined, [office, home]);
 });

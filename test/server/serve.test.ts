@@ -1,4 +1,4 @@
-/** Whole nodes over real sockets: what they say, what they hold after faults, and how they start and stop. */
+/** Complete nodes over real sockets: their log, their data after faults, startup and shutdown. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
@@ -16,7 +16,7 @@ const put = (node: TestNode, key: string, value: unknown, query = "") =>
 const read = async (node: TestNode, key: string) => (await send(node.url, "GET", `/store/key?key=${key}`)).json?.value;
 const agree = (nodes: readonly TestNode[]) => () => new Set(nodes.map((node) => node.kv.hash())).size === 1;
 
-test("three nodes: a write at one is read at all", async (t) => {
+test("a write to one of three nodes can be read from all", async (t) => {
   const nodes = await startCluster(t, 3);
   await until(t, "all are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
   const { status, json } = await put(nodes[0]!, "hello", "world", "?w=3");
@@ -27,7 +27,7 @@ test("three nodes: a write at one is read at all", async (t) => {
   t.true(agree(nodes)());
 });
 
-test("peers and clients may have a port each, and are refused at the other's", async (t) => {
+test("peers and clients can have separate ports, and each is rejected on the other's", async (t) => {
   const ports = await freePorts(2);
   const peers = ports.map((port) => `http://localhost:${port}`);
   const clusterKey = await clusterKeyFile(t);
@@ -46,7 +46,7 @@ test("peers and clients may have a port each, and are refused at the other's", a
   await t.throwsAsync(send(peers[0]!, "GET", "/livez"));
 });
 
-test("a node that was away is repaired, and nothing that it wrote is lost", async (t) => {
+test("a node that was down is repaired, and none of its writes are lost", async (t) => {
   const [portA, portB] = (await freePorts(2)) as [number, number];
   const [urlA, urlB] = [`http://localhost:${portA}`, `http://localhost:${portB}`];
   const a = await startTestNode(t, { port: portA, peers: [urlB] });
@@ -66,16 +66,16 @@ test("a node that was away is repaired, and nothing that it wrote is lost", asyn
   t.is(a.lines.filter((line) => line === "All peers are up").length, 1);
 });
 
-/** A peer that takes connections and says nothing until it is told to break them off. */
-async function startSilent(t: ExecutionContext): Promise<{ readonly url: string; breakOff(): void }> {
+/** A peer that accepts connections and stays silent until the test closes them. */
+async function startSilent(t: ExecutionContext): Promise<{ readonly url: string; disconnect(): void }> {
   const silent = createServer(() => undefined);
   await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
-  const breakOff = (): void => {
+  const disconnect = (): void => {
     silent.close();
     silent.closeAllConnections();
   };
-  t.teardown(breakOff);
-  return { url: `http://localhost:${(silent.address() as { port: number }).port}`, breakOff };
+  t.teardown(disconnect);
+  return { url: `http://localhost:${(silent.address() as { port: number }).port}`, disconnect };
 }
 
 test("a client's request waits for the first round with the peers, and a peer's does not", async (t) => {
@@ -86,17 +86,17 @@ test("a client's request waits for the first round with the peers, and a peer's 
   t.is((await send(node.url, "GET", "/ping")).status, 200);
   t.is((await send(node.url, "GET", "/status")).status, 200);
   t.false(answered, "the read was sent first");
-  peer.breakOff();
+  peer.disconnect();
   t.is((await reading).status, 404);
 });
 
-test("a client does not wait for ever for a peer that is silent", async (t) => {
+test("a client does not wait forever for a silent peer", async (t) => {
   const peer = await startSilent(t);
   const node = await startTestNode(t, { peers: [peer.url], timeoutMs: 500 });
   t.is((await send(node.url, "GET", "/store/key?key=x")).status, 404);
 });
 
-test("a request that comes while the node is opening is answered", async (t) => {
+test("a request that arrives during startup is answered", async (t) => {
   const [port] = (await freePorts(1)) as [number];
   const starting = startTestNode(t, { port });
   let answer: Awaited<ReturnType<typeof send>> | undefined;
@@ -107,7 +107,7 @@ test("a request that comes while the node is opening is answered", async (t) => 
   await starting;
 });
 
-test("after a stop and a start on the same folder the data is there, the port and the folder are free", async (t) => {
+test("stopping releases the port and the folder, and a restart finds the data", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "concord-serve-"));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const first = await startTestNode(t, { folder });
@@ -120,7 +120,7 @@ test("after a stop and a start on the same folder the data is there, the port an
   t.deepEqual(await read(second, "k"), { deep: [1, 2] });
 });
 
-test("a port that is taken is said in one line, and nothing is opened", async (t) => {
+test("a port conflict is reported in one line, before anything is opened", async (t) => {
   const node = await startTestNode(t);
   const folder = join(tmpdir(), "concord-never-made");
   const error = await t.throwsAsync(startTestNode(t, { port: node.port, folder }), { instanceOf: ConcordError });
@@ -128,7 +128,7 @@ test("a port that is taken is said in one line, and nothing is opened", async (t
   t.regex(error?.message ?? "", new RegExp(`^port ${node.port} is taken already: stop the program that listens there, or choose another`));
 });
 
-test("options that cannot be meant are refused by name", async (t) => {
+test("invalid options are rejected with an error that names them", async (t) => {
   const refused = async (options: Parameters<typeof startNode>[0], message: RegExp) => {
     const error = await t.throwsAsync(startNode(options), { instanceOf: ConcordError });
     t.regex(error?.message ?? "", message);
@@ -136,13 +136,13 @@ test("options that cannot be meant are refused by name", async (t) => {
   await refused({ port: 70_000, peers: [] }, /the port is 70000/);
   await refused({ port: 0, peers: ["localhost:8002"] }, /"localhost:8002" is not a base URL: write http:\/\/localhost:8002/);
   await refused({ port: 0, peers: ["ftp://x"] }, /is not a base URL, such as/);
-  await refused({ port: 0, peers: ["http://x:1/?a=b"] }, /holds more than/);
-  await refused({ port: 0, peers: [], pingEveryMs: 0 }, /the time between pings is 0 s/);
-  await refused({ port: 0, peers: [], name: "" }, /the name has/);
+  await refused({ port: 0, peers: ["http://x:1/?a=b"] }, /may only contain a host/);
+  await refused({ port: 0, peers: [], pingEveryMs: 0 }, /the ping interval is 0 s/);
+  await refused({ port: 0, peers: [], name: "" }, /the name must have/);
   await refused({ port: 0, peers: [], hostname: "192.0.2.1", insecure: true }, /192\.0\.2\.1 is not an address of this machine/);
 });
 
-test("a disk that fails stops the node with one clear line; reads go on, writes are refused", async (t) => {
+test("a disk failure stops the node with one clear log line; reads continue and writes are rejected", async (t) => {
   const memory = createMemoryStorage();
   let failing = false;
   const broken = () => Promise.reject(new ConcordError("disk-full", "the disk that holds /d has no room"));
@@ -158,7 +158,7 @@ test("a disk that fails stops the node with one clear line; reads go on, writes 
   t.is((await send(node.url, "GET", "/status")).json.stopped, "the disk that holds /d has no room");
 });
 
-test("a stop finishes what is in flight and refuses what is new", async (t) => {
+test("stopping finishes pending writes and rejects new ones", async (t) => {
   const memory = createMemoryStorage();
   let writes = 0;
   const storage = {
@@ -167,7 +167,7 @@ test("a stop finishes what is in flight and refuses what is new", async (t) => {
   };
   const node = await startTestNode(t, { storage });
   const inFlight = put(node, "a", 1);
-  await until(t, "it is on its way to the disk", () => writes > 0);
+  await until(t, "the write is in flight to the disk", () => writes > 0);
   const stopping = node.stop();
   await t.throwsAsync(node.kv.write([{ key: "b", value: Buffer.from("1") }]), { message: /this node is stopping/ });
   t.is((await inFlight).status, 200);
@@ -175,7 +175,7 @@ test("a stop finishes what is in flight and refuses what is new", async (t) => {
   t.true(memory.records.size > 0);
 });
 
-test("a stop hands the last writes to the peers", async (t) => {
+test("stopping pushes the last writes to the peers", async (t) => {
   const [a, b] = (await startCluster(t, 2)) as [TestNode, TestNode];
   await until(t, "both are up", () => [a, b].every(({ lines }) => lines.includes("All peers are up")), [a, b]);
   const writes = Array.from({ length: 200 }, (_, i) => a.kv.write([{ key: `k${i}`, value: Buffer.from("1") }]));

@@ -1,4 +1,4 @@
-/** Who gets in where nodes speak TLS, on real sockets: each of the wrong ways in is tried, beside the right one. */
+/** TLS authentication over real sockets, with valid credentials and each kind of invalid ones. */
 import { readFileSync } from "node:fs";
 import { copyFile, writeFile } from "node:fs/promises";
 import { createServer, request, type RequestOptions } from "node:https";
@@ -16,7 +16,7 @@ import { send, sendRaw } from "../support/http.ts";
 import { freePorts, pause, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, type Certificates } from "../support/secrets.ts";
 
-/** On a busy machine an answer takes seconds, and what it says is the question here. */
+/** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
 const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) => startNode(t, { timeoutMs: 20_000, ...options });
 
 const DAY_MS = 86_400_000;
@@ -28,7 +28,7 @@ interface Got {
   readonly text: string;
 }
 
-function ask(node: TestNode, options: RequestOptions, body?: Uint8Array): Promise<Got> {
+function httpsRequest(node: TestNode, options: RequestOptions, body?: Uint8Array): Promise<Got> {
   return new Promise((resolve, reject) => {
     const sent = request({ host: "localhost", port: node.port, agent: false, ...options }, (incoming) => {
       let text = "";
@@ -40,13 +40,13 @@ function ask(node: TestNode, options: RequestOptions, body?: Uint8Array): Promis
   });
 }
 
-/** A frame as a peer sends it, with whatever certificate. */
+/** Sends a frame like a peer, with the given certificate. */
 function sendFrame(node: TestNode, options: RequestOptions): Promise<Got> {
   const headers = { "content-type": "application/octet-stream" };
-  return ask(node, { method: "POST", path: "/peer", headers, ...options }, encodeFrame(ping));
+  return httpsRequest(node, { method: "POST", path: "/peer", headers, ...options }, encodeFrame(ping));
 }
 
-/** What a peer with these certificates shows and believes. */
+/** The TLS options of a peer with these certificates. */
 function peerOf(certificates: Certificates, host = "localhost"): { readonly cert: string; readonly key: string; readonly ca: string } {
   const { cert, key, ca } = certificates.paths(host);
   return { cert: readFileSync(cert, "utf8"), key: readFileSync(key, "utf8"), ca: readFileSync(ca, "utf8") };
@@ -56,7 +56,7 @@ async function expired(t: ExecutionContext, ca: Certificates): Promise<Certifica
   return certificatesFor(t, ["localhost"], { ca, days: 1, nowMs: Date.now() - 3 * DAY_MS });
 }
 
-test("a peer gets in with a certificate of the CA, and in no other way", async (t) => {
+test("a peer is only admitted with a certificate signed by the CA", async (t) => {
   const good = await certificatesFor(t, ["localhost", "n2"]);
   const foreign = await certificatesFor(t, ["localhost"]);
   const node = await startTestNode(t, { tls: good.paths("localhost") });
@@ -65,7 +65,7 @@ test("a peer gets in with a certificate of the CA, and in no other way", async (
   const { ca } = peerOf(good);
 
   t.is((await sendFrame(node, peerOf(good))).status, 200);
-  t.is((await sendFrame(node, peerOf(good, "n2"))).status, 200, "that of any node");
+  t.is((await sendFrame(node, peerOf(good, "n2"))).status, 200, "the certificate of any node is accepted");
   const refused: readonly (readonly [what: string, options: RequestOptions, why: RegExp])[] = [
     ["no certificate", { ca }, /CA, but there was none/],
     ["wrong CA, right name", { ...peerOf(foreign), ca }, /the one presented was rejected: UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
@@ -82,11 +82,11 @@ test("a peer gets in with a certificate of the CA, and in no other way", async (
     (await sendRaw(`http://127.0.0.1:${node.port}`, "GET /store HTTP/1.1\r\nhost: localhost\r\n\r\n").catch(() => ({ text: "" }))).text,
     "",
   );
-  t.is((await ask(node, { ca, path: "/ping" })).text, '{"message":"pong"}');
-  t.is((await ask(node, { ca, path: "/store" })).text, "[]\n", "clients have no certificates");
+  t.is((await httpsRequest(node, { ca, path: "/ping" })).text, '{"message":"pong"}');
+  t.is((await httpsRequest(node, { ca, path: "/store" })).text, "[]\n", "clients have no certificates");
 });
 
-test("a session that is resumed shows no certificate, so there is none to resume", async (t) => {
+test("session resumption is disabled, because a resumed session presents no certificate", async (t) => {
   const good = await certificatesFor(t, ["localhost"]);
   const node = await startTestNode(t, { tls: good.paths("localhost") });
   const { ca } = peerOf(good);
@@ -106,7 +106,7 @@ test("a session that is resumed shows no certificate, so there is none to resume
   t.is((await sendFrame(node, resuming)).status, 403);
 });
 
-test("a handshake that does not come is cut", async (t) => {
+test("a connection without a handshake is closed", async (t) => {
   const good = await certificatesFor(t, ["localhost"]);
   const node = await startTestNode(t, { tls: good.paths("localhost") });
   const socket = connectPlain(node.port, "127.0.0.1");
@@ -118,7 +118,7 @@ test("a handshake that does not come is cut", async (t) => {
   t.is((await sendFrame(node, peerOf(good))).status, 200);
 });
 
-/** What a node with these certificates says of a peer at this address. */
+/** The reason that a node with these certificates reports for the peer at this address. */
 async function reasonAt(t: ExecutionContext, url: string, certificates: Certificates): Promise<string> {
   const identity = readTlsFiles(certificates.paths("localhost"));
   const transport = createHttpTransport({ address: "https://localhost:1", timeoutMs: 5_000, tls: () => identity });
@@ -133,7 +133,7 @@ async function reasonAt(t: ExecutionContext, url: string, certificates: Certific
   });
 }
 
-test("a node believes a peer with a certificate of the CA for its name, and no other", async (t) => {
+test("a node only trusts a peer whose certificate is signed by the CA and matches its name", async (t) => {
   const good = await certificatesFor(t, ["localhost", "elsewhere"]);
   const foreign = await certificatesFor(t, ["localhost"]);
   const start = async (certificates: Certificates, host = "localhost"): Promise<string> => {
@@ -146,7 +146,7 @@ test("a node believes a peer with a certificate of the CA for its name, and no o
   t.is(await reasonAt(t, await start(await expired(t, good)), good), "its certificate has expired");
   const plain = await startTestNode(t);
   t.regex(await reasonAt(t, plain.address.replace("http:", "https:"), good), /^it does not speak TLS/);
-  t.is(await reasonAt(t, plain.address, good), "its address is one of http, and this node speaks TLS");
+  t.is(await reasonAt(t, plain.address, good), "its address uses http://, but this node requires TLS");
 
   const old = createServer({ ...peerOf(good), maxVersion: "TLSv1.2" }, (_incoming, outgoing) => outgoing.end());
   await new Promise<void>((resolve) => old.listen(0, "localhost", resolve));
@@ -154,7 +154,7 @@ test("a node believes a peer with a certificate of the CA for its name, and no o
   t.is(await reasonAt(t, `https://localhost:${(old.address() as AddressInfo).port}`, good), "it does not speak TLS 1.3");
 });
 
-test("two nodes with TLS and a key hold the same, and a client that knows the CA can ask them", async (t) => {
+test("two nodes with TLS and a key replicate, and a client with the CA can read from them", async (t) => {
   const good = await certificatesFor(t, ["localhost"]);
   const key = await clusterKeyFile(t);
   const ports = await freePorts(2);
@@ -165,7 +165,7 @@ test("two nodes with TLS and a key hold the same, and a client that knows the CA
   const client = createClient({ node: peers[0]!, ca: peerOf(good).ca });
   t.teardown(() => client.close());
   await client.put("hello", "world");
-  await until(t, "the other has it", () => nodes[1]!.kv.get("hello") !== undefined, nodes);
+  await until(t, "the other node has the write", () => nodes[1]!.kv.get("hello") !== undefined, nodes);
   const { access } = (await client.status()) as unknown as { access: Record<string, unknown> };
   t.like(access, { clusterKeys: 1, clients: "this machine", refused: 0 });
   t.regex(String(access["certificateUntil"]), /^20\d\d-\d\d-\d\dT/);
@@ -180,23 +180,23 @@ test("two nodes with TLS and a key hold the same, and a client that knows the CA
   t.is(unsigned.status, 401, "a certificate does not replace the key");
 });
 
-test("with a key, a peer without a certificate is told what is missing", async (t) => {
+test("with a key, a peer without a certificate gets an error that says so", async (t) => {
   const good = await certificatesFor(t, ["localhost"]);
   const key = await clusterKeyFile(t);
   const node = await startTestNode(t, { clusterKeyFile: key, tls: good.paths("localhost") });
   const other = await certificatesFor(t, ["localhost"]);
-  // It believes the node, and shows a certificate of its own CA.
+  // This peer trusts the node, but presents a certificate from another CA.
   await copyFile(good.paths("localhost").ca, other.paths("localhost").ca);
   const peer = await startTestNode(t, { clusterKeyFile: key, tls: other.paths("localhost"), peers: [node.address] });
-  await until(t, "it is told", () => peer.lines.length > 1, [peer]);
-  t.is(peer.lines[0], "peers refuse this node's certificate: it is not signed by the CA");
+  await until(t, "the rejection is logged", () => peer.lines.length > 1, [peer]);
+  t.is(peer.lines[0], "peers will reject this node's certificate: it is not signed by the CA");
   t.regex(
     peer.lines[1] ?? "",
     /is down: it answered 403: peers must present a certificate from the cluster's CA, but the one presented was rejected/,
   );
 });
 
-test("renewed certificates are taken over while the node runs, and broken ones are not", async (t) => {
+test("renewed certificates are reloaded at run time, and invalid ones are ignored", async (t) => {
   t.timeout(90_000);
   const good = await certificatesFor(t, ["localhost"], { days: 5 });
   const renewed = await certificatesFor(t, ["localhost"], { ca: good, days: 300 });
@@ -204,7 +204,7 @@ test("renewed certificates are taken over while the node runs, and broken ones a
   const port = (await freePorts(1))[0]!;
   const node = await startTestNode(t, { tls: paths, port });
   const peer = await startTestNode(t, { tls: paths, peers: [`https://localhost:${port}`] });
-  t.true(node.lines.includes("this node's certificate expires in 4 days; make new ones with concord certs"));
+  t.true(node.lines.includes("this node's certificate expires in 4 days; renew it with concord certs"));
   const serialOf = (): Promise<string> =>
     new Promise((resolve, reject) => {
       const socket = connect({ port, host: "localhost", ca: peerOf(good).ca }, () => {
@@ -216,15 +216,15 @@ test("renewed certificates are taken over while the node runs, and broken ones a
   const before = await serialOf();
 
   await writeFile(paths.cert, "no certificate\n");
-  const said = (line: RegExp) => async () => {
+  const logged = (line: RegExp) => async () => {
     await pause(300);
     return node.lines.some((each) => line.test(each));
   };
-  await until(t, "it says so", said(/are no certificate and its key in PEM: .*; the certificate stays what it was/));
+  await until(t, "the invalid files are logged", logged(/are not a matching certificate and key in PEM format: .*; the certificate was not reloaded/));
   t.is(await serialOf(), before);
-  // Whole files, which all peers would refuse.
+  // Well-formed files that all peers would reject.
   for (const [bad, why] of [
-    [await expired(t, good), /it has expired/],
+    [await expired(t, good), /it expired on/],
     [await certificatesFor(t, ["localhost"]), /not signed by the CA/],
   ] as const) {
     const { cert, key } = bad.paths("localhost");
@@ -232,27 +232,27 @@ test("renewed certificates are taken over while the node runs, and broken ones a
     await until(
       t,
       "it says so",
-      said(new RegExp(`^peers would refuse the certificate in .*: .*${why.source}.*; the certificate stays what it was$`)),
+      logged(new RegExp(`^peers would reject the certificate in .*: .*${why.source}.*; the certificate was not reloaded$`)),
     );
     t.is(await serialOf(), before);
   }
 
   await copyFile(renewed.paths("localhost").cert, paths.cert);
   await copyFile(renewed.paths("localhost").key, paths.key);
-  await until(t, "it is taken over", said(/^the certificate has changed, and the new is in use$/));
+  await until(t, "the certificate is reloaded", logged(/^the certificate has changed and was reloaded$/));
   t.not(await serialOf(), before);
-  t.is(node.lines.filter((line) => line.includes("stays what it was")).length, 3, "once each, not with each look");
-  await until(t, "the peer goes on", () => peer.lines.includes("All peers are up"), [peer, node]);
+  t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 3, "logged once per change, not on every poll");
+  await until(t, "the peer keeps running", () => peer.lines.includes("All peers are up"), [peer, node]);
 });
 
-test("a key that is not the certificate's, and files that are not there, are refused at the start", async (t) => {
+test("startup rejects a key that does not match the certificate, and missing files", async (t) => {
   const good = await certificatesFor(t, ["localhost", "n2"]);
   const { cert, ca } = good.paths("localhost");
   const { key } = good.paths("n2");
   const start = (tls: { cert: string; key: string; ca: string }): Promise<unknown> => startTestNode(t, { tls });
   await t.throwsAsync(start({ cert, key, ca }), { message: /the key is that of another certificate$/ });
   await t.throwsAsync(start({ cert, key: `${key}x`, ca }), { message: /the certificate's key .*x cannot be read: there is no such file/ });
-  await t.throwsAsync(start({ cert, key, ca: key }), { message: /is no certificate in PEM/ });
+  await t.throwsAsync(start({ cert, key, ca: key }), { message: /is not a certificate in PEM format/ });
   await t.throwsAsync(startTestNode(t, { tls: good.paths("localhost"), peers: ["http://localhost:1"] }), {
     message: 'peer "http://localhost:1": this node speaks TLS, so write https://',
   });

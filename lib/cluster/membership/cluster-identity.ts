@@ -7,7 +7,7 @@ import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { CLUSTER_IDS_MAX, type KeptCluster, type ToldCluster } from "../../core/wire/member-gossip.ts";
 
-/** What a node says about itself and about the node that it talks to. */
+/** What a node reports about itself and about the node that it talks to. */
 export type Claim = Omit<ToldCluster, "isWaiting">;
 
 /** `not-yet`: one of the two waits for its `--join` target, which decides its cluster. */
@@ -35,7 +35,7 @@ export class ClusterIdentity {
 
   /** `isEmpty`: nothing was ever written to the store. */
   constructor(name: string, kept: KeptCluster | undefined, isEmpty: boolean) {
-    // An id that nobody shares and that guards no data is not worth keeping.
+    // Discard an id that no other node shares and that protects no data.
     const ids = kept === undefined || (kept.isAlone && isEmpty) ? [] : kept.ids;
     const isRenamed = name !== "" && kept?.name !== undefined && kept.name !== name;
     this.name = name;
@@ -54,7 +54,7 @@ export class ClusterIdentity {
     return this.#ids.length > 0;
   }
 
-  /** Founds the cluster. */
+  /** Founds a new cluster with this id. */
   form(id: string): void {
     this.#ids = [id];
   }

@@ -1,71 +1,71 @@
 /**
- * What the members tell each other of who is up: for each member how long ago anybody has heard it, and who does not answer.
+ * Liveness gossip: members tell each other how long ago each member was last seen, and which members do not respond.
  *
- * Times are told as ages in whole seconds, rounded up. So nobody can seem to be heard later than it was, however many hands the news goes
- * through, and a member that is silent grows old everywhere. That one does not answer is a claim. It counts until somebody has heard the
- * member after it: whoever pings that member tries so at once.
+ * Times are sent as ages in whole seconds, rounded up. A member therefore never appears more recently seen than it was, however often the
+ * age is forwarded, and a silent member ages on all nodes. A missed ping raises a suspicion. The suspicion holds until some node sees the
+ * member again, and the nodes that ping the member try this immediately.
  */
 import type { ToldHearsay } from "../../core/wire/member-gossip.ts";
 
-/** Older than this is as good as never. */
+/** In seconds. This age means "never seen". */
 const AGE_MAX = 255;
 
 /**
- * Whoever hears the member has so long to say so, from the moment at which the claim has come here. Not where the member's machine has said that
- * the process is gone.
+ * The time that other nodes have to refute a suspicion, counted from its arrival here. It does not apply if the member's machine has
+ * reported that the process is gone.
  */
-const OBJECTION_MS = 8_000;
+const REFUTE_MS = 8_000;
 
-interface Claim {
-  /** When the member did not answer. */
+interface Suspicion {
+  /** When the member failed to respond. */
   readonly missedMs: number;
   readonly isSure: boolean;
-  /** When this node heard of it. */
-  readonly cameMs: number;
+  /** When this node received the suspicion. */
+  readonly receivedMs: number;
 }
 
-/** All times are by the monotonic clock. */
+/** All times are monotonic. */
 export class Hearsay {
-  /** By the member's id. */
-  readonly #heardMs = new Map<string, number>();
-  readonly #claims = new Map<string, Claim>();
+  /** When each member was last seen by any node, by member id. */
+  readonly #lastSeenMs = new Map<string, number>();
+  readonly #suspicions = new Map<string, Suspicion>();
 
-  /** The member has said something to this node. */
+  /** Records a message from the member. */
   hear(id: string, nowMs: number): void {
-    this.#heardMs.set(id, nowMs);
+    this.#lastSeenMs.set(id, nowMs);
   }
 
-  /** It does not answer this node. `isSure`: its machine says that the process is gone. */
+  /** Records a missed ping. `isSure`: the member's machine reported that the process is gone. */
   miss(id: string, isSure: boolean, nowMs: number): void {
-    this.#claims.set(id, { missedMs: nowMs, isSure, cameMs: nowMs });
+    this.#suspicions.set(id, { missedMs: nowMs, isSure, receivedMs: nowMs });
   }
 
   heardMs(id: string): number {
-    return this.#heardMs.get(id) ?? -Infinity;
+    return this.#lastSeenMs.get(id) ?? -Infinity;
   }
 
-  /** Somebody misses the member, and nobody has heard it since. */
+  /** True if the member is suspected and no node has seen it since. */
   isMissed(id: string): boolean {
-    return (this.#claims.get(id)?.missedMs ?? -Infinity) > this.heardMs(id);
+    return (this.#suspicions.get(id)?.missedMs ?? -Infinity) > this.heardMs(id);
   }
 
-  /** Undefined as long as nothing is known of it. `silentMsMax`: how long news may take to come here. */
+  /** Undefined while nothing is known about the member. `silentMsMax` is the longest time that gossip needs to reach this node. */
   isUp(id: string, silentMsMax: number, nowMs: number): boolean | undefined {
-    const heardMs = this.#heardMs.get(id);
+    const heardMs = this.#lastSeenMs.get(id);
     if (heardMs === undefined) return undefined;
-    const claim = this.isMissed(id) ? this.#claims.get(id) : undefined;
-    if (claim !== undefined && (claim.isSure || nowMs - claim.cameMs >= OBJECTION_MS)) return false;
+    const suspicion = this.isMissed(id) ? this.#suspicions.get(id) : undefined;
+    if (suspicion !== undefined && (suspicion.isSure || nowMs - suspicion.receivedMs >= REFUTE_MS)) return false;
     return nowMs - heardMs <= silentMsMax;
   }
 
-  /** `ids`: of all members, in the order in which the receiver has them too. */
+  /** `ids` lists all members, in the same order as on the receiver. */
   tell(ids: readonly string[], own: string, nowMs: number): ToldHearsay {
     const ages = Uint8Array.from(ids, (id) => (id === own ? 0 : ageOf(this.heardMs(id), nowMs)));
     const missed = ids.flatMap((id, at) => {
-      const claim = this.isMissed(id) ? this.#claims.get(id)! : undefined;
-      return claim === undefined
+      const suspicion = this.isMissed(id) ? this.#suspicions.get(id)! : undefined;
+      return suspicion === undefined
         ? []
-        : [{ at, isSure: claim.isSure, age: Math.min(AGE_MAX, Math.floor((nowMs - claim.missedMs) / 1_000)) }];
+        : [{ at, isSure: suspicion.isSure, age: Math.min(AGE_MAX, Math.floor((nowMs - suspicion.missedMs) / 1_000)) }];
     });
     return { ages, missed };
   }
@@ -74,21 +74,21 @@ export class Hearsay {
     if (ages.length !== ids.length) return;
     for (const [at, id] of ids.entries()) {
       const heardMs = nowMs - ages[at]! * 1_000;
-      if (ages[at]! < AGE_MAX && heardMs > this.heardMs(id)) this.#heardMs.set(id, heardMs);
+      if (ages[at]! < AGE_MAX && heardMs > this.heardMs(id)) this.#lastSeenMs.set(id, heardMs);
     }
     for (const { at, age, isSure } of missed) {
       const id = ids[at];
       const missedMs = nowMs - age * 1_000;
-      // The same claim comes by several ways, and a second is as exact as it gets.
-      const known = id === undefined || !this.isMissed(id) ? undefined : this.#claims.get(id);
+      // The same suspicion arrives over several paths, with times that differ by rounding. Keep the first.
+      const known = id === undefined || !this.isMissed(id) ? undefined : this.#suspicions.get(id);
       if (id === undefined || missedMs <= this.heardMs(id) || (known !== undefined && (known.isSure || !isSure))) continue;
-      this.#claims.set(id, { missedMs, isSure, cameMs: nowMs });
+      this.#suspicions.set(id, { missedMs, isSure, receivedMs: nowMs });
     }
   }
 
-  /** Forgets whoever is no member. */
+  /** Drops all entries except those of the given members. */
   keep(ids: ReadonlySet<string>): void {
-    for (const map of [this.#heardMs, this.#claims]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
+    for (const map of [this.#lastSeenMs, this.#suspicions]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
   }
 }
 

@@ -1,17 +1,17 @@
 /**
- * The list of all members of the cluster, which the nodes keep equal among themselves.
+ * The list of all cluster members, which is replicated between the nodes.
  *
- * A row belongs to the node that it describes: of two versions of a row the higher one counts, and only that node raises it. Others may
- * say of it that it has gone for good (`forgotten`). If it has not, it will hear so, and raise its version, which overrules them. So the
- * rows can travel by any way, in any order and as often as they like.
+ * Each row is owned by the node that it describes. The row with the higher version wins, and only the owner raises the version. Other nodes
+ * may mark the row as `forgotten`. If the owner is still running, it sees the mark and overrides it with a higher version. Rows can
+ * therefore arrive over any path, in any order and any number of times.
  *
- * Whether a member is up is not on the list: each node finds that out by its own pings.
+ * The list does not record whether a member is up. Each node determines that with its own pings.
  */
 import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { ByteWriter } from "../../core/data/bytes.ts";
 import { ADDRESSES_MAX, BELONGS, MEMBERS_MAX, type Belongs, type KeptMember, type ToldMember } from "../../core/wire/member-gossip.ts";
 
-/** What a node says of itself. */
+/** How a node describes itself. */
 export interface OwnRow {
   readonly id: string;
   readonly name: string;
@@ -19,7 +19,7 @@ export interface OwnRow {
   readonly address: string;
 }
 
-/** Who has gone is remembered for so long, in case somebody was away who still takes it for a member. */
+/** How long the row of a departed member is kept, in case a node that was offline still lists it as a member. */
 const GONE_FOR_MS = 30 * 86_400_000;
 
 const GONE_MAX = 512;
@@ -29,12 +29,12 @@ export class Roll {
   readonly #hasJoined: boolean;
   #version: number;
   #hasLeft = false;
-  /** The others, by their ids. */
+  /** The rows of the other nodes, by id. */
   readonly #rows = new Map<string, KeptMember>();
   #hash: string | undefined;
   #ids: readonly string[] | undefined;
 
-  /** `wallMs`: a version that is higher than that of the last start, unless the clock was set back; then it is raised when others tell. */
+  /** `wallMs` is the initial version, so it exceeds that of the previous run. If the clock was set back, a later merge raises it. */
   constructor(own: () => OwnRow, hasJoined: boolean, kept: readonly KeptMember[], wallMs: number) {
     this.#own = own;
     this.#hasJoined = hasJoined;
@@ -54,14 +54,14 @@ export class Roll {
     return (this.#hash = shortHash(DEFAULT_DIGEST_KEY, writer.view()));
   }
 
-  /** Of all that are here, this node among them, in order. */
+  /** The sorted ids of all current members, including this node. */
   get ids(): readonly string[] {
     return (this.#ids ??= this.list()
       .flatMap(({ id, belongs }) => (belongs === "here" ? id : []))
       .sort());
   }
 
-  /** Of this node's own row. */
+  /** The version of this node's own row. */
   get version(): number {
     return this.#version;
   }
@@ -70,7 +70,7 @@ export class Roll {
     return this.#hasLeft;
   }
 
-  /** For the next start. */
+  /** The rows to save for the next start. */
   get kept(): readonly KeptMember[] {
     return [...this.#rows.values()];
   }
@@ -79,31 +79,31 @@ export class Roll {
     return this.#rows.get(id);
   }
 
-  /** All rows, this node's own first. `routeOf`: where this node reaches the one with that id. */
+  /** All rows, starting with this node's. `routeOf` returns the address at which this node reaches a member. */
   list(routeOf: (id: string) => string | undefined = () => undefined): ToldMember[] {
     const { id, name, instance, address } = this.#own();
     const belongs = this.#hasLeft ? "left" : "here";
     const ownRow: ToldMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
     const others = this.kept.map(({ goneMs: _, ...row }) => {
       const route = routeOf(row.id);
-      return route === undefined ? row : { ...row, addresses: joined([...row.addresses.slice(0, 1), route], row.addresses) };
+      return route === undefined ? row : { ...row, addresses: mergeAddresses([...row.addresses.slice(0, 1), route], row.addresses) };
     });
     return [ownRow, ...others];
   }
 
-  /** Takes over what is newer. Returns the rows that have changed. */
+  /** Adopts the newer rows. Returns the rows that have changed. */
   merge(list: readonly ToldMember[], wallMs: number): KeptMember[] {
     const { id: ownId } = this.#own();
     const changed: KeptMember[] = [];
-    for (const told of list) {
-      if (told.id === ownId) this.#hearOfSelf(told);
-      else if (this.#mergeRow(told, wallMs)) changed.push(this.#rows.get(told.id)!);
+    for (const received of list) {
+      if (received.id === ownId) this.#mergeOwnRow(received);
+      else if (this.#mergeRow(received, wallMs)) changed.push(this.#rows.get(received.id)!);
     }
     if (changed.length > 0) this.#changed();
     return changed;
   }
 
-  /** A node that tells no list of its own, because its version does not know one, is entered by those who meet it. */
+  /** Adds a row on behalf of an older node that does not support the member list. */
   enter({ id, name, instance, address }: OwnRow, wallMs: number): boolean {
     const known = this.#rows.get(id);
     if (known?.belongs === "here") return false;
@@ -111,25 +111,25 @@ export class Roll {
     return this.merge([{ id, name, instance, version, belongs: "here", hasJoined: false, addresses: [address] }], wallMs).length > 0;
   }
 
-  /** This member will not come back. */
+  /** Marks a member as permanently gone. */
   forget(id: string, how: Exclude<Belongs, "here">, wallMs: number): boolean {
     const row = this.#rows.get(id);
     return row !== undefined && this.merge([{ ...row, belongs: how }], wallMs).length > 0;
   }
 
-  /** This node leaves the cluster. */
+  /** Marks this node as having left the cluster. */
   leave(): void {
     this.#hasLeft = true;
     this.#version++;
     this.#changed();
   }
 
-  /** The own id has changed. */
+  /** Call after this node's id has changed. */
   renew(): void {
     this.#changed();
   }
 
-  /** Drops the oldest of those that have gone. */
+  /** Drops the oldest rows of departed members. */
   onTick(wallMs: number): void {
     const gone = this.kept.filter(({ goneMs }) => goneMs > 0).sort((a, b) => a.goneMs - b.goneMs);
     const tooMany = gone.length - GONE_MAX;
@@ -141,36 +141,36 @@ export class Roll {
     this.#ids = undefined;
   }
 
-  /** Somebody takes this node for gone, or remembers an earlier life of it whose clock was ahead. */
-  #hearOfSelf({ version, belongs, instance }: ToldMember): void {
+  /** Overrides a row that marks this node as gone, or that comes from an earlier run whose clock was ahead. */
+  #mergeOwnRow({ version, belongs, instance }: ToldMember): void {
     const isOwn = instance === this.#own().instance && belongs === "here";
     if (this.#hasLeft || version < this.#version || isOwn) return;
     this.#version = version + 1;
     this.#changed();
   }
 
-  #mergeRow(told: ToldMember, wallMs: number): boolean {
-    const known = this.#rows.get(told.id);
-    const isGone = told.belongs !== "here";
-    if (known === undefined && !isGone && this.#hereCount() >= MEMBERS_MAX) return false;
+  #mergeRow(received: ToldMember, wallMs: number): boolean {
+    const known = this.#rows.get(received.id);
+    const isGone = received.belongs !== "here";
+    if (known === undefined && !isGone && this.#memberCount() >= MEMBERS_MAX) return false;
     const isNewer =
       known === undefined ||
-      told.version > known.version ||
-      (told.version === known.version && BELONGS.indexOf(told.belongs) > BELONGS.indexOf(known.belongs));
+      received.version > known.version ||
+      (received.version === known.version && BELONGS.indexOf(received.belongs) > BELONGS.indexOf(known.belongs));
     const goneMs = isGone ? (known !== undefined && known.goneMs > 0 ? known.goneMs : Math.max(1, wallMs)) : 0;
-    if (isNewer) this.#rows.set(told.id, { ...told, goneMs });
-    else if (told.version === known.version) this.#rows.set(told.id, { ...known, addresses: joined(known.addresses, told.addresses) });
+    if (isNewer) this.#rows.set(received.id, { ...received, goneMs });
+    else if (received.version === known.version) this.#rows.set(received.id, { ...known, addresses: mergeAddresses(known.addresses, received.addresses) });
     return isNewer;
   }
 
-  #hereCount(): number {
+  #memberCount(): number {
     let count = 1;
     for (const { belongs } of this.#rows.values()) if (belongs === "here") count++;
     return count;
   }
 }
 
-function joined(first: readonly string[], more: readonly string[]): readonly string[] {
+function mergeAddresses(first: readonly string[], more: readonly string[]): readonly string[] {
   const all = new Set([...first, ...more]);
   return all.size === first.length ? first : [...all].slice(0, ADDRESSES_MAX);
 }

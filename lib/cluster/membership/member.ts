@@ -1,51 +1,51 @@
-/** One peer as this node sees it: how to reach it, whether it answers, and what it last said that it holds. */
+/** One peer as this node sees it: its addresses, its liveness and its last summary. */
 import type { Summary } from "../../core/wire/message.ts";
 
 export class Member {
-  /** Its name on this node: the address at which it was first known. No other peer has the same. */
+  /** The address at which the peer was first known. It is the peer's unique key on this node. */
   readonly address: string;
-  /** Whether it was configured. Otherwise it has pinged this node. */
+  /** True if the peer was configured, false if it was discovered. */
   readonly listed: boolean;
-  /** All addresses that lead to it. The first one is used; if it fails, the next one is. */
+  /** All addresses of the peer. The first is in use, and the others are fallbacks. */
   readonly routes: string[];
-  /** How many addresses have failed one after the other. */
+  /** The number of addresses that have failed in a row. */
   #failedRoutes = 0;
-  /** The address that it gives itself. Whether it can be reached there has to be tried: every node may call itself localhost. */
+  /** The address that the peer advertises. It may not be reachable from here: any node can call itself localhost. */
   toldAddress = "";
   /** The address to show: where it last answered. Differs from `address` after the peer has moved. */
   currentAddress: string;
   /** A `--join` address that has led to this node itself, as a load balancer may. */
   leadsToSelf = false;
-  /** Its lasting id; "" if it has not told one, as nodes of the first release. */
+  /** The peer's persistent id. Empty if it has not sent one, like nodes of 0.1.0. */
   id = "";
-  /** The number that the node drew at its start; "" before it answered. */
+  /** The random number that the peer generated at startup. Empty until it has replied. */
   instance = "";
   name = "";
-  /** The number of the newest message that it can read (wire/message.ts); 0 if it has not told one. */
+  /** The newest message type that the peer can read (lib/core/wire/message.ts). 0 if unknown. */
   reads = 0;
   /** Whether it accepts counters as deltas in pushes. */
   takesDeltas = false;
-  /** Its status when it was last told. Only changes are told. */
+  /** The last reported status. Only changes are reported. */
   status: MemberStatus = "unknown";
-  /** Since when, by this machine's clock. */
+  /** The wall time at which the peer last went up or down. */
   sinceMs: number;
-  /** It was told to join the cluster, so it is not forgotten when it is away for long. */
+  /** The peer was started with `--join`, so it is not forgotten after a long outage. */
   hasJoined = false;
-  /** It has been up since this node was started. */
+  /** The peer has been up at some time since this node started. */
   wasMet = false;
   /** Why it was last found to be down. */
   whyDown: string | undefined;
   roundTripMs: number | undefined;
   summary: Summary | undefined;
-  /** How often in a row it turned out to hold something else. */
+  /** The number of consecutive comparisons in which the summaries differed. */
   differed = 0;
-  /** When it last held the same as this node, by the monotonic clock. */
+  /** The monotonic time at which the summaries last matched. */
   agreedMs: number | undefined;
-  /** When the two were first compared. */
+  /** The monotonic time of the first comparison. */
   comparedMs: number | undefined;
-  /** The ping that is not answered yet. */
+  /** The outstanding ping. */
   ping: { readonly exchange: number; readonly sentMs: number; readonly to: string; repeatedMs?: number } | undefined;
-  /** It is to be pinged again: it may have come up after that ping was sent. */
+  /** The peer may have come up after the outstanding ping was sent, so it needs another ping. */
   isToBeAskedAgain = false;
   lastPingMs = -Infinity;
   /** When it was last pinged because it had closed its connection. */
@@ -67,24 +67,23 @@ export class Member {
     return this.routes[0] ?? this.address;
   }
 
-  /** It held the same as this node when they were last compared. */
+  /** True if the summaries matched at the last comparison. */
   get isInSync(): boolean {
     return this.summary !== undefined && this.differed === 0;
   }
 
-  /** It answers, perhaps slowly. Messages are sent to it. */
+  /** True if the peer responds, even slowly. Messages are only sent to peers that are up. */
   get isUp(): boolean {
     return this.status === "alive" || this.status === "suspect";
   }
 
-  /** For how long it has held something else than this node: 0 while it holds the same, undefined before they were compared. */
+  /** How long the peer has been out of sync: 0 while in sync, undefined before the first comparison. */
   lagMs(monotonicMs: number): number | undefined {
     if (this.isInSync) return 0;
     const sinceMs = this.agreedMs ?? this.comparedMs;
     return sinceMs === undefined ? undefined : Math.max(0, Math.round(monotonicMs - sinceMs));
   }
 
-  /** The address in use works. */
   onReached(): void {
     this.#failedRoutes = 0;
   }
@@ -94,12 +93,12 @@ export class Member {
     if (at >= 0) this.routes.splice(at, 1);
   }
 
-  /** The address in use does not answer. */
+  /** Moves the address in use to the end of the list. */
   useNextRoute(): void {
     this.routes.push(this.routes.shift()!);
   }
 
-  /** The address in use has failed, and the next one is used. Returns false if all of them have failed. */
+  /** Switches to the next address. Returns false if all addresses have failed. */
   onRouteFailed(): boolean {
     this.useNextRoute();
     this.#failedRoutes++;
@@ -110,60 +109,60 @@ export class Member {
 }
 
 /**
- * Decides whether a peer is up. One that answers is alive. If it leaves a ping unanswered for half the timeout it is suspect: it may be slow, and is
- * still used. After the whole timeout it is dead until it is heard again. Only the monotonic clock counts, so that setting a machine's time does not
- * make peers look dead.
+ * A peer that replies is alive. After half the timeout without a reply it is suspect: it may just be slow, and is still used. After the
+ * full timeout it is dead until it replies again.
  */
 export type MemberStatus = "unknown" | "alive" | "suspect" | "dead";
 
+/** The failure detector for one peer. It only reads the monotonic clock, so that changing the system time does not make peers look dead. */
 export class Detector {
   readonly #timeoutMs: number;
-  /** How much longer it may be silent, because others hear it; until it answers. */
+  /** Extends the timeout while other nodes still reach the peer. A reply resets it. */
   graceMs = 0;
-  #askedMs: number | undefined;
-  #heard = false;
+  #pingSentMs: number | undefined;
+  #hasReplied = false;
   #refused = false;
 
   constructor(timeoutMs: number) {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** A ping was sent. */
+  /** Records that a ping was sent. */
   asked(monotonicMs: number): void {
-    this.#askedMs ??= monotonicMs;
+    this.#pingSentMs ??= monotonicMs;
   }
 
-  /** The peer has answered. */
+  /** Records a reply. */
   signal(): void {
     this.graceMs = 0;
-    this.#askedMs = undefined;
-    this.#heard = true;
+    this.#pingSentMs = undefined;
+    this.#hasReplied = true;
     this.#refused = false;
   }
 
-  /** Part of some answer has come. On a slow line the answer to the ping may have to wait behind it. */
+  /** Restarts the timeout when part of any response arrives. On a slow link, the pong may be queued behind that response. */
   moved(monotonicMs: number): void {
-    if (this.#askedMs !== undefined) this.#askedMs = monotonicMs;
+    if (this.#pingSentMs !== undefined) this.#pingSentMs = monotonicMs;
   }
 
-  /** The connection was refused, so there is nothing to wait for. */
+  /** Marks the peer dead immediately, because it refused the connection. */
   refused(): void {
-    this.#askedMs = undefined;
+    this.#pingSentMs = undefined;
     this.#refused = true;
   }
 
-  /** It is not pinged by this node: others say whether it is up, or nothing yet. */
+  /** Sets the status from gossip, for a peer that this node does not ping. Undefined means that nothing is known yet. */
   told(isUp: boolean | undefined): void {
-    this.#askedMs = undefined;
-    this.#heard = isUp !== undefined;
+    this.#pingSentMs = undefined;
+    this.#hasReplied = isUp !== undefined;
     this.#refused = isUp === false;
   }
 
   status(monotonicMs: number): MemberStatus {
     if (this.#refused) return "dead";
-    const silentMs = this.#askedMs === undefined ? 0 : monotonicMs - this.#askedMs;
+    const silentMs = this.#pingSentMs === undefined ? 0 : monotonicMs - this.#pingSentMs;
     if (silentMs >= this.#timeoutMs + this.graceMs) return "dead";
-    if (!this.#heard) return "unknown";
+    if (!this.#hasReplied) return "unknown";
     return silentMs >= this.#timeoutMs / 2 ? "suspect" : "alive";
   }
 }

@@ -1,18 +1,18 @@
 /**
- * The list of the other nodes, each exactly once.
+ * The list of peers, with exactly one entry per node.
  *
- * One node may be reachable at several addresses: localhost, 127.0.0.1, a host name, a path behind a proxy. Counted twice, it would pass
- * for two copies of a write. So a peer is not an address. In the beginning each configured address is taken for a node of its own. Whoever
- * answers there says who it is, and then:
+ * A node may be reachable at several addresses: localhost, 127.0.0.1, a host name, a path behind a proxy. If it were listed twice, it would
+ * count as two copies of a write. Initially each configured address is treated as a separate node. The replies to pings then identify the
+ * nodes:
  *
- *   two addresses, one node                 become one member
- *   an address that leads to this node      is removed, unless the node has --join and is still alone
- *   an address where somebody else answers  becomes a member of its own
+ *   two addresses of one node             are merged into one member
+ *   an address of this node itself        is removed, unless the node has --join and is still alone
+ *   an address that a new node has taken  becomes a separate member
  *
- * A node tells two things about itself: a number that it draws at each start (instance), and a lasting id from its data folder, by which
- * it is recognised after a restart or a move. Nodes of the first release tell no lasting id.
+ * A node identifies itself with a random number generated at each start (its instance) and a persistent id from its data folder. The id
+ * identifies it after a restart or a move. Nodes of 0.1.0 send no persistent id.
  *
- * A node that pings this one without being on the list is added too, so that two nodes with different lists still repair each other.
+ * A node that pings this one without being listed is added too, so that two nodes with different lists still repair each other.
  */
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
@@ -21,7 +21,7 @@ import { Member } from "./member.ts";
 
 /** How a node identifies itself in its pings. */
 export interface NodeIds {
-  /** The lasting id; "" for a node of the first release. */
+  /** The persistent id. Empty for a node of 0.1.0. */
   readonly id: string;
   readonly instance: string;
 }
@@ -31,33 +31,33 @@ export interface Membership {
   members(): readonly Member[];
   /** The peer at this address. */
   find(address: string): Member | undefined;
-  /** The peer that identifies itself like this, whatever its address. */
-  findNode(sighting: NodeIds): Member | undefined;
-  /** Adds a node that has pinged this one. Returns undefined if it is known already, or if there is no room. */
+  /** The peer with these ids, at any address. */
+  findNode(ids: NodeIds): Member | undefined;
+  /** Adds a discovered node. Returns undefined if it is already known or the list is full. */
   learn(address: string, wallMs: number): Member | undefined;
-  /** The peer can be reached at this address too, which nobody has yet. */
+  /** Adds an address to a peer, unless the address is already in use. */
   addRoute(member: Member, address: string): void;
-  /** It is no peer any more, also when it was configured. */
+  /** Removes a peer, even a configured one. */
   remove(member: Member): void;
-  /** Somebody has answered at the address of a peer and said who it is. */
-  identify(address: string, sighting: NodeIds, wallMs: number): Identified;
-  /** To be called about once a second. Returns messages that the list itself has for the peers, if it works by messages. */
+  /** Records which node has replied at a peer's address. */
+  identify(address: string, ids: NodeIds, wallMs: number): Identified;
+  /** Call about once a second. Returns messages for the peers, if the implementation needs any. */
   onTick(now: Now): Output[];
 }
 
-/** Makes the list. `wallMs`: the time now. */
+/** `wallMs` is the current time. */
 export type CreateMembership = (options: MembershipOptions, wallMs: number) => Membership;
 
 export interface Identified {
   /** The peer that answered. Undefined if the address leads to this node itself. */
   readonly member: Member | undefined;
-  /** A peer that turned out to be the same as another one, or this node, and is no longer on the list. */
+  /** A removed entry that turned out to be a duplicate of another peer or of this node. */
   readonly gone: Member | undefined;
 }
 
 export interface MembershipOptions {
   readonly self: string;
-  /** The number that this node has drawn at its start. */
+  /** The random number that this node generated at startup. */
   readonly instance: string;
   readonly peers: readonly string[];
   readonly timeoutMs: number;
@@ -65,20 +65,20 @@ export interface MembershipOptions {
   readonly joins?: boolean | undefined;
 }
 
-/** So many peers can be added that were not configured. More would only fill the memory. */
+/** The maximum number of discovered peers. It bounds the memory use. */
 export const LEARNED_MAX = MEMBERS_MAX;
 
-/** A peer that is told at more addresses than these keeps the first ones. */
+/** The maximum number of addresses per peer. Further addresses are ignored. */
 export const ROUTES_MAX = 8;
 
-/** Such a peer is forgotten after this time without a sign: ten minutes, longer than a restart or an update. */
+/** A discovered peer is forgotten after ten minutes of silence, which is longer than a restart or an upgrade. */
 export const FORGET_AFTER_MS = 600_000;
 
 export function createStaticMembership(options: MembershipOptions, wallMs: number): Membership {
   const { self, instance: ownInstance, timeoutMs } = options;
   const listed = new Set(options.peers.filter((address) => address !== self));
   const members = new Set<Member>();
-  /** The same as a list, which every write goes through; undefined after a change. */
+  /** A cached array of `members`, because every write iterates over it. Undefined after a change. */
   let list: readonly Member[] | undefined;
   const byAddress = new Map<string, Member>();
   /** Addresses that lead to this node itself. */
@@ -99,10 +99,10 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
   };
 
   /**
-   * Takes an address away from a peer. If the peer was named after it, the peer goes, and its other addresses become peers of their own. Returns the
-   * peer if it is gone.
+   * Removes an address from a peer. If it is the peer's key, the peer is removed and returned, and its other addresses become separate
+   * peers.
    */
-  const takeRoute = (address: string, member: Member, nowWallMs: number): Member | undefined => {
+  const removeRoute = (address: string, member: Member, nowWallMs: number): Member | undefined => {
     if (address !== member.address) {
       byAddress.delete(address);
       member.dropRoute(address);
@@ -113,20 +113,20 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     return member;
   };
 
-  /** Two peers have turned out to be one node. The configured one stays, or else the one that is up. */
-  const join = (asked: Member, address: string, known: Member, nowWallMs: number): Identified => {
+  /** Merges two entries of the same node. Keeps the configured entry, or else the one that is up. */
+  const mergeMembers = (pinged: Member, address: string, known: Member, nowWallMs: number): Identified => {
     const isWorthKeeping = (route: string): boolean => known.isUp || listed.has(route);
     if (known.listed || (known.isUp && !listed.has(address))) {
-      const gone = takeRoute(address, asked, nowWallMs);
-      for (const route of known.routes.filter((other) => !isWorthKeeping(other))) takeRoute(route, known, nowWallMs);
+      const gone = removeRoute(address, pinged, nowWallMs);
+      for (const route of known.routes.filter((other) => !isWorthKeeping(other))) removeRoute(route, known, nowWallMs);
       if (known.isUp) known.routes.push(address);
       else known.routes.unshift(address);
       byAddress.set(address, known);
       return { member: known, gone };
     }
-    const isShared = asked.routes.length > 1;
-    if (isShared) takeRoute(address, asked, nowWallMs);
-    const member = isShared ? add(address, nowWallMs) : asked;
+    const isShared = pinged.routes.length > 1;
+    if (isShared) removeRoute(address, pinged, nowWallMs);
+    const member = isShared ? add(address, nowWallMs) : pinged;
     remove(known);
     member.wasMet ||= known.wasMet || known.isUp;
     member.routes.push(...known.routes.filter(isWorthKeeping));
@@ -159,32 +159,33 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
       byAddress.set(address, member);
     },
     identify(address, { id, instance }, nowWallMs) {
-      const asked = byAddress.get(address)!;
+      const pinged = byAddress.get(address)!;
       if (instance === ownInstance) {
         // A load balancer may send the next connection to another member.
-        asked.leadsToSelf = options.joins === true && asked.listed && asked.routes.length === 1 && !isAnyOtherUp(members, asked);
-        if (asked.leadsToSelf) return { member: undefined, gone: undefined };
+        pinged.leadsToSelf = options.joins === true && pinged.listed && pinged.routes.length === 1 && !isAnyOtherUp(members, pinged);
+        if (pinged.leadsToSelf) return { member: undefined, gone: undefined };
         ownAddresses.add(address);
-        return { member: undefined, gone: takeRoute(address, asked, nowWallMs) };
+        return { member: undefined, gone: removeRoute(address, pinged, nowWallMs) };
       }
       const isSameId = (member: Member): boolean => id !== "" && member.id === id;
-      const known = [...members].find((member) => member !== asked && (member.instance === instance || (isSameId(member) && !member.isUp)));
-      let identified: Identified = { member: asked, gone: undefined };
+      const known = [...members].find((member) => member !== pinged && (member.instance === instance || (isSameId(member) && !member.isUp)));
+      let identified: Identified = { member: pinged, gone: undefined };
       if (known !== undefined) {
-        identified = join(asked, address, known, nowWallMs);
-      } else if (asked.routes.length > 1 && asked.instance !== instance && !isSameId(asked) && (asked.isUp || id !== "")) {
-        // Another node answers at one of several addresses, or a node of the first release was restarted. The other addresses will show which it is.
-        const gone = takeRoute(address, asked, nowWallMs);
+        identified = mergeMembers(pinged, address, known, nowWallMs);
+      } else if (pinged.routes.length > 1 && pinged.instance !== instance && !isSameId(pinged) && (pinged.isUp || id !== "")) {
+        // A different node replied at one of several addresses, or a 0.1.0 node has restarted. Pings to the other addresses will show
+        // which.
+        const gone = removeRoute(address, pinged, nowWallMs);
         identified = { member: add(address, nowWallMs), gone };
-      } else if (asked.isUp && asked.instance !== instance) {
+      } else if (pinged.isUp && pinged.instance !== instance) {
         // Only this address is known to lead to the process that answered. Another may lead to a node on a copy of its folder.
-        asked.dropRoute(address);
-        asked.routes.unshift(address);
+        pinged.dropRoute(address);
+        pinged.routes.unshift(address);
       }
       Object.assign(identified.member!, { id, instance, leadsToSelf: false });
       return identified;
     },
-    /** Forgets peers that were not configured and have been silent for long. It has no messages of its own. */
+    /** Forgets discovered peers that have been silent for too long. */
     onTick({ monotonicMs }) {
       for (const member of members) {
         const silentMs = monotonicMs - member.lastHeardMs;

@@ -1,23 +1,23 @@
 /**
- * Whom a node pings, and to whom it sends new writes.
+ * Chooses the peers that a node pings and pushes new writes to.
  *
- * In a small cluster: everybody. In a large one that would be thousands of pings and connections, so each node has a few neighbours there. The
- * members stand in a ring, in the order of their ids, which were drawn by lot; a node pings those 1, 2, 4, 8 … places further on, or fewer that are
- * further apart. So from any node to any other it is a handful of steps, also when some of those in between are down. All nodes have the same list, so
- * all know who does what.
+ * In a small cluster these are all peers. In a large one that would need thousands of pings and connections, so each node has only a few
+ * neighbours. The members form a ring, ordered by their random ids. A node pings the members 1, 2, 4, 8 … positions ahead, or fewer members
+ * with larger gaps. Any node is then a few hops from any other, even if some are down. All nodes have the same member list, so they compute
+ * the same topology.
  */
 
-/** Up to so many members each node pings every other one. */
+/** Up to this cluster size, every node pings every other node. */
 export const PING_ALL_MAX = 16;
 
 export interface Neighbours {
-  /** Whom this node pings. */
+  /** The members that this node pings. */
   readonly pinged: ReadonlySet<string>;
-  /** With those that ping it: who gets its writes from it. */
+  /** `pinged` plus the members that ping this node. Writes are pushed to all of them. */
   readonly all: ReadonlySet<string>;
 }
 
-/** `ids`: of all members, in order, `own` among them. Undefined where everybody is a neighbour. */
+/** `ids` is the sorted list of all members, including `own`. Returns undefined if all members are neighbours. */
 export function neighboursOf(own: string, ids: readonly string[], count = Math.ceil(Math.log2(ids.length))): Neighbours | undefined {
   if (ids.length <= PING_ALL_MAX) return undefined;
   const at = ids.indexOf(own);

@@ -1,11 +1,11 @@
 /**
- * Pings: asks every peer regularly what it holds, and answers when peers ask.
+ * Sends periodic pings to the peers and replies to their pings.
  *
- * Two things follow from a ping. First, whether the peer is up. Second, whether it holds the same data: each ping and each answer carries
- * a summary of a few bytes. Where the summaries differ, a repair is due. A single difference usually means that a write is on its way, so
- * the next ping decides; only after a first meeting the repair begins at once.
+ * A ping serves two purposes. It shows whether the peer is up. It also shows whether the peer holds the same data, because each ping and
+ * pong carries a small summary. Different summaries trigger a repair. A single difference usually means that a write is in flight, so the
+ * repair waits for a second one, except when the peer has just come up.
  *
- * Nobody has to wait for the next round to be noticed. A peer that pings this node while it counts as down here is pinged back at once.
+ * When a peer that is marked down pings this node, it is pinged back immediately, so it is noticed before the next round.
  */
 import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
@@ -15,13 +15,13 @@ import type { Now } from "../../core/ports.ts";
 import type { Member } from "./member.ts";
 import type { Membership, NodeIds } from "./membership.ts";
 
-/** What this node tells of itself. */
+/** How this node identifies itself in pings. */
 export interface Self {
   readonly name: string;
   readonly address: string;
-  /** Eight random bytes that it draws at each start. */
+  /** Eight random bytes, generated at each start. */
   readonly instance: string;
-  /** Its lasting id. It changes only if another node turns out to have the same one. */
+  /** The persistent id. It changes only if another node turns out to have the same one. */
   readonly id: string;
 }
 
@@ -30,37 +30,37 @@ export interface PingerOptions {
   readonly timeoutMs: number;
 }
 
-/** How often in a row a peer must turn out to hold something else before a repair begins. */
+/** The number of consecutive differing summaries that triggers a repair. */
 const DIFFERENCES_BEFORE_REPAIR = 2;
 
-/** A ping that is unanswered for so long is repeated if the peer has pinged this node meanwhile: it was lost before the peer was up. */
+/** If a peer pings this node while our ping has been unanswered for this long, our ping was lost before the peer came up and is resent. */
 const LOST_AFTER_MS = 1_000;
 
-/** How often a ping is sent before the peer is taken for dead. */
+/** How many times a ping is sent within the timeout. */
 const REPEATS = 10;
 
-/** A node, and where it can be reached. */
+/** A discovered node and its address. */
 export interface Sighting extends NodeIds {
   readonly address: string;
   readonly name: string;
-  /** Another member has told of it. */
+  /** True if another member reported the node. */
   readonly isTold?: boolean | undefined;
 }
 
-/** What this node knows of members that it does not ping itself, because there are too many (neighbours.ts). */
+/** What gossip reports about the members. In a large cluster this node pings only some of them (neighbours.ts). */
 export interface Outlook {
   isPinged(id: string): boolean;
-  /** Undefined as long as nobody has told anything of it. */
+  /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
-  /** Others have heard it after this node did. */
+  /** True if other nodes have seen the member more recently than this node. */
   isHeardElsewhere(member: Member): boolean;
 }
 
-/** What follows from a ping or its answer. */
+/** The result of handling a ping or a pong. */
 export interface PingResult {
   readonly outputs: Output[];
   readonly pullFrom: Member | undefined;
-  /** The two have just met, so a difference is not a write that is on its way. */
+  /** True if the peer has just come up, so a difference cannot be a write in flight. */
   readonly isFirst?: boolean;
 }
 
@@ -70,9 +70,9 @@ export class Pinger {
   readonly #membership: Membership;
   readonly #nextExchange: () => number;
   readonly #placement: Placement;
-  readonly #outlook: Outlook | undefined;
-  readonly #strangers = new Strangers();
-  #saidAllUp = false;
+  readonly #gossip: Outlook | undefined;
+  readonly #unknownNodes = new UnknownNodes();
+  #reportedAllUp = false;
 
   constructor(
     self: Self,
@@ -80,39 +80,39 @@ export class Pinger {
     membership: Membership,
     nextExchange: () => number,
     placement = everywhere,
-    outlook?: Outlook,
+    gossip?: Outlook,
   ) {
     this.#self = self;
     this.#options = options;
     this.#membership = membership;
     this.#nextExchange = nextExchange;
     this.#placement = placement;
-    this.#outlook = outlook;
+    this.#gossip = gossip;
   }
 
   onTick(summary: () => Summary, now: Now): Output[] {
     const outputs: Output[] = [];
     for (const member of this.#membership.members()) {
-      const isPinged = this.#outlook?.isPinged(member.id) !== false;
-      if (!isPinged) member.detector.told(this.#outlook?.isUp(member.id, now));
-      const isElsewhere = this.#outlook?.isHeardElsewhere(member) === true;
+      const isPinged = this.#gossip?.isPinged(member.id) !== false;
+      if (!isPinged) member.detector.told(this.#gossip?.isUp(member.id, now));
+      const isElsewhere = this.#gossip?.isHeardElsewhere(member) === true;
       if (isElsewhere && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
-      const elsewhere = isElsewhere ? "; others hear it" : "";
-      outputs.push(...this.#updateStatus(member, isPinged ? `no answer within the timeout${elsewhere}` : "nobody hears it", now));
+      const elsewhere = isElsewhere ? "; other nodes can reach it" : "";
+      outputs.push(...this.#updateStatus(member, isPinged ? `no answer within the timeout${elsewhere}` : "no member can reach it", now));
       if (isPinged && this.#isDue(member, now)) outputs.push(this.#ping(member, summary(), now));
       else if (isPinged) outputs.push(...this.#repeatPing(member, summary, now));
     }
-    outputs.push(...this.#learnStrangers(summary, now));
-    // All are also up when the last one that was down has been removed.
-    return [...outputs, ...this.#membership.onTick(now), ...this.#sayWhenAllUp()];
+    outputs.push(...this.#learnUnknownNodes(summary, now));
+    // Removing the last peer that was down also means that all peers are up.
+    return [...outputs, ...this.#membership.onTick(now), ...this.#reportIfAllUp()];
   }
 
-  /** They are to hear the news at once, whenever the next round is. */
+  /** Pings these members immediately, to spread a change before the next round. */
   pingThese(members: readonly Member[], summary: Summary, now: Now): Output[] {
     return members.filter(({ isUp }) => isUp).map((member) => this.#ping(member, summary, now));
   }
 
-  /** On a bad line a ping or its answer gets lost. It is said again, and whichever is answered counts. */
+  /** Resends the outstanding ping, in case it or its pong was lost. A reply to any of the copies counts. */
   #repeatPing({ ping, isUp }: Member, summary: () => Summary, { monotonicMs }: Now): Output[] {
     const repeatMs = Math.max(LOST_AFTER_MS, this.#options.timeoutMs / REPEATS - HALF_A_TICK_MS);
     if (ping === undefined || !isUp || monotonicMs - (ping.repeatedMs ?? ping.sentMs) < repeatMs) return [];
@@ -128,79 +128,81 @@ export class Pinger {
       member.useNextRoute();
       return true;
     }
-    // One that has waited for so long was lost, also where a peer is kept alive by answers that are on their way.
+    // A ping older than the timeout is lost, even if other responses have kept the peer alive.
     if (member.ping !== undefined && member.status !== "dead" && waitsMs < timeoutMs) return false;
     return isDueAtTick(monotonicMs - member.lastPingMs, pingEveryMs);
   }
 
-  /** A peer has pinged this node. It is answered, and pinged back if it counts as down here. */
+  /** Replies to a ping. Also pings the sender back if it is marked down. */
   onPing(ping: Ping, mine: Summary, now: Now): PingResult {
     const outputs: Output[] = [{ type: "reply", message: this.#message("pong", ping.exchange, mine) }];
     if (ping.instance === this.#self.instance) return { outputs, pullFrom: undefined };
     const member = this.#membership.findNode(idsOf(ping));
-    if (member?.instance !== ping.instance || !member.isUp) outputs.push(...this.#meet(ping, member, mine, now));
+    if (member?.instance !== ping.instance || !member.isUp) outputs.push(...this.#pingBack(ping, member, mine, now));
     if (member === undefined) return { outputs, pullFrom: undefined };
     member.lastHeardMs = now.monotonicMs;
     if (member.instance !== ping.instance || !member.isUp) return { outputs, pullFrom: undefined };
     return { outputs, pullFrom: this.#compare(member, ping, mine, outputs, now) ? member : undefined };
   }
 
-  /** Only answered: the two have nothing to exchange. */
+  /** Only replies, for a node that this node exchanges no data with. */
   answer({ exchange }: Ping, mine: Summary): Output {
     return { type: "reply", message: this.#message("pong", exchange, mine) };
   }
 
   /** A node of another cluster answers at this address. Configured peers and known members are pinged again, so that a split stays visible. */
   onForeign(from: string, pong: Ping, why: string, now: Now): Output[] {
-    const asked = this.#membership.find(from);
-    if (asked?.ping?.exchange !== pong.exchange) return [];
-    if (asked.listed) Object.assign(asked, idsOf(pong));
-    else if (asked.id === "") this.#membership.remove(asked);
-    asked.useNextRoute();
-    return this.#markRefused(asked, why, now);
+    const pinged = this.#membership.find(from);
+    if (pinged?.ping?.exchange !== pong.exchange) return [];
+    if (pinged.listed) Object.assign(pinged, idsOf(pong));
+    else if (pinged.id === "") this.#membership.remove(pinged);
+    pinged.useNextRoute();
+    return this.#markRefused(pinged, why, now);
   }
 
-  #markRefused(asked: Member, why: string, now: Now): Output[] {
-    Object.assign(asked, { ping: undefined, isToBeAskedAgain: false, whyDown: why });
-    asked.detector.refused();
-    if (asked.isUp) return this.#updateStatus(asked, why, now);
-    // The event that says it is down would say the same again.
-    Object.assign(asked, { status: "dead", sinceMs: asked.status === "dead" ? asked.sinceMs : now.wallMs });
+  #markRefused(pinged: Member, why: string, now: Now): Output[] {
+    Object.assign(pinged, { ping: undefined, isToBeAskedAgain: false, whyDown: why });
+    pinged.detector.refused();
+    if (pinged.isUp) return this.#updateStatus(pinged, why, now);
+    // Emit no peer-down event: it would repeat the report of the refusal.
+    Object.assign(pinged, { status: "dead", sinceMs: pinged.status === "dead" ? pinged.sinceMs : now.wallMs });
     return [];
   }
 
-  /** Somebody else says where a node can be reached. A peer that is known gets one more way; another one is a stranger like those that ping. */
-  onSighted(sighted: Sighting, summary: () => Summary, now: Now): Output[] {
-    if (sighted.instance === this.#self.instance) return [];
-    const there = this.#membership.find(sighted.address);
-    const known = there ?? this.#membership.findNode(sighted);
+  /** Handles a discovered address. A known peer gets it as an additional route. An unknown node is treated like one that has pinged. */
+  onSighted(discovered: Sighting, summary: () => Summary, now: Now): Output[] {
+    if (discovered.instance === this.#self.instance) return [];
+    const atAddress = this.#membership.find(discovered.address);
+    const known = atAddress ?? this.#membership.findNode(discovered);
     if (known === undefined) {
-      this.#strangers.note(sighted, now.monotonicMs);
-      return this.#learnStrangers(summary, now);
+      this.#unknownNodes.add(discovered, now.monotonicMs);
+      return this.#learnUnknownNodes(summary, now);
     }
-    if (there === undefined) this.#membership.addRoute(known, sighted.address);
-    return known.isUp ? [] : this.#pingNow(known, sighted.address, summary(), now);
-  }
-
-  /** The peer reaches this node, but this node may not reach the peer. Only an answer shows that, so it is pinged at every address it may have. */
-  #meet(ping: Ping, known: Member | undefined, mine: Summary, now: Now): Output[] {
-    const there = this.#membership.find(ping.address);
-    if (there !== undefined) there.lastHeardMs = now.monotonicMs;
-    const outputs: Output[] = [];
-    for (const member of this.#membership.members()) {
-      if (member === there) outputs.push(...this.#pingNow(member, ping.address, mine, now));
-      else if (member === known || (member.toldAddress === ping.address && !this.#hasJustAnswered(member, now)))
-        outputs.push(...this.#pingNow(member, member.route, mine, now));
-      else if (there === undefined && known === undefined && !member.isUp) outputs.push(...this.#pingNow(member, member.route, mine, now));
-    }
-    if (there !== undefined || known?.instance === ping.instance) return outputs;
-    this.#strangers.note({ ...idsOf(ping), address: ping.address, name: ping.name }, now.monotonicMs);
-    return [...outputs, ...this.#learnStrangers(() => mine, now)];
+    if (atAddress === undefined) this.#membership.addRoute(known, discovered.address);
+    return known.isUp ? [] : this.#pingNow(known, discovered.address, summary(), now);
   }
 
   /**
-   * Many nodes call themselves localhost. When one of these pings, the member that calls itself the same may be the one; but not when that has said a moment ago who
-   * it is. Otherwise nodes that know each other in a ring would hand a ping on for ever.
+   * An incoming ping does not prove that this node can reach the sender. Only a pong does, so ping every address that the sender may have.
+   */
+  #pingBack(ping: Ping, known: Member | undefined, mine: Summary, now: Now): Output[] {
+    const atAddress = this.#membership.find(ping.address);
+    if (atAddress !== undefined) atAddress.lastHeardMs = now.monotonicMs;
+    const outputs: Output[] = [];
+    for (const member of this.#membership.members()) {
+      if (member === atAddress) outputs.push(...this.#pingNow(member, ping.address, mine, now));
+      else if (member === known || (member.toldAddress === ping.address && !this.#hasJustAnswered(member, now)))
+        outputs.push(...this.#pingNow(member, member.route, mine, now));
+      else if (atAddress === undefined && known === undefined && !member.isUp) outputs.push(...this.#pingNow(member, member.route, mine, now));
+    }
+    if (atAddress !== undefined || known?.instance === ping.instance) return outputs;
+    this.#unknownNodes.add({ ...idsOf(ping), address: ping.address, name: ping.name }, now.monotonicMs);
+    return [...outputs, ...this.#learnUnknownNodes(() => mine, now)];
+  }
+
+  /**
+   * Many nodes advertise localhost, so a ping from that address may come from any member that advertises it. Skip the members that have
+   * just identified themselves. Otherwise a ring of such nodes would trigger each other's pings forever.
    */
   #hasJustAnswered({ isUp, ping, lastPingMs }: Member, { monotonicMs }: Now): boolean {
     return isUp && ping === undefined && monotonicMs - lastPingMs < LOST_AFTER_MS;
@@ -212,22 +214,23 @@ export class Pinger {
     return [];
   }
 
-  #learnStrangers(summary: () => Summary, now: Now): Output[] {
-    const asked = this.#membership.members().filter(({ ping }) => ping !== undefined);
-    const isAsked = ({ address, id }: Stranger): boolean =>
-      asked.some((member) => !member.isUp || member.toldAddress === address || (id !== "" && member.id === id));
+  #learnUnknownNodes(summary: () => Summary, now: Now): Output[] {
+    const pinged = this.#membership.members().filter(({ ping }) => ping !== undefined);
+    const isAwaited = ({ address, id }: UnknownNode): boolean =>
+      pinged.some((member) => !member.isUp || member.toldAddress === address || (id !== "" && member.id === id));
     const outputs: Output[] = [];
-    for (const stranger of this.#strangers.take(isAsked, now.monotonicMs)) {
-      const known = this.#membership.findNode(stranger);
-      // Who has the id of a member is that one at a new address, when the old one is silent; else a node on a copy of its folder, and a member as well.
-      const isSeen = known === undefined || (known.instance !== stranger.instance && (known.ping === undefined || !known.isUp));
-      if (!isSeen) continue;
-      const member = this.#membership.learn(stranger.address, now.wallMs);
+    for (const candidate of this.#unknownNodes.takeReady(isAwaited, now.monotonicMs)) {
+      const known = this.#membership.findNode(candidate);
+      // A node with a member's id is either that member at a new address (if the old address is silent) or a node on a copy of its folder.
+      // Add it in both cases.
+      const shouldAdd = known === undefined || (known.instance !== candidate.instance && (known.ping === undefined || !known.isUp));
+      if (!shouldAdd) continue;
+      const member = this.#membership.learn(candidate.address, now.wallMs);
       if (member === undefined) continue;
       member.lastHeardMs = now.monotonicMs;
       outputs.push({
         type: "event",
-        event: { kind: "peer-learned", peer: member.address, name: stranger.name, ...(stranger.isTold === true && { isTold: true }) },
+        event: { kind: "peer-learned", peer: member.address, name: candidate.name, ...(candidate.isTold === true && { isTold: true }) },
       });
       outputs.push(this.#ping(member, summary(), now));
     }
@@ -235,27 +238,27 @@ export class Pinger {
   }
 
   onPong(from: string, pong: Ping, mine: Summary, now: Now): PingResult {
-    const asked = this.#membership.find(from);
-    if (asked?.ping?.exchange !== pong.exchange) return { outputs: [], pullFrom: undefined };
-    const { sentMs } = asked.ping;
-    asked.ping = undefined;
+    const pinged = this.#membership.find(from);
+    if (pinged?.ping?.exchange !== pong.exchange) return { outputs: [], pullFrom: undefined };
+    const { sentMs } = pinged.ping;
+    pinged.ping = undefined;
     const { member, gone } = this.#membership.identify(from, idsOf(pong), now.wallMs);
     const outputs: Output[] = [];
-    if (asked.leadsToSelf) {
-      Object.assign(asked, { id: "", instance: "" });
-      outputs.push(...this.#markRefused(asked, "it led to this node itself", now));
+    if (pinged.leadsToSelf) {
+      Object.assign(pinged, { id: "", instance: "" });
+      outputs.push(...this.#markRefused(pinged, "it led to this node itself", now));
     }
     if (gone !== undefined) outputs.push({ type: "event", event: { kind: "peer-merged", peer: gone.address, into: member?.address } });
-    if (member === undefined || (member !== asked && member.isUp)) {
-      // It is known already, and well, or it is this node itself: there is nobody new.
-      outputs.push(...this.#sayWhenAllUp(), ...this.#learnStrangers(() => mine, now));
-      // Its other addresses may not be where they were, either.
-      if (member !== undefined && this.#membership.find(asked.route) === asked)
-        outputs.push(...this.#pingNow(asked, asked.route, mine, now));
+    if (member === undefined || (member !== pinged && member.isUp)) {
+      // The reply came from a peer that is already up, or from this node itself.
+      outputs.push(...this.#reportIfAllUp(), ...this.#learnUnknownNodes(() => mine, now));
+      // The other addresses of the pinged member may also lead to different nodes now.
+      if (member !== undefined && this.#membership.find(pinged.route) === pinged)
+        outputs.push(...this.#pingNow(pinged, pinged.route, mine, now));
       return { outputs, pullFrom: undefined };
     }
     const isFirst = !member.isUp;
-    this.#hear(member, sentMs, now);
+    this.#recordPong(member, sentMs, now);
     member.name = pong.name;
     member.toldAddress = pong.address;
     if (from === member.route && /^https?:[^#]*$/.test(from)) member.currentAddress = from;
@@ -264,27 +267,27 @@ export class Pinger {
     outputs.push(...this.#updateStatus(member, "", now));
     if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
     const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;
-    // Of what was written since our ping left it has not heard, and from now on writes are pushed to it.
+    // The peer has missed the writes made since our ping, and only later ones will be pushed. Send it a fresh summary.
     if (isFirst && pullFrom !== undefined) outputs.push(this.#ping(member, mine, now, from));
-    // Addresses that nobody has ever answered at may lead to this one, too; and the one that was asked may not be who it was.
+    // Addresses that have never replied may also lead to this peer. And the pinged member may have turned out to be a different node.
     for (const other of this.#membership.members())
-      if ((isFirst && other.instance === "") || (other === asked && other !== member))
+      if ((isFirst && other.instance === "") || (other === pinged && other !== member))
         outputs.push(...this.#pingNow(other, other.route, mine, now));
-    outputs.push(...this.#learnStrangers(() => mine, now));
+    outputs.push(...this.#learnUnknownNodes(() => mine, now));
     return { outputs, pullFrom, isFirst };
   }
 
-  /** A peer that knows only the base protocol has answered. It tells no summary, so there is nothing to compare. */
+  /** Handles a reply from a peer that only supports the base protocol. It has no summary to compare. */
   onBasePong(from: string, now: Now): Output[] {
     const member = this.#membership.find(from);
     if (member?.ping === undefined) return [];
-    this.#hear(member, member.ping.sentMs, now);
+    this.#recordPong(member, member.ping.sentMs, now);
     return this.#updateStatus(member, "", now);
   }
 
   /**
-   * A peer has closed its connection. It is pinged at once: if its process has ended, nobody has to wait for the next round to learn that. Once a round,
-   * because there are proxies that close every connection.
+   * Pings a peer that has closed its connection, to detect an exited process before the next round. This happens at most once per round,
+   * because some proxies close every connection.
    */
   onHungUp(from: string, mine: () => Summary, now: Now): Output[] {
     const member = this.#membership.find(from);
@@ -295,7 +298,7 @@ export class Pinger {
 
   onUnreachable(to: string, why: string, mine: () => Summary, now: Now): Output[] {
     const member = this.#membership.find(to);
-    // What was sent by an address that is not in use any more says nothing new.
+    // Ignore failures of an address that is no longer in use.
     if (member === undefined || (member.route !== to && member.ping?.to !== to)) return [];
     member.ping = undefined;
     if (member.onRouteFailed()) return [this.#ping(member, mine(), now)];
@@ -303,10 +306,10 @@ export class Pinger {
     member.whyDown = why;
     const outputs = this.#updateStatus(member, why, now);
     if (member.isToBeAskedAgain) outputs.push(this.#ping(member, mine(), now));
-    return [...outputs, ...this.#learnStrangers(mine, now)];
+    return [...outputs, ...this.#learnUnknownNodes(mine, now)];
   }
 
-  #hear(member: Member, sentMs: number, now: Now): void {
+  #recordPong(member: Member, sentMs: number, now: Now): void {
     member.roundTripMs = now.monotonicMs - sentMs;
     member.ping = undefined;
     member.isToBeAskedAgain = false;
@@ -365,17 +368,17 @@ export class Pinger {
     if (!member.isUp) {
       member.whyDown = why;
       member.wasMet ||= wasUp;
-      this.#saidAllUp = false;
+      this.#reportedAllUp = false;
       member.summary = undefined;
       return [{ type: "event", event: { kind: "peer-down", peer, why, ...(!member.wasMet && { isNew: true }) } }];
     }
-    return [{ type: "event", event: { kind: "peer-up", peer, name: member.name } }, ...this.#sayWhenAllUp()];
+    return [{ type: "event", event: { kind: "peer-up", peer, name: member.name } }, ...this.#reportIfAllUp()];
   }
 
-  #sayWhenAllUp(): Output[] {
+  #reportIfAllUp(): Output[] {
     const members = this.#membership.members();
-    if (this.#saidAllUp || members.length === 0 || !members.every((other) => other.isUp)) return [];
-    this.#saidAllUp = true;
+    if (this.#reportedAllUp || members.length === 0 || !members.every((other) => other.isUp)) return [];
+    this.#reportedAllUp = true;
     return [{ type: "event", event: { kind: "all-peers-up" } }];
   }
 }
@@ -384,37 +387,37 @@ function idsOf({ instance, extras }: Ping): NodeIds {
   return { instance, id: extras?.id ?? "" };
 }
 
-/** How long the listed peers have to say who they are. Longer than a connection may take (transport/http.ts). */
-const ASK_FIRST_MS = 1_500;
+/** How long the configured peers have to identify themselves. Longer than the connect timeout (lib/net/transport/connector.ts). */
+const IDENTIFY_WAIT_MS = 1_500;
 
-/** As many as there is room for in the list of peers. */
-const STRANGERS_MAX = 256;
+/** Matches the capacity of the peer list. */
+const UNKNOWN_NODES_MAX = 256;
 
-interface Stranger extends Sighting {
+interface UnknownNode extends Sighting {
   readonly sinceMs: number;
 }
 
 /**
- * Nodes that have pinged this one and are not on the list of peers.
+ * Nodes that have pinged this node but are not on the peer list.
  *
- * Such a stranger may be on the list under another address: it calls itself localhost, and the list says 127.0.0.1. So the listed peers
- * that are not up are asked first who they are. Only if none of them is the stranger, it becomes a new peer.
+ * Such a node may be listed under another address: it advertises localhost, while the list has 127.0.0.1. So the listed peers that are not
+ * up are pinged first. The node becomes a new peer only if it is none of them.
  */
-class Strangers {
-  /** By their instance. */
-  readonly #waiting = new Map<string, Stranger>();
+class UnknownNodes {
+  /** Keyed by instance. */
+  readonly #waiting = new Map<string, UnknownNode>();
 
-  note({ instance, address, name, id, isTold }: Sighting, monotonicMs: number): void {
+  add({ instance, address, name, id, isTold }: Sighting, monotonicMs: number): void {
     const known = this.#waiting.get(instance);
-    if (known === undefined && this.#waiting.size >= STRANGERS_MAX) return;
-    // The address may be another than before: one by which it can be told something (node/visits.ts).
+    if (known === undefined && this.#waiting.size >= UNKNOWN_NODES_MAX) return;
+    // The address may have changed to a reverse-poll address (lib/cluster/node/reverse-poll.ts).
     this.#waiting.set(instance, { address, name, id, instance, isTold, sinceMs: known?.sinceMs ?? monotonicMs });
   }
 
-  /** Returns those that are new peers for certain. `isAsked`: a listed peer that could be this one has not answered yet. */
-  take(isAsked: (stranger: Stranger) => boolean, monotonicMs: number): Stranger[] {
-    const taken = [...this.#waiting.values()].filter((stranger) => monotonicMs - stranger.sinceMs >= ASK_FIRST_MS || !isAsked(stranger));
-    for (const { instance } of taken) this.#waiting.delete(instance);
-    return taken;
+  /** Removes and returns the nodes that are ready to be added. `isAwaited`: a listed peer that could be this node has not replied yet. */
+  takeReady(isAwaited: (candidate: UnknownNode) => boolean, monotonicMs: number): UnknownNode[] {
+    const ready = [...this.#waiting.values()].filter((candidate) => monotonicMs - candidate.sinceMs >= IDENTIFY_WAIT_MS || !isAwaited(candidate));
+    for (const { instance } of ready) this.#waiting.delete(instance);
+    return ready;
   }
 }

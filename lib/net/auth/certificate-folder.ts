@@ -1,8 +1,8 @@
 /**
- * A folder with a CA and the certificates that it has signed: ca.crt, ca.key, and a pair of files for each host.
+ * A folder with a CA (ca.crt, ca.key) and a certificate and key for each host.
  *
- * What is there already of the CA is used, so the same call a year later renews the certificates, and with another host adds a node. Files are
- * replaced as a whole: a node that is looking meanwhile sees the old or the new.
+ * An existing CA is reused, so repeating the call renews the certificates, and calling it with a new host adds a node. Each file is
+ * replaced atomically, so a running node never reads a partial file.
  */
 import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,18 +18,21 @@ export interface CertificateFiles {
 export interface CertificateFolder {
   readonly ca: string;
   readonly caKey: string;
-  /** Made just now. */
+  /** True if this call created the CA. */
   readonly isNew: boolean;
   readonly certificates: readonly CertificateFiles[];
 }
 
-/** Longer than the hardware under it; when it ends, all nodes get new certificates. */
+/** Ten years. When the CA expires, all nodes need new certificates. */
 const CA_DAYS = 3_650;
 
-/** What this machine is called by those on it. */
+/** The loopback names and addresses. */
 export const OWN_NAMES: readonly string[] = ["localhost", "127.0.0.1", "::1"];
 
-/** `hosts`: for each certificate the names and addresses that it is good for; the first names its files. Throws `invalid`, also when a file cannot be written. */
+/**
+ * `hosts` lists the names and addresses for each certificate. The first name is used for the file names. Throws `invalid`, also if a file
+ * cannot be written.
+ */
 export async function fillCertificateFolder(
   folder: string,
   hosts: readonly (readonly string[])[],
@@ -61,7 +64,7 @@ export async function fillCertificateFolder(
 
 function readCa(ca: string, caKey: string): CertificateTexts {
   for (const path of [ca, caKey]) {
-    if (!existsSync(path)) throw invalid(`${path} is missing, and its other half is there: put it back, or begin in another folder`);
+    if (!existsSync(path)) throw invalid(`${path} is missing, but the CA's other file exists: restore it, or use another folder`);
   }
   return { cert: readTextFile(ca, "the CA's certificate", "anybody"), key: readTextFile(caKey, "the CA's key", "owner") };
 }

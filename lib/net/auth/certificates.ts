@@ -1,8 +1,8 @@
 /**
- * Makes a CA and the certificates of nodes, so that nobody needs openssl. Only `concord certs` and tests load this.
+ * Generates a CA and node certificates without openssl. Only `concord certs` and the tests load this file.
  *
- * P-256 keys, because every TLS library has them and a handshake with one costs a tenth of RSA. Validity begins a day in the past: nodes' clocks
- * may be wrong by hours, and a new certificate that half of the cluster takes for one of tomorrow is of no use.
+ * Keys are P-256, because every TLS library supports them and a handshake costs a tenth of an RSA one. Validity starts one day in the past,
+ * so that nodes whose clocks are hours behind still accept a new certificate.
  */
 import { randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
@@ -44,7 +44,7 @@ export function validFor(days: number, nowMs: number): Validity {
 export async function createCa({ fromMs, untilMs }: Validity): Promise<CertificateTexts> {
   const keys = await createKeys();
   const cert = await X509CertificateGenerator.createSelfSigned({
-    // A name of its own: of two CAs with one name, OpenSSL tries the wrong one.
+    // The name must be unique: given two CAs with the same name, OpenSSL may pick the wrong one.
     name: `CN=Concord CA ${randomBytes(4).toString("hex")}`,
     serialNumber: createSerial(),
     notBefore: new Date(fromMs),
@@ -60,7 +60,7 @@ export async function createCa({ fromMs, untilMs }: Validity): Promise<Certifica
   return { cert: pemOf(cert), key: await pemOfKey(keys.privateKey) };
 }
 
-/** For a node that is reached under any of these names and addresses, and that reaches others. Throws `invalid` when the CA is not of this kind. */
+/** Creates a server and client certificate for these names and addresses. Throws `invalid` if the CA was not created by `createCa`. */
 export async function createCertificate(ca: CertificateTexts, hosts: readonly string[], validity: Validity): Promise<CertificateTexts> {
   const { cert: issuer, key: signingKey } = await readCa(ca);
   const keys = await createKeys();
@@ -90,7 +90,7 @@ async function readCa({ cert, key }: CertificateTexts): Promise<{ readonly cert:
     const bytes = PemConverter.decodeFirst(key);
     return { cert: new X509Certificate(cert), key: await webcrypto.subtle.importKey("pkcs8", bytes, KEY_ALGORITHM, false, ["sign"]) };
   } catch (error) {
-    throw invalid(`the CA is not one that concord certs has made: ${error instanceof Error ? error.message : String(error)}`);
+    throw invalid(`the CA was not created by concord certs: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 
@@ -98,7 +98,7 @@ function createKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ["sign", "verify"]);
 }
 
-/** Positive, as the standard wants it. */
+/** RFC 5280 requires a positive serial number. */
 function createSerial(): string {
   const bytes = randomBytes(16);
   bytes[0] = ((bytes[0] as number) & 0x7f) | 0x40;

@@ -1,20 +1,20 @@
 /**
- * The cluster key: one secret that all nodes of a cluster share. Whoever has it is a peer.
+ * The cluster key: a secret shared by all nodes of a cluster. Any process that has it is trusted as a peer.
  *
- * Its file holds a key a line, one or two. The first signs, both are accepted, so that a cluster gets a new key while it runs: the new one is added as second line everywhere, then
- * moved to the first everywhere, then the old one is removed.
+ * The file contains one or two keys, one per line. The first key signs, and both are accepted. This allows rotation without downtime: add
+ * the new key as the second line on all nodes, then move it to the first line on all nodes, then remove the old key.
  */
 import { createSecretKey, randomBytes, type KeyObject } from "node:crypto";
 import { invalid, linesOf, readTextFile } from "./secret-file.ts";
 import { WITH_ROLE } from "./tokens.ts";
 
-/** The first signs; each is accepted. One at least. */
+/** At least one key. The first signs, and all are accepted. */
 export type ClusterKeys = readonly KeyObject[];
 
-/** What is random in a new key, and as much as its hash can use. */
+/** The random bytes in a new key. HMAC-SHA-256 gains nothing from more. */
 const KEY_BYTES = 32;
 
-/** Of one that was made elsewhere. 128 random bits as hex are just enough; signatures can be guessed at offline for as long as one likes. */
+/** Fits 128 random bits in hex. A shorter key is unsafe, because a captured signature can be brute-forced offline. */
 const KEY_CHARS_MIN = 32;
 const KEY_CHARS_MAX = 1_024;
 
@@ -22,15 +22,15 @@ const KEY_CHARS_MAX = 1_024;
 export function readClusterKeys(path: string): ClusterKeys {
   const what = "the cluster key file";
   const lines = linesOf(readTextFile(path, what, "owner"));
-  if (lines.length === 0) throw invalid(`${what} ${path} holds no key: concord keygen FILE makes one`);
-  if (lines.length > 2) throw invalid(`${what} ${path} holds ${lines.length} keys; one is enough, and a second while it is being changed`);
+  if (lines.length === 0) throw invalid(`${what} ${path} holds no key: create one with concord keygen FILE`);
+  if (lines.length > 2) throw invalid(`${what} ${path} holds ${lines.length} keys; use one, or two during a key rotation`);
   for (const { number, text } of lines) {
-    // Whoever has a token would be a peer. A key of several words is one all the same.
+    // A token file used as the key would give clients the rights of peers. Other keys may contain spaces.
     if (WITH_ROLE.test(text))
-      throw invalid(`${what} ${path}, line ${number}: this is a line of a token file; concord keygen FILE makes a key`);
+      throw invalid(`${what} ${path}, line ${number}: this is a line of a token file; create a key with concord keygen FILE`);
     if (text.length < KEY_CHARS_MIN || text.length > KEY_CHARS_MAX) {
       throw invalid(
-        `${what} ${path}, line ${number}: a key has ${KEY_CHARS_MIN} to ${KEY_CHARS_MAX} characters; concord keygen FILE makes a good one`,
+        `${what} ${path}, line ${number}: a key must have ${KEY_CHARS_MIN} to ${KEY_CHARS_MAX} characters; create one with concord keygen FILE`,
       );
     }
   }

@@ -1,8 +1,8 @@
 /**
- * The sender of signed requests to one peer: what it knows of the peer's clock, and the nonces that it has used.
+ * Signs the requests to one peer. Tracks the offset of the peer's clock and the nonce counter.
  *
- * A first request without a body asks for the reading of that clock (verifier.ts); the answer is signed for this very question, so
- * nobody between the two can set the clock wrong.
+ * An initial empty request fetches the peer's clock (verifier.ts). The response is signed and bound to that request, so a man in the middle
+ * cannot forge the clock.
  */
 import { randomBytes, type KeyObject } from "node:crypto";
 import { ConcordError } from "../../core/errors.ts";
@@ -12,14 +12,14 @@ import type { Challenge } from "./verifier.ts";
 
 export interface SealedAnswer {
   readonly status: number;
-  /** It asks to be asked again later. */
+  /** The response has a Retry-After header. */
   readonly isBusy?: boolean;
   readonly body: Uint8Array;
-  /** Its Authentication-Info header. */
+  /** The Authentication-Info header. */
   readonly seal: string;
 }
 
-/** Sends a request with this header of Authorization. Rejects when there is no answer. */
+/** Sends a request with the given Authorization header. Rejects if there is no response. */
 export type Carry = (line: RequestLine, body: string | Uint8Array | undefined, authorization: string) => Promise<SealedAnswer>;
 
 export class Conversation {
@@ -28,7 +28,7 @@ export class Conversation {
   readonly #session = randomBytes(NAME_BYTES).toString("base64url");
   #count = 0;
   #base = "";
-  /** The peer's clock less ours. */
+  /** The peer's clock minus this node's. */
   #aheadMs = 0;
 
   constructor(keys: () => ClusterKeys, nowMs: () => number = () => performance.now()) {
@@ -36,45 +36,45 @@ export class Conversation {
     this.#nowMs = nowMs;
   }
 
-  /** Rejects with `peer-failed` when the answer is not signed with the key that the request was signed with. */
-  async exchange(line: RequestLine, body: string | Uint8Array | undefined, carry: Carry): Promise<SealedAnswer> {
-    if (this.#base === "") await this.#exchangeOnce({ ...line, method: "POST", path: "/peer" }, undefined, carry);
-    const answer = await this.#exchangeOnce(line, body, carry);
-    return answer.status === 401 ? this.#exchangeOnce(line, body, carry) : answer;
+  /** Rejects with `peer-failed` if the response is not signed with the same key as the request. */
+  async exchange(line: RequestLine, body: string | Uint8Array | undefined, send: Carry): Promise<SealedAnswer> {
+    if (this.#base === "") await this.#exchangeOnce({ ...line, method: "POST", path: "/peer" }, undefined, send);
+    const response = await this.#exchangeOnce(line, body, send);
+    return response.status === 401 ? this.#exchangeOnce(line, body, send) : response;
   }
 
-  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, carry: Carry): Promise<SealedAnswer> {
+  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: Carry): Promise<SealedAnswer> {
     const key = this.#keys()[0] as KeyObject;
     const timeMs = Math.max(0, Math.round(this.#nowMs() + this.#aheadMs));
     const claim = { base: this.#base, timeMs, session: this.#session, count: this.#count++, digest: digestOf(body ?? "") };
     const mac = requestMac(key, claim, line);
-    const answer = await carry(line, body, writeAuthorization(claim, mac));
-    const expected = answerMac(key, mac, answer.status, answer.body);
-    if (!sameMac(expected, answer.seal)) throw new ConcordError("peer-failed", unsealed(answer));
-    if (answer.status === 401) this.#learn(answer.body);
-    return answer;
+    const response = await send(line, body, writeAuthorization(claim, mac));
+    const expected = answerMac(key, mac, response.status, response.body);
+    if (!sameMac(expected, response.seal)) throw new ConcordError("peer-failed", signatureProblem(response));
+    if (response.status === 401) this.#applyChallenge(response.body);
+    return response;
   }
 
-  #learn(body: Uint8Array): void {
+  #applyChallenge(body: Uint8Array): void {
     const { base, timeMs } = readChallenge(body);
     this.#base = base;
     this.#aheadMs = timeMs - this.#nowMs();
   }
 }
 
-/** Signed by a peer, and yet looked at: peers may run another version. */
+/** Validates the challenge although it is signed, because the peer may run another version. */
 function readChallenge(body: Uint8Array): Challenge {
   try {
     const { base, timeMs } = JSON.parse(Buffer.from(body).toString("utf8")) as Partial<Challenge>;
     if (typeof base === "string" && Number.isSafeInteger(timeMs)) return { base, timeMs: timeMs as number };
   } catch {
-    // Said below.
+    // Fall through to the error below.
   }
-  throw new ConcordError("peer-failed", "it refused the signature and did not say what to sign");
+  throw new ConcordError("peer-failed", "it rejected the signature without sending a valid challenge");
 }
 
-function unsealed({ status, seal }: SealedAnswer): string {
-  if (seal !== "") return "its answer is signed with another cluster key than this node's, or was changed on the way";
+function signatureProblem({ status, seal }: SealedAnswer): string {
+  if (seal !== "") return "its response was signed with a different cluster key, or was modified in transit";
   if (status === 401) return "it does not know this node's cluster key";
-  return `it answered ${status}, not signed with the cluster key: it is no node of this cluster, or runs without the key`;
+  return `it answered ${status}, not signed with the cluster key: it belongs to another cluster, or runs without the key`;
 }

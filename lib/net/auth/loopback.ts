@@ -1,4 +1,4 @@
-/** Names and addresses by which only this machine reaches itself. */
+/** Recognises loopback host names and addresses. */
 import { isIP } from "node:net";
 
 export function isLoopback(host: string): boolean {

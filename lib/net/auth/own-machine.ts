@@ -1,20 +1,19 @@
 /**
- * Who is on this machine: whoever comes by loopback, and whoever comes from one of the machine's own addresses, since the system takes no
- * packet from outside that says it is from there.
+ * Decides whether a request comes from this machine: over loopback, or from one of the machine's own addresses. The operating system drops
+ * external packets that claim such a source address.
  *
- * A proxy on this machine hands on what others ask. What shows that it was handed on is not believed to be from here for the address that it
- * comes from.
+ * A local reverse proxy forwards remote requests from a local address, so a request that shows signs of forwarding does not count as local.
  */
 import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
 import { isLoopback } from "./loopback.ts";
 
-/** Why a request is not taken for one of this machine. */
+/** Why a request does not count as local. */
 export type Elsewhere = "elsewhere" | "forwarded" | "strange-name";
 
 export interface OwnMachineOptions {
-  /** Host names that are known to lead here, beside localhost. */
+  /** Host names of this machine, in addition to localhost. */
   readonly names: ReadonlySet<string>;
   readonly addresses?: (() => ReadonlySet<string>) | undefined;
 }
@@ -23,7 +22,7 @@ export function isFromLoopback({ socket }: Pick<IncomingMessage, "socket">): boo
   return isLoopback(addressOf(socket.remoteAddress));
 }
 
-/** Undefined for a request of this machine. */
+/** Undefined for a local request. */
 export function whyElsewhere(
   incoming: Pick<IncomingMessage, "socket" | "headers" | "httpVersion">,
   { names, addresses = ownAddresses }: OwnMachineOptions,
@@ -32,37 +31,37 @@ export function whyElsewhere(
   if (!isLocal && !addresses().has(addressOf(incoming.socket.remoteAddress))) return "elsewhere";
   if (isForwarded(incoming)) return "forwarded";
   if (isLocal) return undefined;
-  // A page in a browser of this machine may have made its own name lead here.
+  // Check the Host header against DNS rebinding by a page in a local browser.
   const { host } = incoming.headers;
   return host === undefined || leadsHere(host, new Set([...names, hostname().toLowerCase()])) ? undefined : "strange-name";
 }
 
-/** `host` as the header says it, with a port or without. */
+/** `host` is the value of the Host header, with or without a port. */
 export function leadsHere(host: string, names: ReadonlySet<string>): boolean {
   const name = host.replace(/:\d*$/, "").toLowerCase();
   return name === "localhost" || names.has(name) || /^[\w.-]+\.localhost$/.test(name) || isIP(name.replace(/^\[(.*)\]$/, "$1")) !== 0;
 }
 
-/** By a header that proxies add, or by HTTP/1.0, which nginx speaks to whom it stands before unless it is told otherwise. */
+/** Detects a proxy by its headers, or by HTTP/1.0, which nginx uses for upstream requests by default. */
 function isForwarded({ headers, httpVersion }: Pick<IncomingMessage, "headers" | "httpVersion">): boolean {
   return httpVersion === "1.0" || Object.keys(headers).some((name) => /^(forwarded|via|x-forwarded(-.*)?|x-real-ip)$/.test(name));
 }
 
-/** Without the form that IPv4 has on a socket for both, and without the interface of a link-local one. */
+/** Strips the IPv4-mapped prefix and the zone of a link-local address. */
 function addressOf(remoteAddress = ""): string {
   return remoteAddress.replace(/^::ffff:/, "").replace(/%.*$/, "");
 }
 
-/** To ask the system takes some fifty microseconds, which strangers could make a node spend. */
-const KNOWN_FOR_MS = 2_000;
+/** The addresses are cached, because listing them takes about 50 µs and unauthenticated clients can trigger it. */
+const CACHE_MS = 2_000;
 
-let known: ReadonlySet<string> = new Set();
-let knownUntilMs = -Infinity;
+let cached: ReadonlySet<string> = new Set();
+let cachedUntilMs = -Infinity;
 
 function ownAddresses(): ReadonlySet<string> {
   const nowMs = performance.now();
-  if (nowMs < knownUntilMs) return known;
-  knownUntilMs = nowMs + KNOWN_FOR_MS;
-  known = new Set(Object.values(networkInterfaces()).flatMap((some = []) => some.map(({ address }) => address)));
-  return known;
+  if (nowMs < cachedUntilMs) return cached;
+  cachedUntilMs = nowMs + CACHE_MS;
+  cached = new Set(Object.values(networkInterfaces()).flatMap((some = []) => some.map(({ address }) => address)));
+  return cached;
 }

@@ -1,6 +1,6 @@
 /**
- * Which numbers of one sender have been seen, in a fixed piece of memory, as IPsec does it: the highest, and a bit for each of the last
- * thousand below it. What is older than that is refused, seen or not; a sender has far fewer requests under way at once.
+ * An anti-replay window for one sender, as in IPsec: the highest counter seen, and one bit for each of the last 1,024 counters. Older
+ * counters are always rejected. A sender has far fewer requests in flight than that.
  */
 const WINDOW = 1_024;
 
@@ -8,10 +8,10 @@ export class ReplayWindow {
   #highest = -1;
   readonly #seen = new Uint32Array(WINDOW / 32);
 
-  /** False for a number that was taken before, or that is too old to tell. */
+  /** Records a counter. Returns false if it was already used or is older than the window. */
   take(count: number): boolean {
     if (count > this.#highest) {
-      // Above the highest the bits are those of numbers a window ago.
+      // The bits of the skipped counters still describe the previous window.
       for (let i = Math.max(this.#highest + 1, count - WINDOW + 1); i < count; i++) this.#clear(i);
       this.#highest = count;
     } else if (count <= this.#highest - WINDOW || this.#has(count)) return false;

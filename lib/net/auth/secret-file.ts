@@ -1,19 +1,17 @@
 /**
- * Files that hold secrets: the cluster key, tokens, the private key of a certificate. A secret comes by file and by nothing else, because
- * arguments and environments are shown to other programs of the machine.
+ * Reads files that contain secrets: the cluster key, tokens and private keys. Secrets are only accepted from files, because other programs
+ * on the machine can see arguments and environment variables.
  *
- * A file that other users can change is refused: they could let themselves in. One that they can only read is taken, because that is how container
- * platforms hand secrets to a program (modes 0440 and 0444, on a file system of the container's own), and the log says so, because anywhere
- * else nobody would notice that a secret is public.
- * No message ever quotes what is in a file.
+ * A file that other users can write is rejected, because they could grant themselves access. A file that they can only read is accepted
+ * with a warning, because container platforms mount secrets with mode 0440 or 0444. No message ever quotes the contents of a file.
  */
 import { closeSync, fstatSync, openSync, readFileSync, statSync, type Stats } from "node:fs";
 import { ConcordError } from "../../core/errors.ts";
 
-/** Hundreds of tokens, or a long chain of certificates. */
+/** Enough for hundreds of tokens or a long certificate chain. */
 const FILE_BYTES_MAX = 256 * 1024;
 
-/** For whom the file's text may be readable. */
+/** Who is meant to read the file: "owner" marks a secret. */
 export type Readers = "owner" | "anybody";
 
 /** `what` names the file in messages: "the cluster key file". Throws `invalid`. */
@@ -27,9 +25,9 @@ export function readTextFile(path: string, what: string, readers: Readers): stri
   try {
     const stats = fstatSync(file);
     if (!stats.isFile()) throw invalid(`${what} ${path} is not a file`);
-    if (stats.size > FILE_BYTES_MAX) throw invalid(`${what} ${path} has ${stats.size} bytes; ${FILE_BYTES_MAX} are the most`);
-    if (readers === "owner" && mayOthers(stats, 0o022)) {
-      throw invalid(`${what} ${path} can be changed by other users: type chmod 600 ${path}`);
+    if (stats.size > FILE_BYTES_MAX) throw invalid(`${what} ${path} has ${stats.size} bytes; the limit is ${FILE_BYTES_MAX}`);
+    if (readers === "owner" && othersHaveAccess(stats, 0o022)) {
+      throw invalid(`${what} ${path} can be changed by other users: run chmod 600 ${path}`);
     }
     return readFileSync(file, "utf8");
   } finally {
@@ -37,26 +35,26 @@ export function readTextFile(path: string, what: string, readers: Readers): stri
   }
 }
 
-/** The lines that say something: without comments, which begin with #, and without empty ones. */
+/** Returns the non-empty lines with their numbers, without # comments. */
 export function linesOf(text: string): { readonly number: number; readonly text: string }[] {
   const lines = text.replace(/^\ufeff/, "").split(/\r?\n/);
   return lines.map((line, i) => ({ number: i + 1, text: line.replace(/(^|\s)#.*$/, "").trim() })).filter((line) => line.text !== "");
 }
 
-/** A line for the log when other users of this machine can read the secret. */
+/** Returns a warning if other users of this machine can read the file. */
 export function publicityOf(path: string, what: string): string | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats === undefined || !mayOthers(stats, 0o044)) return undefined;
-  return `other users of this machine can read ${what} ${path}: type chmod 600 ${path}, unless it is mounted into a container like this`;
+  if (stats === undefined || !othersHaveAccess(stats, 0o044)) return undefined;
+  return `other users of this machine can read ${what} ${path}: run chmod 600 ${path}, unless it is a secret mounted into a container`;
 }
 
-/** `bits`: of a mode, those of the group and of all. */
-function mayOthers({ mode, uid }: Stats, bits: number): boolean {
-  // Windows has no such bits, and says that everybody may do everything.
+/** `bits` selects the group and world permission bits to test. */
+function othersHaveAccess({ mode, uid }: Stats, bits: number): boolean {
+  // Windows has no such bits and reports full access for all users.
   if (process.platform === "win32") return false;
-  // What an administrator hands to a program is readable by the program's group.
-  const isHandedOver = uid === 0 && process.getuid?.() !== 0;
-  return (mode & bits & (isHandedOver ? 0o037 : 0o077)) !== 0;
+  // Allow group read access to a file owned by root, which is how administrators provide secrets to a service.
+  const isProvidedByRoot = uid === 0 && process.getuid?.() !== 0;
+  return (mode & bits & (isProvidedByRoot ? 0o037 : 0o077)) !== 0;
 }
 
 export function invalid(message: string): ConcordError {

@@ -1,43 +1,43 @@
 /**
- * What peers sign, and how it looks on the wire.
+ * The signatures of peer requests and responses, and their wire format.
  *
- *   authorization: Concord BASE.TIME.SESSION.COUNT.DIGEST.MAC        with a request
- *   authentication-info: MAC                                         with its answer
+ *   authorization: Concord BASE.TIME.SESSION.COUNT.DIGEST.MAC        in a request
+ *   authentication-info: MAC                                         in its response
  *
- * The request's MAC is an HMAC-SHA-256 over all these fields, the method, the path and the From header; DIGEST is the body's SHA-256, so
- * that a stranger is refused before a byte of the body is read. The answer's covers the request's MAC, the status and the body: it answers this request
- * and no other, and nobody between the two can make one up.
+ * The request MAC is an HMAC-SHA-256 over these fields, the method, the path and the From header. DIGEST is the SHA-256 of the body, so an
+ * unauthenticated request can be rejected before its body is read. The response MAC covers the request MAC, the status and the body, so a
+ * response cannot be forged or reused for another request.
  *
- * TIME is in milliseconds on the RECEIVER's own clock since its start, and BASE names that start: wall clocks play no part (verifier.ts).
- * SESSION and COUNT are the nonce: a name that the sender draws, and a number that it never uses twice.
+ * TIME is in milliseconds since the receiver started, and BASE identifies that start. Wall clocks are not used (verifier.ts). SESSION and
+ * COUNT form the nonce: a random id of the sender and a counter that never repeats.
  */
 import { createHmac, hash, timingSafeEqual, type KeyObject } from "node:crypto";
 
-/** What came, or goes, without a key's help. */
+/** The fields of the Authorization header, without the MAC. */
 export interface Claim {
-  /** Empty when the sender does not know the receiver yet. */
+  /** Empty until the sender has received a challenge. */
   readonly base: string;
   readonly timeMs: number;
   readonly session: string;
   readonly count: number;
-  /** Of the body. */
+  /** The SHA-256 of the body. */
   readonly digest: string;
 }
 
 export interface RequestLine {
   readonly method: string;
-  /** With its query, as it stands on the wire. */
+  /** Includes the query, exactly as sent. */
   readonly path: string;
-  /** The sender's address, if it says one. */
+  /** The sender's address, if it sends one. */
   readonly from: string;
 }
 
-/** Bytes of a name that is drawn at random: of a base, of a session. */
+/** The length of the random ids BASE and SESSION. */
 export const NAME_BYTES = 12;
 
 const SCHEME = "Concord ";
 
-/** Names of twelve bytes and digests of thirty-two, in base64url; numbers that JavaScript can hold. */
+/** Matches 12-byte ids and 32-byte digests in base64url, and safe integers. */
 const FIELDS = /^([\w-]{16})?\.(\d{1,15})\.([\w-]{16})\.(\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
 
 export function digestOf(body: string | Uint8Array): string {
@@ -63,14 +63,14 @@ export function isSigned(authorization: string): boolean {
   return authorization.startsWith(SCHEME);
 }
 
-/** Undefined for anything that is not of the form. */
+/** Returns undefined for a malformed header. */
 export function readAuthorization(authorization: string): { readonly claim: Claim; readonly mac: string } | undefined {
   const [matched, base = "", timeMs, session = "", count, digest = "", mac = ""] = FIELDS.exec(authorization.slice(SCHEME.length)) ?? [];
   if (matched === undefined || !isSigned(authorization)) return undefined;
   return { claim: { base, timeMs: Number(timeMs), session, count: Number(count), digest }, mac };
 }
 
-/** In a time that does not depend on where they differ. */
+/** Compares in constant time. */
 export function sameMac(one: string, other: string): boolean {
   const [a, b] = [Buffer.from(one), Buffer.from(other)];
   return a.length === b.length && timingSafeEqual(a, b);

@@ -1,8 +1,8 @@
 /**
- * A node's certificate, its private key and the certificates of its cluster's CA, as texts, from files that were looked at together.
+ * Reads and validates a node's certificate, its private key and the cluster's CA certificates.
  *
- * The three are needed together: with the first two a node shows who it is, with the third it tells whom it believes. TLS 1.3 and nothing
- * older, since all that speak it here were written after it.
+ * The certificate and the key authenticate the node. The CA determines which peers it trusts. Only TLS 1.3 is allowed, because all
+ * supported peers and clients are newer than that version.
  */
 import { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
@@ -22,7 +22,7 @@ export interface TlsTexts {
 }
 
 export interface TlsIdentity extends TlsTexts {
-  /** The last second in which both the certificate and one of its CA's are good. */
+  /** When the certificate or the last of the CA certificates expires, whichever is earlier. */
   readonly untilMs: number;
 }
 
@@ -35,9 +35,9 @@ export function readTlsFiles(paths: TlsPaths): TlsIdentity {
   const ca = readTlsCa(paths.ca);
   try {
     createSecureContext({ cert, key, ca, minVersion: TLS_VERSION_MIN });
-    return { cert, key, ca, untilMs: Math.min(endOf(new X509Certificate(cert)), Math.max(...certificatesIn(ca).map(endOf))) };
+    return { cert, key, ca, untilMs: Math.min(expiryOf(new X509Certificate(cert)), Math.max(...certificatesIn(ca).map(expiryOf))) };
   } catch (error) {
-    throw invalid(`${paths.cert} and ${paths.key} are no certificate and its key in PEM: ${reasonOf(error)}`);
+    throw invalid(`${paths.cert} and ${paths.key} are not a matching certificate and key in PEM format: ${reasonOf(error)}`);
   }
 }
 
@@ -48,18 +48,18 @@ export function readTlsCa(path: string): string {
     new X509Certificate(ca);
     return ca;
   } catch (error) {
-    throw invalid(`${path} is no certificate in PEM: ${reasonOf(error)}`);
+    throw invalid(`${path} is not a certificate in PEM format: ${reasonOf(error)}`);
   }
 }
 
-/** Why peers will refuse it, whatever its form; undefined when they will not. */
+/** Why peers will reject this well-formed certificate. Undefined if they will accept it. */
 export function whyRefused({ cert, ca }: TlsTexts, nowMs: number): string | undefined {
-  const [own, ...between] = certificatesIn(cert);
+  const [own, ...intermediates] = certificatesIn(cert);
   if (own === undefined) return "it is empty";
-  if (nowMs > endOf(own)) return `it has expired on ${own.validTo}`;
-  if (nowMs < Date.parse(own.validFrom)) return `it is valid from ${own.validFrom} on`;
-  // The file may hold those between the node's and the CA's, each signed by the next.
-  const last = between.reduce((signed, next) => (isSignedBy(signed, next) ? next : signed), own);
+  if (nowMs > expiryOf(own)) return `it expired on ${own.validTo}`;
+  if (nowMs < Date.parse(own.validFrom)) return `it is not valid until ${own.validFrom}`;
+  // The file may contain intermediate certificates, each signed by the next.
+  const last = intermediates.reduce((signed, next) => (isSignedBy(signed, next) ? next : signed), own);
   return certificatesIn(ca).some((one) => isSignedBy(last, one)) ? undefined : "it is not signed by the CA";
 }
 
@@ -67,18 +67,18 @@ function isSignedBy(signed: X509Certificate, signer: X509Certificate): boolean {
   return signed.checkIssued(signer) && signed.verify(signer.publicKey);
 }
 
-/** Node reads the first of a file alone. */
+/** X509Certificate only parses the first certificate of a file. */
 function certificatesIn(pem: string): X509Certificate[] {
   const texts = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [pem];
   return texts.map((text) => new X509Certificate(text));
 }
 
-function endOf({ validTo }: X509Certificate): number {
+function expiryOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
 function reasonOf(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
-  if (code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH") return "the key is that of another certificate";
+  if (code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH") return "the key belongs to another certificate";
   return message;
 }

@@ -1,36 +1,37 @@
 /**
- * Clients' tokens: what a program shows to watch over a node, to read, or to read and write. They are not the cluster key: whoever has that is a
- * peer and may say what any node has written; whoever has a token may do what the token says and no more.
+ * Client tokens. Each token has a role: metrics only, read-only, or read-write. Unlike the cluster key, a token does not let its holder act
+ * as a peer.
  *
- * The file holds a token a line, after its role, or the one word `none`, which lets no client in: an empty file is more often an accident. Only hashes of them are kept, and all are compared, each in constant time: how
- * long a refusal takes says nothing about how near a guess was.
+ * The file has one role and token per line. To lock out all clients, it must contain the single word `none`, because an empty file is
+ * usually an accident. Only hashes are kept in memory. A check compares all of them in constant time, so its duration reveals nothing about
+ * a guess.
  */
 import { hash, randomBytes, timingSafeEqual } from "node:crypto";
 import { invalid, linesOf, readTextFile } from "./secret-file.ts";
 
-/** metrics: how the node is doing, and no data. */
+/** `metrics` allows monitoring, but no access to data. */
 export type Role = "metrics" | "ro" | "rw";
 
 const ROLES: readonly string[] = ["metrics", "ro", "rw"] satisfies readonly Role[];
 
-/** How a line of a token file begins. */
+/** Matches the role at the start of a line. */
 export const WITH_ROLE = /^(?:metrics|ro|rw)\s+/;
 
-/** In place of all tokens. */
-const NOBODY = "none";
+/** The file contents that lock out all clients. */
+const NO_CLIENTS = "none";
 
 export interface Tokens {
-  /** Undefined for one that is not in the file. */
+  /** Undefined for an unknown token. */
   roleOf(token: string): Role | undefined;
 }
 
-/** Some 20 µs of comparing with each request. */
+/** Comparing this many tokens costs about 20 µs per request. */
 const TOKENS_MAX = 64;
 
-/** What is random in a new one. */
+/** The random bytes in a new token. */
 const TOKEN_BYTES = 24;
 
-/** Guessed at over the network only, and still nothing that people choose by heart. */
+/** Shorter than a cluster key, because a token can only be guessed online. */
 const TOKEN_CHARS_MIN = 16;
 const TOKEN_CHARS_MAX = 512;
 
@@ -42,22 +43,22 @@ const WHAT = "the token file";
 /** Throws `invalid`. */
 export function readTokens(path: string): Tokens {
   const lines = linesOf(readTextFile(path, WHAT, "owner"));
-  if (lines.length === 1 && lines[0]!.text === NOBODY) return { roleOf: () => undefined };
+  if (lines.length === 1 && lines[0]!.text === NO_CLIENTS) return { roleOf: () => undefined };
   if (lines.length === 0) {
     throw invalid(
-      `${WHAT} ${path} holds no token: concord keygen --tokens FILE makes some; the word ${NOBODY} in their place lets no client in`,
+      `${WHAT} ${path} holds no token: create some with concord keygen --tokens FILE, or write the word ${NO_CLIENTS} to lock out all clients`,
     );
   }
-  if (lines.length > TOKENS_MAX) throw invalid(`${WHAT} ${path} holds ${lines.length} tokens; ${TOKENS_MAX} are the most`);
+  if (lines.length > TOKENS_MAX) throw invalid(`${WHAT} ${path} holds ${lines.length} tokens; the limit is ${TOKENS_MAX}`);
   const known: { readonly role: Role; readonly digest: Buffer }[] = [];
   for (const { number, text } of lines) {
     const [role = "", token, ...more] = text.split(/\s+/);
     if (!isRole(role) || token === undefined || more.length > 0) {
-      throw invalid(`${WHAT} ${path}, line ${number}: a line is "ro TOKEN", "rw TOKEN" or "metrics TOKEN"`);
+      throw invalid(`${WHAT} ${path}, line ${number}: a line must be "ro TOKEN", "rw TOKEN" or "metrics TOKEN"`);
     }
     checkToken(token, `${WHAT} ${path}, line ${number}`);
     const digest = digestOf(token);
-    if (known.some((other) => other.digest.equals(digest))) throw invalid(`${WHAT} ${path}, line ${number}: the token is there already`);
+    if (known.some((other) => other.digest.equals(digest))) throw invalid(`${WHAT} ${path}, line ${number}: duplicate token`);
     known.push({ role, digest });
   }
   return {
@@ -70,7 +71,7 @@ export function readTokens(path: string): Tokens {
   };
 }
 
-/** The token that a client shows: the first of its file, which may also be the node's own. Throws `invalid`. */
+/** Reads the token that a client sends: the first one in the file, which may be the node's own token file. Throws `invalid`. */
 export function readClientToken(path: string): string {
   const [line] = linesOf(readTextFile(path, WHAT, "owner"));
   if (line === undefined) throw invalid(`${WHAT} ${path} holds no token`);
@@ -89,9 +90,9 @@ export function createToken(): string {
 
 function checkToken(token: string, where: string): void {
   if (token.length < TOKEN_CHARS_MIN || token.length > TOKEN_CHARS_MAX) {
-    throw invalid(`${where}: a token has ${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} characters`);
+    throw invalid(`${where}: a token must have ${TOKEN_CHARS_MIN} to ${TOKEN_CHARS_MAX} characters`);
   }
-  if (!TOKEN.test(token)) throw invalid(`${where}: a token is made of letters, digits and - . _ ~ + / =`);
+  if (!TOKEN.test(token)) throw invalid(`${where}: a token may only contain letters, digits and - . _ ~ + / =`);
 }
 
 function digestOf(token: string): Buffer {

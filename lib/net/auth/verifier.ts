@@ -1,34 +1,34 @@
 /**
- * The receiver of signed requests: is this from somebody who has the key, for this node, of now, and for the first time?
+ * Verifies signed requests. A request must be signed with a cluster key, addressed to this process, recent, and not a replay.
  *
- * Nodes' clocks need not agree. "Now" is this process's own monotonic clock, and a sender that does not know it yet, or no longer (after a
- * restart here, or a sleep there), is refused with the reading, signed, and asks again: one more exchange at a first meeting, none after. A
- * captured request is of no use after half a minute, nor to another node, nor to this one after a restart; within the half minute the
- * nonces that were taken are remembered (replay-window.ts). Only requests that are signed rightly take memory.
+ * The nodes' clocks need not agree, because requests carry a time on this process's monotonic clock. A sender that does not know this clock
+ * (at first contact, after a restart here, or after it has slept) gets a signed challenge with the current value and retries. A captured
+ * request is therefore useless after 30 seconds, on another node, or after a restart. Within the 30 seconds, the used nonces are remembered
+ * (replay-window.ts). Only correctly signed requests use memory.
  */
 import { randomBytes, type KeyObject } from "node:crypto";
 import type { ClusterKeys } from "./cluster-key.ts";
 import { ReplayWindow } from "./replay-window.ts";
 import { answerMac, NAME_BYTES, readAuthorization, requestMac, sameMac, type RequestLine } from "./signature.ts";
 
-/** Longer than a request waits for a connection and its answer; what is older is only asked to be signed again. */
+/** Longer than a request normally waits for a connection and a response. An older request just has to be signed again. */
 const WINDOW_MS = 30_000;
 
-/** Senders within a minute: each peer draws a name for each node that it talks to. Some 300 bytes each. */
+/** The maximum number of sessions within a minute. Each peer has one session per node, which takes about 300 bytes. */
 const SENDERS_MAX = 1_024;
 
 export type Verdict =
-  /** Signed by no key of this cluster. */
+  /** Not signed with a key of this cluster. */
   | { readonly kind: "stranger" }
-  /** By a key, but not for here and now: the body of the 401 says what to sign. */
+  /** Correctly signed, but stale, replayed or meant for another process. The 401 response carries a challenge. */
   | { readonly kind: "again"; readonly challenge: string; readonly seal: Seal }
   | { readonly kind: "full"; readonly seal: Seal }
   | { readonly kind: "peer"; readonly digest: string; readonly seal: Seal };
 
-/** Signs the answer to the request. */
+/** Signs the response to the request. */
 export type Seal = (status: number, body: string | Uint8Array) => string;
 
-/** What a 401 tells a sender that has the key. */
+/** The body of a 401 response to a sender that has the key. */
 export interface Challenge {
   readonly base: string;
   readonly timeMs: number;
@@ -40,7 +40,7 @@ interface Sender {
 }
 
 export class Verifier {
-  /** As of now: keys are changed while a node runs. */
+  /** A getter, because the keys can be rotated at run time. */
   readonly #keys: () => ClusterKeys;
   readonly #nowMs: () => number;
   readonly #base = randomBytes(NAME_BYTES).toString("base64url");
@@ -59,32 +59,32 @@ export class Verifier {
     if (key === undefined) return { kind: "stranger" };
     const seal = sealOf(key, mac);
     const nowMs = this.#nowMs();
-    const isNow = claim.base === this.#base && Math.abs(nowMs - claim.timeMs) <= WINDOW_MS;
-    if (!isNow) return this.#again(seal, nowMs);
+    const isFresh = claim.base === this.#base && Math.abs(nowMs - claim.timeMs) <= WINDOW_MS;
+    if (!isFresh) return this.#challenge(seal, nowMs);
     const sender = this.#senderOf(claim.session, nowMs);
     if (sender === undefined) return { kind: "full", seal };
     sender.lastMs = nowMs;
-    return sender.window.take(claim.count) ? { kind: "peer", digest: claim.digest, seal } : this.#again(seal, nowMs);
+    return sender.window.take(claim.count) ? { kind: "peer", digest: claim.digest, seal } : this.#challenge(seal, nowMs);
   }
 
-  #again(seal: Seal, nowMs: number): Verdict {
+  #challenge(seal: Seal, nowMs: number): Verdict {
     const challenge: Challenge = { base: this.#base, timeMs: Math.round(nowMs) };
     return { kind: "again", challenge: JSON.stringify({ error: "sign it again, with this base and time", ...challenge }), seal };
   }
 
-  /** Undefined when there are too many. */
+  /** Returns undefined if the session table is full. */
   #senderOf(session: string, nowMs: number): Sender | undefined {
     const known = this.#senders.get(session);
     if (known !== undefined) return known;
-    if (this.#senders.size >= SENDERS_MAX) this.#forget(nowMs);
+    if (this.#senders.size >= SENDERS_MAX) this.#dropExpired(nowMs);
     if (this.#senders.size >= SENDERS_MAX) return undefined;
     const sender = { window: new ReplayWindow(), lastMs: nowMs };
     this.#senders.set(session, sender);
     return sender;
   }
 
-  /** A request may be signed for a window ahead, and is good for another one after that. */
-  #forget(nowMs: number): void {
+  /** A request may be dated one window ahead and then stays valid for another window, so sessions are kept for two. */
+  #dropExpired(nowMs: number): void {
     for (const [session, { lastMs }] of this.#senders) if (nowMs - lastMs > 2 * WINDOW_MS) this.#senders.delete(session);
   }
 }

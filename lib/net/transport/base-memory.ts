@@ -1,38 +1,40 @@
 /**
- * What is known of the peers of the base protocol, and how their pairs are merged.
+ * Merges the key-value pairs from base-protocol peers.
  *
- * A pair at POST /replicate says neither who wrote it nor what its writer had seen, and the simplest of such peers hand their whole
- * store around whenever two hashes differ. Taken as a plain write, an hour-old copy would win over everything acknowledged
- * since. So it is remembered what each of them was given and what came from them: a value that is here already, or that one of
- * them merely hands back, is no news; what replaces their own last value replaces it; anything else is kept BESIDE what is here, as a
- * write that did not know of it.
+ * A pair sent to POST /replicate has no author and no causal context, and the simplest peers send their whole store whenever the hashes
+ * differ. As an ordinary write, an hour-old copy would overwrite newer acknowledged values. This module therefore remembers what was sent
+ * to these peers and received from them:
  *
- * The memory is bounded and gone after a restart. Then more is kept beside than need be, and nothing is lost.
+ * - A value that is already stored, or that a peer merely sends back, is ignored.
+ * - A value that follows their own previous value replaces it.
+ * - Any other value is stored as a sibling, like a concurrent write.
+ *
+ * This state is bounded and is lost on restart. The result is then extra siblings, never lost data.
  */
 import { hash } from "node:crypto";
 import type { Pair } from "../../core/json/json.ts";
 import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
 
-/** Keys remembered of each peer: some 10 MB. */
+/** The keys remembered per peer, about 10 MB. */
 const KEYS_MAX = 50_000;
 
-/** Pairs that become durable together. */
-const TOGETHER_MAX = 1_000;
+/** The maximum number of pairs in one write. */
+const BATCH_MAX = 1_000;
 
 export interface BaseMemory {
-  /** The peer took this value. */
+  /** Records that the peer has accepted this value. */
   gave(peer: string, key: string, valueText: string): void;
-  /** Merges pairs that came by POST /replicate. Rejects as Kv.write does. */
+  /** Merges the pairs from POST /replicate. Rejects with the errors of Kv.write. */
   take(pairs: readonly Pair[]): Promise<void>;
 }
 
 export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): BaseMemory {
-  /** For each peer the digests of what it was last given. */
-  const given = new Map<string, Map<string, string>>();
-  /** For each key the token of the one sibling that the last value from them became. */
-  const taken = new Map<string, string>();
+  /** For each peer and key, the digest of the last value sent. */
+  const sent = new Map<string, Map<string, string>>();
+  /** For each key, the token of the sibling created by the last pair received. */
+  const receivedTokens = new Map<string, string>();
 
-  /** Undefined when the pair is no news. */
+  /** Returns undefined if the pair should be ignored. */
   const operationOf = ({ key, valueText }: Pair): KvOperation | undefined => {
     const value = Buffer.from(valueText, "utf8");
     const held = kv.siblings(key);
@@ -40,41 +42,41 @@ export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): Ba
     const merged = kv.get(key);
     if (held.some(equals) || (merged !== undefined && equals(merged))) return undefined;
     const [shown] = held;
-    const gifts = [...given.values()].map((digests) => digests.get(key));
-    if (gifts.includes(digestOf(valueText))) return undefined;
+    const sentDigests = [...sent.values()].map((digests) => digests.get(key));
+    if (sentDigests.includes(digestOf(valueText))) return undefined;
     if (shown === undefined) return { key, value };
-    const token = taken.get(key);
+    const token = receivedTokens.get(key);
     if (token !== undefined) return { key, value, token };
     const shownDigest = digestOf(Buffer.from(shown.value).toString("utf8"));
-    const allHaveSeen = gifts.length > 0 && held.length === 1 && gifts.every((gift) => gift === shownDigest);
+    const allHaveSeen = sentDigests.length > 0 && held.length === 1 && sentDigests.every((digest) => digest === shownDigest);
     return { key, value, beside: !allHaveSeen };
   };
 
-  const takeSome = async (pairs: readonly Pair[]): Promise<void> => {
+  const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {
     const operations = pairs.map(operationOf).filter((operation) => operation !== undefined);
     if (operations.length === 0) return;
     const { tokens } = await kv.write(operations, { local: true });
-    operations.forEach(({ key }, i) => remember(taken, key, tokens[i] as string));
+    operations.forEach(({ key }, i) => remember(receivedTokens, key, tokens[i] as string));
   };
 
   return {
     gave(peer, key, valueText) {
-      let digests = given.get(peer);
+      let digests = sent.get(peer);
       if (digests === undefined) {
         digests = new Map<string, string>();
-        given.set(peer, digests);
+        sent.set(peer, digests);
       }
       remember(digests, key, digestOf(valueText));
     },
     async take(pairs) {
-      // Of a key that occurs twice the later pair counts; and one batch must not read past its own writes.
+      // Keep only the last pair of each key, because a batch cannot read its own writes.
       const last = [...new Map(pairs.map((pair) => [pair.key, pair])).values()];
-      for (let from = 0; from < last.length; from += TOGETHER_MAX) await takeSome(last.slice(from, from + TOGETHER_MAX));
+      for (let from = 0; from < last.length; from += BATCH_MAX) await mergeBatch(last.slice(from, from + BATCH_MAX));
     },
   };
 }
 
-/** The keys used last stay. */
+/** Inserts into an LRU map. */
 function remember<T>(map: Map<string, T>, key: string, value: T): void {
   map.delete(key);
   map.set(key, value);

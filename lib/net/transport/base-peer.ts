@@ -1,12 +1,11 @@
 /**
- * Peers that know only the base protocol: a simple store that answers GET /ping and GET /store/hash, and takes pairs at POST /replicate.
+ * Replication to peers that only support the base protocol: GET /ping, GET /store/hash and POST /replicate.
  *
- * It has no context and no dots, so there is nothing to compare but the one hash that it shows, and that only with what it showed
- * after our last push: the way in which it hashes is its own affair. When the two differ it has been restarted or changed by
- * somebody, and is given the whole store again, a pair a request, which the simplest of them takes. Whatever changes here goes to
- * it as it happens, and the hash is read again after each such batch, before anybody else can look at it.
+ * Such a peer has no context and no dots, and its hash algorithm is unknown. Its hash can only be compared with the one that it reported
+ * after our last push. A different hash means that it was restarted or modified. It is then sent the whole store again, one pair per
+ * request, which even the simplest peers accept. Local changes are pushed as they happen, and the hash is read again after each batch.
  *
- * Deletions and values that are not JSON cannot be said in the base protocol. They are left out, and the log says so once.
+ * The base protocol cannot express deletions or non-JSON values. They are skipped, with one warning in the log.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
@@ -21,50 +20,50 @@ export interface BasePeersDeps {
   readonly log: Log;
   /** Rejects with `peer-failed`. */
   request(to: string, request: PeerRequest): Promise<PeerAnswer>;
-  /** The peer is there, and has no summary to give. */
+  /** Reports that the peer has replied to a ping. It sends no summary. */
   answered(from: string): void;
-  /** The reply to a push. */
+  /** Delivers the acknowledgement of a push. */
   receive(from: string, message: Message): void;
   unreachable(to: string, why: string): void;
 }
 
 export interface BasePeers {
-  /** A peer is being brought up to date. */
+  /** True while a peer is being updated. */
   readonly isWorking: boolean;
-  /** A message for such a peer: what can be said in the base protocol is said in it. */
+  /** Translates a ping or a push into the base protocol. Other messages are dropped. */
   speak(to: string, message: Message): void;
-  /** Something for this peer was lost: at its next ping it is given everything. */
+  /** Reports a dropped push. The peer is sent the whole store at the next ping. */
   forget(peer: string): void;
   close(): void;
 }
 
-/** Pairs under way to one peer side by side. */
-const SIDE_BY_SIDE = 4;
+/** The number of concurrent requests to one peer. */
+const CONCURRENCY = 4;
 
-/** Pairs read at once from the store. */
+/** The number of pairs read from the store at once. */
 const PAGE_ROWS = 100;
 
-/** Keys that wait to be pushed. With more than this the whole store is pushed instead. */
+/** The maximum number of keys waiting to be pushed. Beyond it, the whole store is pushed instead. */
 const DIRTY_MAX = 10_000;
 
-/** Pushes that wait for their acknowledgement: each is bounded by the replica's own timeout. */
+/** The maximum number of unacknowledged pushes. The replica times out each of them. */
 const WAITING_MAX = 100;
 
 interface BasePeer {
   readonly address: string;
-  /** What it showed when it last held all that we hold. */
+  /** The peer's hash when it was last up to date. */
   hash: string;
-  /** It has to be given everything. */
+  /** The peer needs the whole store. */
   needsAll: boolean;
-  /** Keys that changed here since. */
+  /** The keys that have changed since the last push. */
   readonly dirty: Set<string>;
-  /** Exchanges of pushes to be acknowledged when nothing is dirty. */
+  /** The exchange numbers of the pushes to acknowledge once no key is dirty. */
   readonly waiting: number[];
-  /** Bringing it up to date is under way. */
+  /** An update is running. */
   working: boolean;
   refused: number;
-  toldLeftOut: boolean;
-  /** It has answered as such a node does. */
+  warnedOfSkips: boolean;
+  /** The peer has replied to GET /ping like a base-protocol node. */
   isKnown: boolean;
 }
 
@@ -76,7 +75,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
   const peerAt = (address: string): BasePeer => {
     let peer = peers.get(address);
     if (peer === undefined) {
-      const fresh = { hash: "", needsAll: true, working: false, refused: 0, toldLeftOut: false, isKnown: false };
+      const fresh = { hash: "", needsAll: true, working: false, refused: 0, warnedOfSkips: false, isKnown: false };
       peer = { address, dirty: new Set(), waiting: [], ...fresh };
       peers.set(address, peer);
     }
@@ -86,7 +85,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     return peer;
   };
 
-  /** What went wrong on the way to it: it is given everything when it is back. */
+  /** After a failure, the peer is sent the whole store when it is back. */
   const fail = (peer: BasePeer, error: unknown): void => {
     peer.needsAll = true;
     peer.dirty.clear();
@@ -94,8 +93,8 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     if (!closed) deps.unreachable(peer.address, error instanceof Error ? error.message : String(error));
   };
 
-  const meet = async (peer: BasePeer): Promise<void> => {
-    await greet(deps, peer);
+  const ping = async (peer: BasePeer): Promise<void> => {
+    await checkProtocol(deps, peer);
     deps.answered(peer.address);
     if (peer.working) return;
     const hash = await hashOf(deps, peer.address);
@@ -104,7 +103,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     await update(peer);
   };
 
-  /** Pushes until the peer holds what we hold, then notes its hash. */
+  /** Pushes until the peer is up to date, and records its hash. */
   const update = async (peer: BasePeer): Promise<void> => {
     if (peer.working) return;
     peer.working = true;
@@ -131,7 +130,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     speak(to, message) {
       if (closed) return;
       const peer = peerAt(to);
-      if (message.kind === "ping") run(peer, meet(peer));
+      if (message.kind === "ping") run(peer, ping(peer));
       if (message.kind !== "push" || peer.waiting.length >= WAITING_MAX) return;
       peer.waiting.push(message.exchange);
       run(peer, update(peer));
@@ -147,15 +146,15 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
   };
 }
 
-/** Any web server answers something, many of them with a page whatever they are asked. It must not be sent the store for that. */
-async function greet(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
+/** Many web servers return an HTML page for any path. Check the response, so that such a server is never sent the store. */
+async function checkProtocol(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   const { status, body } = await deps.request(peer.address, { method: "GET", path: "/ping" });
   const isPage = Buffer.from(body).toString("latin1", 0, 100).trimStart().startsWith("<");
   if (status !== 200 || isPage) {
-    const said = isPage && status === 200 ? "a page" : String(status);
+    const response = isPage && status === 200 ? "a page" : String(status);
     throw new ConcordError(
       "peer-failed",
-      `what listens there is no Concord node but another web server; it answers GET /ping with ${said}`,
+      `the server at this address is not a Concord node; it answers GET /ping with ${response}`,
     );
   }
   if (!peer.isKnown) deps.log.write("info", `Peer ${peer.address} speaks only the base protocol`);
@@ -170,14 +169,14 @@ function markDirty(peer: BasePeer, key: string): void {
   }
 }
 
-/** Everything is pushed, unless it hashes as we do and shows the same. */
+/** Pushes the whole store, unless the peer's hash equals this node's. */
 async function compare(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
-  // Before the first look, so that what is lost meanwhile asks for another round.
+  // Reset before reading the hash, so that a push dropped in the meantime triggers another round.
   peer.needsAll = false;
   peer.dirty.clear();
   const isEqual = (await hashOf(deps, peer.address)) === deps.kv.hash();
-  const told = isEqual ? "store hashes match, no replication needed" : "store hashes differ, replicating";
-  deps.log.write("info", `${peer.address}: ${told}`);
+  const outcome = isEqual ? "store hashes match, no replication needed" : "store hashes differ, replicating";
+  deps.log.write("info", `${peer.address}: ${outcome}`);
   if (!isEqual) await pushAll(deps, peer);
 }
 
@@ -203,7 +202,7 @@ async function pushDirty(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   for (const key of peer.dirty) {
     peer.dirty.delete(key);
     const value = deps.kv.get(key);
-    if (value === undefined) tellLeftOut(deps, peer);
+    if (value === undefined) warnOfSkip(deps, peer);
     else pairs.push({ key, value });
     if (pairs.length >= PAGE_ROWS) break;
   }
@@ -216,13 +215,13 @@ interface Pair {
 }
 
 async function pushPairs(deps: BasePeersDeps, peer: BasePeer, pairs: readonly Pair[]): Promise<void> {
-  // Texts first: a listing's values are valid only until the next await.
+  // Copy the values first: those of a listing are only valid until the next await.
   const texts: (readonly [key: string, text: string])[] = [];
   for (const { key, value } of pairs) {
     if (value.contentType === "") texts.push([key, Buffer.from(value.value).toString("utf8")]);
-    else tellLeftOut(deps, peer);
+    else warnOfSkip(deps, peer);
   }
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (let next = texts.pop(); next !== undefined; next = texts.pop()) {
       const [key, text] = next;
       const json = `{"key":${JSON.stringify(key)},"value":${text}}`;
@@ -232,7 +231,7 @@ async function pushPairs(deps: BasePeersDeps, peer: BasePeer, pairs: readonly Pa
       else deps.memory.gave(peer.address, key, text);
     }
   };
-  await Promise.all(Array.from({ length: SIDE_BY_SIDE }, lane));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
 function acknowledge(deps: BasePeersDeps, peer: BasePeer): void {
@@ -241,13 +240,13 @@ function acknowledge(deps: BasePeersDeps, peer: BasePeer): void {
   for (const exchange of peer.waiting.splice(0)) deps.receive(peer.address, { kind: "push-ack", exchange, accepted });
 }
 
-function tellLeftOut(deps: BasePeersDeps, peer: BasePeer): void {
-  if (peer.toldLeftOut) return;
-  peer.toldLeftOut = true;
-  deps.log.write("warn", `${peer.address}: the base protocol has no words for deletions and binary values; they stay unknown there`);
+function warnOfSkip(deps: BasePeersDeps, peer: BasePeer): void {
+  if (peer.warnedOfSkips) return;
+  peer.warnedOfSkips = true;
+  deps.log.write("warn", `${peer.address}: the base protocol does not support deletions or binary values, so they are not sent to this peer`);
 }
 
-/** The hash that it shows, or whatever else it says there: it is only compared with itself. */
+/** Reads the peer's hash. Any other response body is used as it is, because only changes matter. */
 async function hashOf(deps: BasePeersDeps, address: string): Promise<string> {
   const text = Buffer.from(await get(deps, address, "/store/hash"))
     .toString("latin1")

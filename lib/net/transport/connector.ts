@@ -1,26 +1,26 @@
 /**
- * How long a connection to a peer may take to open. A machine that is gone is noticed within a second, which matters when a node starts; but a
- * slow line that is in use keeps its packets waiting for seconds, so a peer that was heard a moment ago has longer, and is not called gone.
+ * The connect timeout for peers. A short timeout detects a dead machine within a second, which matters at startup. A congested link can
+ * delay packets for seconds, so a peer that has responded recently gets a longer timeout and is not reported as unreachable.
  */
 import { buildConnector } from "undici";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 
-/** A machine in the next room or on the next continent answers a connection within this. */
+/** Enough to connect to another continent. */
 const TIMEOUT_MS = 1_000;
 
-/** What routers keep waiting on a slow line is a second or two; some keep more. */
-const PATIENT_TIMEOUT_MS = 8_000;
+/** Routers on a slow link usually buffer one or two seconds of traffic, sometimes more. */
+const LONG_TIMEOUT_MS = 8_000;
 
-/** `wasHeard`: whether the peer has said something lately. */
-export function connectorOf(tls: TlsTexts | undefined, wasHeard: () => boolean): buildConnector.connector {
+/** `respondedRecently` selects the longer timeout. */
+export function connectorOf(tls: TlsTexts | undefined, respondedRecently: () => boolean): buildConnector.connector {
   const secured = tls && ({ cert: tls.cert, key: tls.key, ca: tls.ca, minVersion: TLS_VERSION_MIN } as const);
   const quick = buildConnector({ timeout: TIMEOUT_MS, ...secured });
-  const patient = buildConnector({ timeout: PATIENT_TIMEOUT_MS, ...secured });
+  const slow = buildConnector({ timeout: LONG_TIMEOUT_MS, ...secured });
   return (options, callback) => {
-    if (!wasHeard()) return quick(options, callback);
-    patient(options, (...[error, socket]) => {
+    if (!respondedRecently()) return quick(options, callback);
+    slow(options, (...[error, socket]) => {
       if (error === null) callback(error, socket);
-      else callback(isTimeout(error) ? new DOMException("the line is busy, or the peer is gone", "TimeoutError") : error, null);
+      else callback(isTimeout(error) ? new DOMException("the link is congested, or the peer is down", "TimeoutError") : error, null);
     });
   };
 }

@@ -1,4 +1,4 @@
-/** A message as the HTTP request that carries it: which headers go with its frame, and what of it this peer can read. */
+/** Builds the HTTP request for a message: its headers, and a frame that the peer's version can read. */
 import { EXTRAS_HEADER } from "../../core/wire/extras.ts";
 import { encodeFrame } from "../../core/wire/frame.ts";
 import { withoutExtras, type Message } from "../../core/wire/message.ts";
@@ -9,12 +9,11 @@ export interface Exchange {
   readonly path: string;
   readonly headers: Record<string, string>;
   readonly body: string | Uint8Array | undefined;
-  /** So much longer than others its answer may take. */
+  /** Added to the timeout of this request. */
   readonly waitMs?: number | undefined;
 }
 
-/** What the request depends on. */
-interface AskedPeer {
+interface TargetPeer {
   /** Defined when requests are signed. */
   readonly conversation: object | undefined;
   readonly readsExtras?: boolean;
@@ -23,10 +22,10 @@ interface AskedPeer {
 const FRAME_HEADERS = { "content-type": "application/octet-stream" };
 
 /**
- * A ping says itself where it comes from; of the others the receiver wants to know only some. Signed answers are whole. Whoever is asked with
- * extras answers with extras; of a peer that is not known to read them, a header asks for them, because released nodes pass over it.
+ * A ping contains its sender's address, so it needs no From header. Signed responses cannot be streamed in pages. A peer replies with
+ * extras if the request has extras. Until a peer is known to read them, they are requested with a header, which older nodes ignore.
  */
-export function requestOf(message: Message, { conversation, readsExtras }: AskedPeer, from: string): Exchange {
+export function requestOf(message: Message, { conversation, readsExtras }: TargetPeer, from: string): Exchange {
   const wanted = message.kind === "repair-request" && message.onePage !== true && conversation === undefined ? PAGES_WANTED : undefined;
   const head = message.kind === "ping" ? FRAME_HEADERS : { ...FRAME_HEADERS, from, ...wanted };
   if (readsExtras) return { method: "POST", path: "/peer", headers: head, body: encodeFrame({ ...message, extras: message.extras ?? {} }) };

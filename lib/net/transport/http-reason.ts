@@ -1,7 +1,7 @@
-/** Why a request to a peer failed, in words for the log: "Peer … is down: connection refused". */
+/** Explains why a request to a peer failed, for log lines such as "Peer … is down: connection refused". */
 import { TLS_REASONS } from "../auth/tls-reason.ts";
 
-/** Codes of the operating system and of undici. What is not here is shown as it says itself. */
+/** Error codes of the operating system and of undici. Other errors are shown with their own message. */
 const REASONS: Readonly<Record<string, string>> = {
   ...TLS_REASONS,
   ECONNREFUSED: "connection refused",
@@ -10,7 +10,7 @@ const REASONS: Readonly<Record<string, string>> = {
   UND_ERR_SOCKET: "the connection broke",
   UND_ERR_CONNECT_TIMEOUT: "no connection within 1 s",
   ETIMEDOUT: "no connection within 1 s",
-  ENOTFOUND: "no machine of this name",
+  ENOTFOUND: "host name not found",
   EAI_AGAIN: "the name server does not answer",
   EHOSTUNREACH: "no route to it",
   ENETUNREACH: "no route to its network",
@@ -18,8 +18,8 @@ const REASONS: Readonly<Record<string, string>> = {
   EMFILE: "this process has too many open files",
 };
 
-/** The peer took the request and did not answer in time, or we asked for too much: that says nothing about where it is. */
-const SILENCE: ReadonlySet<string> = new Set([
+/** Response timeouts and local overload. These errors do not show that the peer is unreachable. */
+const INCONCLUSIVE: ReadonlySet<string> = new Set([
   "UND_ERR_HEADERS_TIMEOUT",
   "UND_ERR_BODY_TIMEOUT",
   "UND_ERR_ABORTED",
@@ -28,21 +28,21 @@ const SILENCE: ReadonlySet<string> = new Set([
   "overloaded",
 ]);
 
-/** Undefined when the request was given up, which does not mean that the peer is unreachable. */
+/** Returns undefined for a request that timed out or was aborted, because the peer may still be reachable. */
 export function reasonOf(error: unknown): string | undefined {
   const codes = codesOf(error);
-  if (codes.some((code) => SILENCE.has(code))) return undefined;
+  if (codes.some((code) => INCONCLUSIVE.has(code))) return undefined;
   const known = codes.find((code) => REASONS[code] !== undefined);
   if (known !== undefined) return REASONS[known];
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The connection had been closed at the other end, perhaps long ago. */
+/** True if the peer had closed the connection, possibly long before this request. */
 export function wasStale(error: unknown): boolean {
   return codesOf(error).some((code) => code === "UND_ERR_SOCKET" || code === "ECONNRESET" || code === "EPIPE");
 }
 
-/** An error's code and name, and those of its cause. */
+/** The codes and names of an error and its causes. */
 function codesOf(error: unknown): string[] {
   const codes: string[] = [];
   for (let at = error, depth = 0; at instanceof Error && depth < 3; at = at.cause, depth++) {

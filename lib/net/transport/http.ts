@@ -1,14 +1,14 @@
 /**
- * Messages between nodes as HTTP: a frame POSTed to `<peer>/peer`, the reply's frame in the answer.
+ * The HTTP transport between nodes. A message is a frame sent to `POST <peer>/peer`, and the response body is the reply's frame.
  *
- * HTTP, because every network lets it through, and because a person can watch it with the tools at hand. undici's `request` rather than
- * fetch: it unpacks nothing (292 KB of br became 300 MB through fetch), follows no redirects, and limits connections and answers.
+ * HTTP passes through every network and can be inspected with common tools. The client is undici's `request` rather than fetch, because it
+ * does not decompress (fetch expanded 292 KB of Brotli to 300 MB), does not follow redirects, and can limit connections and response sizes.
  *
- * `unreachable` is said of a peer whose machine or program refuses: nobody need wait for a timeout then. A peer that takes the
- * request and stays silent is left to the failure detector; here its request is only given up, so that nothing is held for ever.
+ * A peer whose machine or process refuses the request is reported as `unreachable` immediately. A peer that accepts the request and stays
+ * silent is left to the failure detector. The transport only aborts such a request to free its resources.
  *
- * A peer that does not know `/peer` is a node of the base protocol: its messages go to whoever speaks that (base-peer.ts). With a cluster
- * key each request is signed, and an answer that is not signed is none (auth/conversation.ts): a node of the base protocol is then a stranger.
+ * A peer without a `/peer` route is a base-protocol node, and its messages are passed to base-peer.ts. With a cluster key, requests are
+ * signed and unsigned responses are rejected (lib/net/auth/conversation.ts), which excludes base-protocol nodes.
  */
 import { Pool } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
@@ -28,27 +28,27 @@ import { inPieces, Patience, type OnMoving } from "./idle-timeout.ts";
 export interface HttpTransportOptions {
   /** The base URL under which the peers know this node. */
   readonly address: string;
-  /** A request of which nothing has moved for so long is given up. */
+  /** A request is aborted after this time without progress. */
   readonly timeoutMs: number;
-  /** What requests are signed with, as of now; undefined signs nothing. */
+  /** Returns the current signing keys. Without it, requests are not signed. */
   readonly keys?: (() => ClusterKeys) | undefined;
-  /** What this node shows to peers, and whom it believes, as of now. Undefined believes of https what the system does, and takes http as well. */
+  /** Returns the current certificate and CA. Without it, https uses the system's CAs and http is allowed. */
   readonly tls?: (() => TlsTexts) | undefined;
 }
 
-/** What the transport delivers to: a node. */
+/** The callbacks into the node. */
 export interface TransportListeners {
   receive(from: string, message: Message): void;
   unreachable(to: string, why: string): void;
-  /** The message of this exchange, or its answer, is on its way still; `heard` when some of the answer has come. */
-  moving?(to: string, exchange: number, heard: boolean): void;
-  /** The peer has closed a connection that nothing was under way on, as a process does that ends. */
+  /** Reports progress on an exchange. `received` is true if bytes of the response have arrived. */
+  moving?(to: string, exchange: number, received: boolean): void;
+  /** The peer has closed an idle connection, as an exiting process does. */
   hungUp?(to: string): void;
-  /** A message for a peer that knows only the base protocol. */
+  /** Passes on a message for a peer that only supports the base protocol. */
   speakBase(to: string, message: Message): void;
 }
 
-/** One request whose answer only the caller knows what to make of, to a peer's base URL. */
+/** A plain HTTP request, relative to a peer's base URL. The caller interprets the response. */
 export interface PeerRequest {
   readonly method: "GET" | "POST";
   /** Begins with a slash. */
@@ -59,58 +59,58 @@ export interface PeerRequest {
 
 export interface PeerAnswer {
   readonly status: number;
-  /** It asks to be asked again later, which says nothing about where it is. */
+  /** The response has a Retry-After header. A busy peer does not count as unreachable. */
   readonly isBusy?: boolean;
   readonly body: Uint8Array;
 }
 
 export interface HttpTransport extends Transport {
-  /** Pushes that wait for their answer. */
+  /** The number of pushes waiting for a response. */
   readonly pushesUnderWay: number;
-  /** To be called before the first message is sent. */
+  /** Call before sending the first message. */
   attach(listeners: TransportListeners): void;
   /** Rejects with `peer-failed`. */
   request(to: string, request: PeerRequest): Promise<PeerAnswer>;
   /** Closes the connections to this address when their requests are done. The next message opens a new one. */
   disconnect(to: string): void;
-  /** What is on its way is given up. */
+  /** Aborts the requests in flight. */
   close(): Promise<void>;
 }
 
-/** A ping, a push, a page of a repair and its like, side by side, and no more: a peer with many is not helped by more. */
+/** Per peer. Enough for a ping, a push and a repair at the same time. */
 const CONNECTIONS_MAX = 4;
 
-/** Requests that wait for one peer, or are on their way to it. Beyond it messages are lost, which repair makes good. */
+/** The maximum number of queued and running requests per peer. Further messages are dropped, and repair recovers the data. */
 const IN_FLIGHT_MAX = 64;
 
-/** Addresses that are remembered at once: more than a cluster with a static list has, few enough for memory. */
+/** The maximum number of connection pools. It bounds the memory use. */
 const PEERS_MAX = 256;
 
-/** Longer than the usual pause between pings, shorter than the server keeps an idle connection (api/http.ts). */
+/** Longer than the default ping interval, and shorter than the server's idle timeout. */
 const KEEP_ALIVE_MS = 11_500;
 
-/** Answers of a peer that does not know `/peer`: not found, wrong method, not implemented. */
+/** The statuses returned by a peer without a `/peer` route. */
 const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 
 interface Peer extends Paging {
   readonly pool: Pool;
-  /** The path of its base URL, without the last slash. */
+  /** The path of the base URL, without a trailing slash. */
   readonly path: string;
-  /** With a cluster key. */
+  /** Signs the requests. Undefined without a cluster key. */
   readonly conversation: Conversation | undefined;
-  /** What its connections were opened with. */
+  /** The certificates that the pool was opened with. */
   readonly tls: TlsTexts | undefined;
   inFlight: number;
-  /** Its last answer was that of a node of the base protocol. */
+  /** The last response came from a base-protocol node. */
   isBase: boolean;
-  /** When bytes of it have last come, by the monotonic clock. */
-  heardMs: number;
-  /** It has answered with extras (core/extras.ts), so it may be sent some. Released nodes never do. */
+  /** The monotonic time at which bytes last arrived from the peer. */
+  lastReceivedMs: number;
+  /** The peer has replied with extras (lib/core/wire/extras.ts), so it can also read them. Older nodes never do. */
   readsExtras?: boolean;
 }
 
 interface Paged {
-  /** Instead of the body: there is more than one page. */
+  /** Set instead of the body if the response is a stream of pages. */
   readonly rest?: BodyReadable;
 }
 
@@ -123,7 +123,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   const peerAt = (address: string): Peer => {
     let peer = peers.get(address);
     if (peer !== undefined && peer.tls === options.tls?.()) return peer;
-    // Renewed certificates are for new connections; what is under way ends on the old ones.
+    // Renewed certificates need a new pool. Running requests finish on the old one.
     void peer?.pool.close();
     peer = openPeer(address, options);
     peer.pool.on("disconnect", (_origin, _targets, error) => {
@@ -136,22 +136,22 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
 
   const exchange = async (peer: Peer, sent: Exchange, onMoving?: OnMoving): Promise<PeerAnswer & Paged> => {
     if (closed) throw new ConcordError("peer-failed", "this node is stopping");
-    if (peer.inFlight >= IN_FLIGHT_MAX) throw new ConcordError("overloaded", `${IN_FLIGHT_MAX} requests to the peer wait already`);
+    if (peer.inFlight >= IN_FLIGHT_MAX) throw new ConcordError("overloaded", `${IN_FLIGHT_MAX} requests to the peer are already waiting`);
     peer.inFlight++;
-    const patience = new Patience(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
+    const timeout = new Patience(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
     try {
-      if (peer.conversation === undefined) return await carryOnce(peer, sent, patience);
+      if (peer.conversation === undefined) return await sendOnce(peer, sent, timeout);
       const line = { method: sent.method, path: sent.path, from: sent.headers["from"] ?? "" };
       return await peer.conversation.exchange(line, sent.body, ({ method, path }, body, authorization) =>
-        carryOnce(peer, { method, path, body, headers: { ...sent.headers, authorization } }, patience),
+        sendOnce(peer, { method, path, body, headers: { ...sent.headers, authorization } }, timeout),
       );
     } finally {
-      patience.end();
+      timeout.end();
       peer.inFlight--;
     }
   };
 
-  const carry = async (to: string, message: Message): Promise<void> => {
+  const deliver = async (to: string, message: Message): Promise<void> => {
     const peer = peerAt(to);
     if (peer.isBase) return listeners?.speakBase(to, message);
     if (message.kind === "repair-request" && peer.pages !== undefined) {
@@ -159,40 +159,40 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       if (page === "given up") return;
       if (page !== undefined) return listeners?.receive(to, page);
     }
-    const moving = (asked: number, heard: boolean): void => {
-      if (heard) peer.heardMs = performance.now();
-      listeners?.moving?.(to, asked, heard);
+    const moving = (exchangeNumber: number, received: boolean): void => {
+      if (received) peer.lastReceivedMs = performance.now();
+      listeners?.moving?.(to, exchangeNumber, received);
     };
-    const ask = () =>
-      retryStale(() => exchange(peer, requestOf(message, peer, options.address), (heard) => moving(message.exchange, heard)));
-    let answer = await ask();
-    if (answer.status === 400 && peer.readsExtras) {
-      // Another version may run there now, one that does not know extras.
+    const attempt = () =>
+      retryStale(() => exchange(peer, requestOf(message, peer, options.address), (received) => moving(message.exchange, received)));
+    let response = await attempt();
+    if (response.status === 400 && peer.readsExtras) {
+      // The peer may have been downgraded to a version without extras.
       peer.readsExtras = false;
-      answer = await ask();
+      response = await attempt();
     }
-    peer.isBase = BASE_STATUSES.has(answer.status);
+    peer.isBase = BASE_STATUSES.has(response.status);
     if (peer.isBase) return listeners?.speakBase(to, message);
-    if (answer.status === 204 || (answer.status === 503 && answer.isBusy === true)) return;
-    if (answer.status !== 200) return listeners?.unreachable(to, `it answered ${answer.status}${saidIn(answer.body)}`);
-    if (answer.rest !== undefined) {
+    if (response.status === 204 || (response.status === 503 && response.isBusy === true)) return;
+    if (response.status !== 200) return listeners?.unreachable(to, `it answered ${response.status}${errorDetailOf(response.body)}`);
+    if (response.rest !== undefined) {
       peer.pages?.close();
-      const pages = new PageStream(answer.rest, options.timeoutMs, (asked) => moving(asked, true));
+      const pages = new PageStream(response.rest, options.timeoutMs, (exchangeNumber) => moving(exchangeNumber, true));
       peer.pages = pages;
       return listeners?.receive(to, await pages.first(message.exchange));
     }
-    const decoded = await inTurns(decodeSteps(answer.body), setImmediate);
+    const decoded = await inTurns(decodeSteps(response.body), setImmediate);
     if (!decoded.ok) return listeners?.unreachable(to, `its answer cannot be read: ${decoded.problem}`);
     if (decoded.message.extras !== undefined) peer.readsExtras = true;
     if (decoded.message.kind === rowOf(message.kind).answer) return listeners?.receive(to, decoded.message);
     listeners?.unreachable(to, `it answered a ${message.kind} with a ${decoded.message.kind}`);
   };
 
-  const carryOrTell = async (to: string, message: Message): Promise<void> => {
+  const deliverOrReport = async (to: string, message: Message): Promise<void> => {
     const pushes = message.kind === "push" ? 1 : 0;
     pushesUnderWay += pushes;
     try {
-      await carry(to, message);
+      await deliver(to, message);
     } catch (error) {
       const why = reasonOf(error);
       if (why !== undefined && !closed) listeners?.unreachable(to, why);
@@ -209,14 +209,14 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       listeners = given;
     },
     send(to, message) {
-      if (!closed) void carryOrTell(to, message);
+      if (!closed) void deliverOrReport(to, message);
     },
     async request(to, { method, path, json, frame = { headers: json === undefined ? {} : JSON_HEADERS, body: json } }) {
       const peer = peerAt(to);
       try {
         return await retryStale(() => exchange(peer, { method, path, ...frame }));
       } catch (error) {
-        // Only of a peer that went away is it worth asking again whether it has become one of ours.
+        // The peer may come back as a Concord node, so detect its protocol again.
         peer.isBase = false;
         throw new ConcordError("peer-failed", reasonOf(error) ?? "no answer in time", { cause: error });
       }
@@ -232,7 +232,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   };
 }
 
-/** And not a connection that this side has closed. */
+/** True if the peer closed the connection, rather than this node. */
 function isHangUp(error: { readonly code?: string }): boolean {
   return error.code === "UND_ERR_SOCKET" || error.code === "ECONNRESET";
 }
@@ -240,17 +240,17 @@ function isHangUp(error: { readonly code?: string }): boolean {
 const JSON_HEADERS = { "content-type": "application/json" };
 const NO_BODY = new Uint8Array(0);
 
-/** Throws `invalid`: an address that was learned from a stranger's ping may be anything. */
-function openPeer(address: string, { timeoutMs, keys, tls: tlsNow }: HttpTransportOptions): Peer {
-  if (!/^https?:/i.test(address) || !URL.canParse(address)) throw new ConcordError("invalid", "its address is not a URL of HTTP");
+/** Throws `invalid`, because an address learned from a ping can be any string. */
+function openPeer(address: string, { timeoutMs, keys, tls: currentTls }: HttpTransportOptions): Peer {
+  if (!/^https?:/i.test(address) || !URL.canParse(address)) throw new ConcordError("invalid", "its address is not an HTTP URL");
   const url = new URL(address);
-  const tls = tlsNow?.();
+  const tls = currentTls?.();
   if (tls !== undefined && url.protocol !== "https:")
-    throw new ConcordError("invalid", "its address is one of http, and this node speaks TLS");
+    throw new ConcordError("invalid", "its address uses http://, but this node requires TLS");
   const pool = new Pool(url.origin, {
     connections: CONNECTIONS_MAX,
-    connect: connectorOf(tls, () => performance.now() - peer.heardMs < timeoutMs),
-    // Its own limits would not see that a large request is still on its way (patience.ts).
+    connect: connectorOf(tls, () => performance.now() - peer.lastReceivedMs < timeoutMs),
+    // undici's timeouts would ignore the progress of a large upload, so idle-timeout.ts is used instead.
     headersTimeout: 0,
     bodyTimeout: 0,
     keepAliveTimeout: KEEP_ALIVE_MS,
@@ -258,27 +258,27 @@ function openPeer(address: string, { timeoutMs, keys, tls: tlsNow }: HttpTranspo
   });
   const conversation = keys === undefined ? undefined : new Conversation(keys);
   const path = url.pathname.replace(/\/$/, "");
-  const peer: Peer = { pool, path, conversation, tls, inFlight: 0, isBase: false, heardMs: -Infinity, pages: undefined };
+  const peer: Peer = { pool, path, conversation, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 
-async function carryOnce(peer: Peer, { method, path, headers, body }: Exchange, patience: Patience): Promise<SealedAnswer & Paged> {
-  const { signal } = patience;
-  const answer = await peer.pool.request({ method, path: peer.path + path, signal, ...inPieces(headers, body, patience) });
-  const isBusy = answer.headers["retry-after"] !== undefined;
-  const seal = String(answer.headers["authentication-info"] ?? "");
-  const said = { status: answer.statusCode, isBusy, seal };
-  peer.heardMs = performance.now();
+async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, timeout: Patience): Promise<SealedAnswer & Paged> {
+  const { signal } = timeout;
+  const response = await peer.pool.request({ method, path: peer.path + path, signal, ...inPieces(headers, body, timeout) });
+  const isBusy = response.headers["retry-after"] !== undefined;
+  const seal = String(response.headers["authentication-info"] ?? "");
+  const head = { status: response.statusCode, isBusy, seal };
+  peer.lastReceivedMs = performance.now();
   if (
-    answer.statusCode === 200 &&
+    response.statusCode === 200 &&
     headers["prefer"] !== undefined &&
-    answer.headers["preference-applied"] === PAGES_FOLLOW["preference-applied"]
+    response.headers["preference-applied"] === PAGES_FOLLOW["preference-applied"]
   )
-    return { ...said, body: NO_BODY, rest: answer.body };
-  return { ...said, body: await readWhole(answer.body, answer.headers["content-length"], patience) };
+    return { ...head, body: NO_BODY, rest: response.body };
+  return { ...head, body: await readWhole(response.body, response.headers["content-length"], timeout) };
 }
 
-/** The longest known address that nothing is under way to. */
+/** Closes the oldest pool that has no request in flight. */
 function dropIdle(peers: Map<string, Peer>): void {
   for (const [address, { pool, inFlight, pages }] of peers) {
     if (inFlight > 0 || pages?.isOver === false) continue;
@@ -289,8 +289,8 @@ function dropIdle(peers: Map<string, Peer>): void {
 }
 
 /**
- * A connection that the peer closed while it was idle breaks the request that is sent on it. Messages are idempotent, so once more on a
- * new connection; if that breaks as well the peer is gone.
+ * Retries once if the peer had closed the idle connection. This is safe, because messages are idempotent. If the new connection also fails,
+ * the peer is down.
  */
 async function retryStale<T>(attempt: () => Promise<T>): Promise<T> {
   try {
@@ -301,8 +301,8 @@ async function retryStale<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The reason that our own nodes give, in short. */
-function saidIn(body: Uint8Array): string {
-  const said = /"error":"([^"\\]{1,200})/.exec(Buffer.from(body).toString("latin1", 0, 300))?.[1];
-  return said === undefined ? "" : `: ${said}`;
+/** Extracts a short reason from the error response of a Concord node. */
+function errorDetailOf(body: Uint8Array): string {
+  const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(body).toString("latin1", 0, 300))?.[1];
+  return detail === undefined ? "" : `: ${detail}`;
 }

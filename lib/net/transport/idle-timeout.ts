@@ -1,58 +1,58 @@
 /**
- * How long a request to a peer may take: as long as it moves. A megabyte takes twenty seconds at 400 kbit/s, and a limit to the whole would
- * give it up after fifteen, and again, for ever. So the time begins anew with every few kilobytes that the socket takes or brings. Not with every
- * byte: a peer that trickles would never be late.
+ * An idle timeout for peer requests. A limit on the total time would not work: 1 MB takes 20 seconds at 400 kbit/s, so every attempt would
+ * be aborted after 15. The timer therefore restarts after every few kilobytes sent or received. It does not restart on every byte, or a
+ * peer that trickles data would never time out.
  *
- * Whoever waits for the answer is told now and then that it is on its way. Only what comes FROM the peer shows that it is alive: a system takes
- * what is sent to a program that hangs, for a while.
+ * The caller is notified of progress periodically. Only received bytes prove that the peer is alive, because its kernel keeps accepting
+ * data for a while even if the process hangs.
  */
 import { Readable } from "node:stream";
 
-/** Told of a request under way; `heard` when bytes of the answer have come. */
-export type OnMoving = (heard: boolean) => void;
+/** Reports progress on a request. `received` is true if bytes of the response have arrived. */
+export type OnMoving = (received: boolean) => void;
 
-/** Nobody's patience is shorter than several of these. */
-const TELL_EVERY_MS = 500;
+/** Several times shorter than any timeout that depends on these reports. */
+const REPORT_EVERY_MS = 500;
 
-/** So many bytes are a move: on the slowest lines some seconds. */
-const MOVE_BYTES = 4 * 1024;
+/** The number of bytes that counts as progress. It takes a few seconds on the slowest links. */
+const PROGRESS_BYTES = 4 * 1024;
 
-/** Bodies over this are handed over in such pieces, to see them go. */
-const PIECE_BYTES = 32 * 1024;
+/** Large bodies are sent in chunks of this size, so that their progress can be observed. */
+const CHUNK_BYTES = 32 * 1024;
 
 export class Patience {
   readonly #abort = new AbortController();
   readonly #timer: NodeJS.Timeout;
   readonly #onMoving: OnMoving | undefined;
-  #toldMs = performance.now();
-  /** Since the last move. */
+  #reportedMs = performance.now();
+  /** Bytes since the timer last restarted. */
   #bytes = 0;
 
-  constructor(silenceMs: number, onMoving?: OnMoving) {
-    this.#timer = setTimeout(() => this.#abort.abort(), silenceMs).unref();
+  constructor(idleMs: number, onMoving?: OnMoving) {
+    this.#timer = setTimeout(() => this.#abort.abort(), idleMs).unref();
     this.#onMoving = onMoving;
   }
 
-  /** Aborts when nothing has moved for so long. */
+  /** Aborts when the timeout expires. */
   get signal(): AbortSignal {
     return this.#abort.signal;
   }
 
-  /** Something else is waited for from now on. */
+  /** Restarts the timer for a new wait. */
   begin(): void {
     this.#timer.refresh();
-    this.#toldMs = performance.now();
+    this.#reportedMs = performance.now();
   }
 
-  moved(heard: boolean, bytes: number): void {
+  moved(received: boolean, bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes < MOVE_BYTES) return;
+    if (this.#bytes < PROGRESS_BYTES) return;
     this.#bytes = 0;
     this.#timer.refresh();
     const nowMs = performance.now();
-    if (nowMs - this.#toldMs < TELL_EVERY_MS) return;
-    this.#toldMs = nowMs;
-    this.#onMoving?.(heard);
+    if (nowMs - this.#reportedMs < REPORT_EVERY_MS) return;
+    this.#reportedMs = nowMs;
+    this.#onMoving?.(received);
   }
 
   end(): void {
@@ -65,16 +65,16 @@ interface Sent {
   readonly body: string | Uint8Array | Readable | null;
 }
 
-/** A large body in pieces, each asked for when the socket has taken those before it. A small one as it is. */
-export function inPieces(headers: Record<string, string>, body: string | Uint8Array | undefined, patience: Patience): Sent {
-  if (body === undefined || typeof body === "string" || body.length <= 2 * PIECE_BYTES) return { headers, body: body ?? null };
-  const pieces = Readable.from(piecesOf(body, patience), { objectMode: false, highWaterMark: 1 });
-  return { headers: { ...headers, "content-length": String(body.length) }, body: pieces };
+/** Streams a large body in chunks as the socket drains. A small body is returned unchanged. */
+export function inPieces(headers: Record<string, string>, body: string | Uint8Array | undefined, timeout: Patience): Sent {
+  if (body === undefined || typeof body === "string" || body.length <= 2 * CHUNK_BYTES) return { headers, body: body ?? null };
+  const chunks = Readable.from(chunksOf(body, timeout), { objectMode: false, highWaterMark: 1 });
+  return { headers: { ...headers, "content-length": String(body.length) }, body: chunks };
 }
 
-function* piecesOf(body: Uint8Array, patience: Patience): Generator<Uint8Array> {
-  for (let from = 0; from < body.length; from += PIECE_BYTES) {
-    if (from > 0) patience.moved(false, PIECE_BYTES);
-    yield body.subarray(from, from + PIECE_BYTES);
+function* chunksOf(body: Uint8Array, timeout: Patience): Generator<Uint8Array> {
+  for (let from = 0; from < body.length; from += CHUNK_BYTES) {
+    if (from > 0) timeout.moved(false, CHUNK_BYTES);
+    yield body.subarray(from, from + CHUNK_BYTES);
   }
 }

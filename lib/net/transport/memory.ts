@@ -1,12 +1,12 @@
 /**
- * A network within one process, for tests and for programs that embed several nodes: messages cross it as frames, so that nothing is
- * shared and whatever the codec cannot carry is found here. Delivery is prompt, in order and lossless; the simulator has its own.
+ * An in-process network, for tests and for programs that embed several nodes. Messages are encoded and decoded, so nodes share no objects
+ * and codec bugs show up. Delivery is immediate, ordered and lossless. The simulator has its own network.
  */
 import { decodeFrame, encodeFrame } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 
-/** What the network delivers to: a node. */
+/** The callbacks into a node. */
 export interface Receiver {
   receive(from: string, message: Message, reply: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
@@ -17,7 +17,7 @@ export interface MemoryNetwork {
   transport(address: string): Transport;
   attach(address: string, receiver: Receiver): void;
   detach(address: string): void;
-  /** Frames delivered and their bytes, both directions. */
+  /** Frames and bytes delivered, in both directions. */
   readonly traffic: { frames: number; bytes: number };
 }
 
@@ -25,7 +25,7 @@ export function createMemoryNetwork(): MemoryNetwork {
   const receivers = new Map<string, Receiver>();
   const traffic = { frames: 0, bytes: 0 };
 
-  const carry = (message: Message): Message => {
+  const copyThroughCodec = (message: Message): Message => {
     const frame = encodeFrame(message);
     traffic.frames++;
     traffic.bytes += frame.length;
@@ -35,14 +35,14 @@ export function createMemoryNetwork(): MemoryNetwork {
   };
 
   const send = (from: string, to: string, message: Message): void => {
-    const carried = carry(message);
+    const copy = copyThroughCodec(message);
     queueMicrotask(() => {
       const receiver = receivers.get(to);
       if (receiver === undefined) return receivers.get(from)?.unreachable(to, "nobody listens there");
-      receiver.receive(from, carried, (reply) => {
+      receiver.receive(from, copy, (reply) => {
         if (reply === undefined) return;
-        const answer = carry(reply);
-        queueMicrotask(() => receivers.get(from)?.receive(to, answer, () => undefined));
+        const replyCopy = copyThroughCodec(reply);
+        queueMicrotask(() => receivers.get(from)?.receive(to, replyCopy, () => undefined));
       });
     });
   };

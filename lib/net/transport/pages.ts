@@ -1,7 +1,7 @@
 /**
- * The rest of an answer that goes on (core/pages.ts): its pages wait in the socket, and in the peer's, until they are asked for.
+ * Reads a repair response that streams several pages. Later pages stay in the socket buffers until the repair requests them.
  *
- * Whatever goes wrong with it costs nothing but the rest: then the peer is asked, in a request of its own. So nothing is reported here.
+ * If the stream fails, the next page is simply fetched with a new request, so such failures are not reported.
  */
 import type { Readable } from "node:stream";
 import { ConcordError } from "../../core/errors.ts";
@@ -10,22 +10,22 @@ import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead, PageReader, type PartHead } from "../../core/wire/pages.ts";
 import { Patience } from "./idle-timeout.ts";
 
-/** The body of an answer, as undici hands it over. */
+/** A response body from undici. */
 export interface BodyReadable extends Readable {
   bytes(): Promise<Uint8Array>;
 }
 
-/** Nobody watches an answer come that takes a few packets. */
+/** Responses up to this size are read without progress reports. */
 const SHORT_BYTES = 16 * 1024;
 
-/** All of an answer that is no longer than a frame. Rejects when it is. `length`: as its headers say, which HTTP's parser holds it to. */
-export async function readWhole(body: BodyReadable, length: unknown, patience: Patience): Promise<Uint8Array> {
+/** Reads a whole response. Rejects if it exceeds the frame limit. `length` is the Content-Length, which the HTTP parser enforces. */
+export async function readWhole(body: BodyReadable, length: unknown, timeout: Patience): Promise<Uint8Array> {
   if (Number(length) <= SHORT_BYTES) return body.bytes();
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of body as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    patience.moved(true, chunk.length);
+    timeout.moved(true, chunk.length);
     // Leaving the loop destroys the connection.
     if (bytes > FRAME_BYTES_MAX) throw new ConcordError("peer-failed", "its answer is too large");
     chunks.push(chunk);
@@ -38,41 +38,41 @@ export class PageStream {
   answered: number | undefined;
   readonly #body: Readable;
   readonly #chunks: AsyncIterator<Buffer>;
-  readonly #patience: Patience;
-  /** The exchange that waits for its page. */
+  readonly #timeout: Patience;
+  /** The exchange that is waiting for a page. */
   #awaited = 0;
-  #waiting: Buffer[] = [];
-  #waitingBytes = 0;
-  #hearing: PageReader | undefined;
-  #isOver = false;
+  #buffered: Buffer[] = [];
+  #bufferedBytes = 0;
+  #reader: PageReader | undefined;
+  #isFinished = false;
 
-  /** It is given up when nothing is asked of it, or nothing comes, for so long. `onMoving`: some of the page for this exchange has come. */
+  /** The stream is closed after `timeoutMs` without a request or without data. `onMoving` reports progress on the awaited page. */
   constructor(body: Readable, timeoutMs: number, onMoving?: (exchange: number) => void) {
     this.#body = body;
     this.#chunks = (body as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
-    this.#patience = new Patience(timeoutMs, () => onMoving?.(this.#awaited));
-    this.#patience.signal.addEventListener("abort", () => this.close());
+    this.#timeout = new Patience(timeoutMs, () => onMoving?.(this.#awaited));
+    this.#timeout.signal.addEventListener("abort", () => this.close());
     body.on("error", () => undefined);
   }
 
-  /** Nothing more is to be had of it. */
+  /** True if no more pages will arrive. */
   get isOver(): boolean {
-    return this.#isOver;
+    return this.#isFinished;
   }
 
-  /** The page that was asked for. Rejects when it does not come, with an AbortError when it was given up. */
+  /** Reads the first page. Rejects if it does not arrive, with an AbortError if the stream was closed. */
   async first(exchange: number): Promise<RepairAnswer> {
     let problem: unknown;
     const answer = await this.#next(exchange).catch((error: unknown) => void (problem = error));
     if (answer !== undefined) return answer;
-    const wasGivenUp = this.#isOver;
+    const wasClosed = this.#isFinished;
     this.close();
-    if (wasGivenUp) throw new DOMException("nobody waits for it any more", "AbortError");
+    if (wasClosed) throw new DOMException("the page stream was closed", "AbortError");
     if (problem instanceof Error && !(problem instanceof ConcordError)) throw problem;
     throw new ConcordError("peer-failed", "its answer cannot be read", { cause: problem });
   }
 
-  /** The next page as the answer to this exchange. Undefined when there is none to come: ask for it. */
+  /** Reads the next page as the reply to this exchange. Undefined means that the page needs a new request. */
   async next(exchange: number): Promise<RepairAnswer | undefined> {
     const answer = await this.#next(exchange).catch(() => undefined);
     if (answer === undefined) this.close();
@@ -80,81 +80,81 @@ export class PageStream {
   }
 
   close(): void {
-    this.#patience.end();
-    this.#isOver = true;
+    this.#timeout.end();
+    this.#isFinished = true;
     if (!this.#body.readableEnded) this.#body.destroy();
   }
 
   async #next(exchange: number): Promise<RepairAnswer | undefined> {
     this.#awaited = exchange;
-    this.#patience.begin();
+    this.#timeout.begin();
     const answer = await this.#read(exchange);
-    this.#patience.begin();
+    this.#timeout.begin();
     this.answered = exchange;
     return answer;
   }
 
   async #read(exchange: number): Promise<RepairAnswer | undefined> {
-    const head = await this.#take(PART_HEAD_BYTES);
+    const head = await this.#readBytes(PART_HEAD_BYTES);
     if (head === undefined) return undefined;
     const { isPage, goesOn, bytes }: PartHead = readPartHead(head);
-    const part = await this.#take(bytes);
+    const part = await this.#readBytes(bytes);
     if (part === undefined) return undefined;
     const length = PART_HEAD_BYTES + bytes;
     if (isPage) {
       const entries = await inTurns(decodeEntriesSteps(part), setImmediate);
-      return this.#hearing && { ...this.#hearing.answerOf(entries, exchange), part: { is: "page", bytes: length } };
+      return this.#reader && { ...this.#reader.answerOf(entries, exchange), part: { is: "page", bytes: length } };
     }
     const decoded = await inTurns(decodeSteps(part), setImmediate);
-    if (!decoded.ok || decoded.message.kind !== "repair-answer") throw new ConcordError("malformed", "a part that is no answer");
-    const is = this.#hearing === undefined ? "first" : goesOn ? "frame" : "last";
-    this.#hearing ??= new PageReader(decoded.message);
+    if (!decoded.ok || decoded.message.kind !== "repair-answer") throw new ConcordError("malformed", "a part of the stream is not a repair answer");
+    const is = this.#reader === undefined ? "first" : goesOn ? "frame" : "last";
+    this.#reader ??= new PageReader(decoded.message);
     if (is === "last") {
-      this.#isOver = true;
+      this.#isFinished = true;
       void this.#finish().catch(() => this.close());
     }
     return { ...decoded.message, exchange, part: { is, bytes: length } };
   }
 
-  /** The frame that ends it has come. The connection can be used again once its end is read as well. */
+  /** Reads the end of the body after the last frame, so that the connection can be reused. */
   async #finish(): Promise<void> {
     const { done } = await this.#chunks.next();
     if (done !== true) this.close();
-    this.#patience.end();
+    this.#timeout.end();
   }
 
-  /** So many bytes; undefined when it ends before. */
-  async #take(bytes: number): Promise<Buffer | undefined> {
-    while (this.#waitingBytes < bytes) {
+  /** Reads exactly this many bytes. Undefined if the body ends first. */
+  async #readBytes(bytes: number): Promise<Buffer | undefined> {
+    while (this.#bufferedBytes < bytes) {
       const chunk = await this.#chunks.next();
       if (chunk.done === true) return undefined;
-      this.#patience.moved(true, chunk.value.length);
-      this.#waiting.push(chunk.value);
-      this.#waitingBytes += chunk.value.length;
+      this.#timeout.moved(true, chunk.value.length);
+      this.#buffered.push(chunk.value);
+      this.#bufferedBytes += chunk.value.length;
     }
-    const all = this.#waiting.length === 1 ? this.#waiting[0]! : Buffer.concat(this.#waiting, this.#waitingBytes);
-    this.#waitingBytes -= bytes;
-    this.#waiting = this.#waitingBytes === 0 ? [] : [all.subarray(bytes)];
+    const all = this.#buffered.length === 1 ? this.#buffered[0]! : Buffer.concat(this.#buffered, this.#bufferedBytes);
+    this.#bufferedBytes -= bytes;
+    this.#buffered = this.#bufferedBytes === 0 ? [] : [all.subarray(bytes)];
     return all.subarray(0, bytes);
   }
 }
 
-/** One of the peers that are asked. */
+/** The paging state of one peer. */
 export interface Paging {
-  /** What is still to come of its last answer to a repair. */
+  /** The unread pages of its last repair response. */
   pages: PageStream | undefined;
 }
 
 /**
- * The page that this request asks for, when it has been sent already. Undefined when it has to be asked for; "given up" when another
- * request has taken its place meanwhile.
+ * Returns the requested page from the open stream. Returns undefined if the page needs a new request, or "given up" if another request has
+ * replaced this one.
  */
 export async function pageOnItsWay(
   peer: Paging,
   { exchange, goesOnFrom, bytesMax }: RepairRequest,
 ): Promise<RepairAnswer | "given up" | undefined> {
   const { pages } = peer;
-  // Whoever only compares does so beside a repair.
+  // A comparison may run during a repair and must not close its stream.
   if (pages === undefined || bytesMax === 0) return undefined;
   const goesOn = goesOnFrom !== undefined && goesOnFrom === pages.answered;
   const page = goesOn ? await pages.next(exchange) : undefined;

@@ -1,15 +1,18 @@
-/** Visits (node/visits.ts) over HTTP: a ping whose answer may take its time, or the reply to what such an answer said. */
+/**
+ * Reverse polls (lib/cluster/node/reverse-poll.ts) over HTTP. A request is either a long-polling ping or the reply to a message that a poll
+ * returned.
+ */
 import { decodeSteps, encodeSteps, inTurns } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { VISIT, WAIT_MS } from "../../core/wire/transport.ts";
 import type { HttpTransport } from "./http.ts";
 
-/** `waits` is said of the ping. What is heard is "failed" when there was no answer, or none that could be read. */
-export type HttpVisit = (to: string, message: Message, waits: boolean, heard: (said: Message | undefined | "failed") => void) => void;
+/** `waits` marks a long poll. The result is "failed" if there was no readable response. */
+export type HttpVisit = (to: string, message: Message, waits: boolean, onResult: (result: Message | undefined | "failed") => void) => void;
 
-/** `address`: that of this node, as in its pings. */
+/** `address` is this node's address, as in its pings. */
 export function createHttpVisit(transport: Pick<HttpTransport, "request">, address: string): HttpVisit {
-  const carry = async (to: string, message: Message, waits: boolean): Promise<Message | undefined | "failed"> => {
+  const send = async (to: string, message: Message, waits: boolean): Promise<Message | undefined | "failed"> => {
     const frame = await inTurns(encodeSteps(message), setImmediate);
     const headers = { "content-type": "application/octet-stream", from: address, ...(waits && VISIT) };
     const { status, body } = await transport.request(to, {
@@ -21,5 +24,5 @@ export function createHttpVisit(transport: Pick<HttpTransport, "request">, addre
     const decoded = status === 200 ? await inTurns(decodeSteps(body), setImmediate) : undefined;
     return decoded?.ok === true ? decoded.message : "failed";
   };
-  return (to, message, waits, heard) => void carry(to, message, waits).then(heard, () => heard("failed"));
+  return (to, message, waits, onResult) => void send(to, message, waits).then(onResult, () => onResult("failed"));
 }

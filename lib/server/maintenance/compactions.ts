@@ -1,48 +1,45 @@
-/**
- * When the data file is compacted (storage/compaction.ts): when somebody asks for it, and by itself when most of a large file is empty. Small files are left as
- * they are.
- */
+/** Decides when to compact the data file: on request, and automatically when more than half of a large file is free space. */
 import type { CompactionView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { CompactableStorage } from "../../storage/lmdb/compaction.ts";
 
 export interface Compactions {
-  /** Begins one, or joins in. Returns the number by which the status speaks of it. Throws `invalid` for data in memory. */
+  /** Starts a compaction unless one is running. Returns its number, as shown in the status. Throws `invalid` for an in-memory node. */
   begin(): number;
-  /** Undefined in memory. */
+  /** Undefined for an in-memory node. */
   view(): CompactionView | undefined;
   onTick(): void;
 }
 
 export interface CompactionsDeps {
-  /** Undefined in memory. */
+  /** Undefined for an in-memory node. */
   readonly disk: Pick<CompactableStorage, "compact" | "usage"> | undefined;
   readonly clock: Clock;
   readonly log: Log;
   readonly stopping: AbortSignal;
-  /** Has damaged records looked for, which cannot be copied. */
+  /** Starts a scrub. Compaction cannot copy damaged records. */
   readonly scrub: () => void;
 }
 
 const FILE_BYTES_MIN = 64 * 1024 * 1024;
 const EMPTY_SHARE_MIN = 0.5;
-const LOOK_EVERY_MS = 60_000;
-/** What stood in the way is seldom gone sooner. */
-const AGAIN_MS = 60 * 60_000;
-/** Those who look at the status every second see what was so a moment ago. */
-const USAGE_HOLDS_MS = 5_000;
+const CHECK_EVERY_MS = 60_000;
+/** The retry delay after a failure. The cause rarely goes away sooner. */
+const RETRY_MS = 60 * 60_000;
+/** How long the file usage is cached, because the status may be polled every second. */
+const USAGE_CACHE_MS = 5_000;
 
 export function createCompactions({ disk, clock, log, stopping, scrub }: CompactionsDeps): Compactions {
   let number = 0;
   let running = false;
   let last: CompactionView["last"];
-  let lookMs = clock.now().monotonicMs + LOOK_EVERY_MS;
+  let nextCheckMs = clock.now().monotonicMs + CHECK_EVERY_MS;
 
   let [usage, usageMs]: [ReturnType<CompactableStorage["usage"]>, number] = [undefined, -Infinity];
   const currentUsage = (): typeof usage => {
     const { monotonicMs } = clock.now();
-    if (monotonicMs - usageMs >= USAGE_HOLDS_MS) [usage, usageMs] = [disk?.usage(), monotonicMs];
+    if (monotonicMs - usageMs >= USAGE_CACHE_MS) [usage, usageMs] = [disk?.usage(), monotonicMs];
     return usage;
   };
 
@@ -53,13 +50,13 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
     try {
       const { bytesBefore, bytesAfter } = await storage.compact(stopping);
       last = { ...begun, tookMs: tookMs(), bytesAfter };
-      log.write("info", `its data file was compacted: ${mib(bytesBefore)} before, ${mib(bytesAfter)} now`);
+      log.write("info", `compacted the data file: ${mib(bytesBefore)} before, ${mib(bytesAfter)} now`);
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
       last = { ...begun, tookMs: tookMs(), why };
-      lookMs = clock.now().monotonicMs + AGAIN_MS;
+      nextCheckMs = clock.now().monotonicMs + RETRY_MS;
       if (error instanceof ConcordError && error.code === "damaged") scrub();
-      if (!stopping.aborted) log.write("warn", `its data file was not compacted: ${why}`);
+      if (!stopping.aborted) log.write("warn", `could not compact the data file: ${why}`);
     } finally {
       running = false;
       usageMs = -Infinity;
@@ -86,8 +83,8 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
     },
     onTick() {
       const { monotonicMs } = clock.now();
-      if (disk === undefined || running || monotonicMs < lookMs) return;
-      lookMs = monotonicMs + LOOK_EVERY_MS;
+      if (disk === undefined || running || monotonicMs < nextCheckMs) return;
+      nextCheckMs = monotonicMs + CHECK_EVERY_MS;
       const now = currentUsage();
       if (now !== undefined && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes) begin(disk);
     },

@@ -1,4 +1,4 @@
-/** What a node does for its data beside serving it: backups and compaction, as the routes, the status and the metrics know them. */
+/** Combines backups and compaction, and exposes them to the routes, the status and the metrics. */
 import type { Upkeep } from "../../api/http/operator.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import type { Node } from "../../cluster/node/node.ts";
@@ -20,24 +20,24 @@ export interface UpkeepDeps {
 }
 
 export interface NodeUpkeep extends Upkeep {
-  /** What GET /status says of it. */
+  /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
-  /** What a person should look at. */
+  /** Problems that need the operator's attention. */
   attention(): string[];
   readonly families: readonly Family[];
   onTick(): void;
 }
 
-/** A damaged record is put right, or set apart, within that in most cases; a large store takes longer. */
+/** How long a backup waits for a scrub to rebuild or quarantine a damaged record. A large store may need longer. */
 const HEAL_MS_MAX = 2_000;
-const LOOK_EVERY_MS = 50;
+const POLL_EVERY_MS = 50;
 
 export function createUpkeep({ node, plan, disk, ...deps }: UpkeepDeps): NodeUpkeep {
   const heal = async (): Promise<void> => {
     const { scrubber } = node().replica;
     node().scrub("damage");
     const endMs = performance.now() + HEAL_MS_MAX;
-    do await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+    do await new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS));
     while (scrubber.isRunning && performance.now() < endMs);
   };
   const backups = createBackups({ ...deps, plan, heal });
@@ -46,23 +46,23 @@ export function createUpkeep({ node, plan, disk, ...deps }: UpkeepDeps): NodeUpk
     backup: () => backups.stream(),
     compact: () => compactions.begin(),
     about() {
-      const [own, compaction] = [backups.view(), compactions.view()];
-      return { ...(own && { backups: own }), ...(compaction && { compaction }) };
+      const [scheduled, compaction] = [backups.view(), compactions.view()];
+      return { ...(scheduled && { backups: scheduled }), ...(compaction && { compaction }) };
     },
     attention() {
       const { failed, folder } = backups.view() ?? {};
       return failed === undefined ? [] : [`the last backup into ${folder} has failed: ${failed.why}`];
     },
     families: [
-      gauge("concord_storage_empty_bytes", "Of the data's file what is empty. Missing in memory.", () => compactions.view()?.emptyBytes),
+      gauge("concord_storage_empty_bytes", "Free space inside the data file. Absent for an in-memory node.", () => compactions.view()?.emptyBytes),
       gauge(
         "concord_backup_timestamp_seconds",
-        "When the last backup was begun that this process has made by itself, in seconds since 1970.",
+        "Start time of the last successful scheduled backup of this process, in Unix seconds.",
         () => seconds(backups.view()?.last?.atMs),
       ),
-      gauge("concord_backup_failed", "1 when the last backup that the node should have made by itself has failed.", () => {
-        const own = backups.view();
-        return own && (own.failed === undefined ? 0 : 1);
+      gauge("concord_backup_failed", "1 if the last scheduled backup failed, otherwise 0.", () => {
+        const scheduled = backups.view();
+        return scheduled && (scheduled.failed === undefined ? 0 : 1);
       }),
     ],
     onTick() {

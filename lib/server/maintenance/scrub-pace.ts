@@ -1,10 +1,10 @@
 /**
- * The pace of a scrub: a slice of a few milliseconds, then as long for everybody else, until it is over. A slice that a busy node has not
- * come to yet is waited for. Without this a scrub goes on by the ticks alone, one slice a second: that is the pace after a start.
+ * Paces a scrub: it runs in slices of a few milliseconds, with equally long pauses for other work. The next slice is only requested after
+ * the previous one has run. Without this timer, a scrub advances by one slice per tick, as it does after startup.
  */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 
-/** About as long as a slice takes: clients get half of the processor. */
+/** About the length of a slice, which leaves half of the CPU to clients. */
 const PAUSE_MS = 5;
 
 export interface ScrubPace {
@@ -24,7 +24,7 @@ export function createScrubPace(node: () => PacedNode): ScrubPace {
     clearInterval(timer);
     timer = undefined;
   };
-  const beat = (): void => {
+  const requestSlice = (): void => {
     const { slices, isRunning } = node().replica.scrubber;
     if (!isRunning) return stop();
     if (slices === done) return;
@@ -33,7 +33,7 @@ export function createScrubPace(node: () => PacedNode): ScrubPace {
   };
   return {
     onEvent({ kind }) {
-      if (kind === "scrub-started") timer ??= setInterval(beat, PAUSE_MS);
+      if (kind === "scrub-started") timer ??= setInterval(requestSlice, PAUSE_MS);
     },
     stop,
   };

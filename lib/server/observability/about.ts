@@ -1,4 +1,4 @@
-/** What GET /status says beside what the store and the peers have to say (node/kv.ts): of the process, of its disk, and of what was asked of it. */
+/** The parts of GET /status that describe the process, its disk and its requests. lib/cluster/node/kv.ts adds the store and the peers. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { diskSpace } from "../../storage/disk-space.ts";
@@ -6,13 +6,13 @@ import type { ClientRequests, Meter } from "../../net/listener/meter.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 
 export interface AboutDeps {
-  /** Undefined in memory. */
+  /** Undefined for an in-memory node. */
   readonly folder: string | undefined;
   readonly requests: () => ClientRequests;
   /** The last hour. */
   readonly history: () => object;
   readonly slowMs: () => number | undefined;
-  /** What else there is to say. */
+  /** Additional status fields. */
   readonly others: () => Readonly<Record<string, unknown>>;
 }
 
@@ -33,13 +33,13 @@ export function createAbout({ folder, requests, history, slowMs, others }: About
   };
 }
 
-/** Over HTTP and the Redis protocol. */
+/** Sums the requests over HTTP and the Redis protocol. */
 export function requestsOf({ ofClients }: Pick<Meter, "ofClients">, { counts }: Pick<RedisServer, "counts">): ClientRequests {
   const { reads, writes, refused, buckets } = ofClients;
   return { reads: reads + counts.read, writes: writes + counts.write, refused: refused + counts.refused, buckets };
 }
 
-/** Missing when the disk does not say. */
+/** Undefined if the file system cannot be queried. */
 function diskOf(folder: string, bytesAtStart: number): object | undefined {
   try {
     const { freeBytes, totalBytes } = diskSpace(folder);
@@ -56,7 +56,7 @@ function usedBytes(folder: string | undefined): number {
     const sizes = readdirSync(folder).map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0);
     return sizes.reduce((sum, bytes) => sum + bytes, 0);
   } catch {
-    // A disk that is gone is told of by who writes to it.
+    // The storage reports disk failures.
     return 0;
   }
 }

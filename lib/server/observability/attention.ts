@@ -1,6 +1,6 @@
 /**
- * What a person has to decide or to mend, in one sentence each: what is the matter, and what to do about it. The status lists them, and `/readyz`,
- * which answers to everybody and names no addresses, says that there are some.
+ * Problems that need an operator. Each text states the problem and then the fix. The status lists them. `/readyz` is public and must not
+ * reveal addresses, so it only reports that there are some.
  */
 import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.ts";
@@ -11,37 +11,37 @@ export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "pe
   return repairs.filter(({ peer, kept }) => kept > 0 && differing.has(peer)).map(keptText);
 }
 
-/** A node that refuses others, or is alone although its flags name peers. */
+/** Reports the nodes that this node refuses, and a node that has reached none of its configured peers. */
 export function attentionOfMembers({ refused, unreached }: Pick<MemberExchange, "refused" | "unreached">): string[] {
-  const silent = unreached.filter(({ address }) => !refused.some(({ peer }) => peer === address));
-  return [...refused.map(refusedText), ...(silent.length > 0 ? [aloneText(silent)] : [])];
+  const unreachable = unreached.filter(({ address }) => !refused.some(({ peer }) => peer === address));
+  return [...refused.map(refusedText), ...(unreachable.length > 0 ? [aloneText(unreachable)] : [])];
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {
   return (
     `This node refuses ${peer}: ${why}. ` +
     `If they should be one cluster, restart the nodes of both with the same --cluster=NAME, which merges their data. ` +
-    `If not, take the wrong address out of --peers or --join, and run concord forget where it is still listed as a member.`
+    `If not, remove the wrong address from --peers or --join, and run concord forget where it is still listed as a member.`
   );
 }
 
 export function aloneText(unreached: readonly UnreachedPeer[]): string {
   const tried = unreached.map(({ address, why }) => `${address} (${why})`).join(", ");
   return (
-    `This node has joined nobody, so its writes have no second copy. It keeps trying ${tried}. ` +
+    `This node has not reached any peer, so its writes have no second copy. It keeps trying ${tried}. ` +
     `Start a member there, or name a running member in --join or --peers. To run alone, start it with --peers= and without --join.`
   );
 }
 
-/** `/readyz` of a node that is ready. */
-export const SEE_STATUS = "this node needs a decision: concord status, or GET /status, says which";
+/** The note in `/readyz` for a node that is ready but needs attention. */
+export const SEE_STATUS = "this node needs attention: see concord status or GET /status";
 
-/** Of a repair that the breaker has stopped (store/guards.ts). */
+/** Describes a repair that was stopped because it would have removed too many values. */
 export function keptText({ peer, kept }: Pick<RepairReceipt, "peer" | "kept">): string {
   const values = kept === 1 ? "1 value" : `${kept} values`;
   return (
-    `${peer} has seen ${values} that it does not hold, and cannot show that they were deleted, so they stay here. ` +
-    `If it has lost them, stop it, delete its data folder and start it again: it is filled from here. ` +
-    `If they are to go: concord repair --peer=${peer} --accept-removals`
+    `${peer} no longer holds ${values} that it has seen, and has no record of deleting them, so this node keeps them. ` +
+    `If the peer lost them, stop it, delete its data folder and restart it: it will copy the data from its peers. ` +
+    `If they should be removed, run: concord repair --peer=${peer} --accept-removals`
   );
 }

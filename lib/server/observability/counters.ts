@@ -1,8 +1,8 @@
 /**
- * What a node's events add up to, for the status and the metrics, and which of what it refuses becomes a line in the log.
+ * Counts a node's events for the status and the metrics, and rate-limits the log lines about rejected messages.
  *
- * A peer that is broken sends the same nonsense with every message. All of it is counted; of each kind and peer one line a minute is
- * written, so that nobody fills a disk with our own log.
+ * A broken peer repeats the same error in every message. Each one is counted, but only one line per minute is logged for each reason and
+ * peer, so that a peer cannot fill the disk with log lines.
  */
 import type { FaultReason } from "../../core/wire/fault.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
@@ -13,24 +13,24 @@ export interface RepairTally {
   count: number;
 }
 
-/** Lines about what was refused: often enough to be seen, and at most some ten thousand a week. */
-const TELL_EVERY_MS = 60_000;
+/** Frequent enough to be noticed, and at most about 10,000 lines a week. */
+const LOG_EVERY_MS = 60_000;
 
-/** Kinds and peers that are told apart; what comes beyond is counted alone. */
-const TOLD_MAX = 1_000;
+/** The maximum number of (reason, peer) pairs to track. Further pairs are counted but not logged. */
+const TRACKED_MAX = 1_000;
 
 export class Tallies {
   readonly repairs: RepairTally[] = [];
   readonly refused = new Map<FaultReason, number>();
-  /** Entries and their bytes that repairs have moved. */
+  /** Entries and bytes transferred by repairs. */
   readonly repaired = { entriesIn: 0, bytesIn: 0, entriesOut: 0, bytesOut: 0, dropped: 0 };
   stampsFarAhead = 0;
   identitiesRenounced = 0;
   pushesDropped = 0;
   expired = 0;
-  readonly #told = new Map<string, number>();
+  readonly #lastLoggedMs = new Map<string, number>();
 
-  /** Returns whether the log should say it. */
+  /** Returns true if the event should be logged. */
   add(event: ReplicaEvent, monotonicMs: number): boolean {
     switch (event.kind) {
       case "repair-ended":
@@ -41,10 +41,10 @@ export class Tallies {
         this.repaired.bytesOut += event.bytes;
         return true;
       case "refused":
-        this.#refuse(event.reason);
-        return this.#mayTell(`${event.reason} ${event.peer}`, monotonicMs);
+        this.#countRejection(event.reason);
+        return this.#shouldLog(`${event.reason} ${event.peer}`, monotonicMs);
       case "incarnation-renounced":
-        this.#refuse("context");
+        this.#countRejection("context");
         this.identitiesRenounced++;
         return true;
       case "clock-far-ahead":
@@ -70,15 +70,15 @@ export class Tallies {
     this.repaired.dropped += dropped;
   }
 
-  #refuse(reason: FaultReason): void {
+  #countRejection(reason: FaultReason): void {
     this.refused.set(reason, (this.refused.get(reason) ?? 0) + 1);
   }
 
-  #mayTell(what: string, monotonicMs: number): boolean {
-    const lastMs = this.#told.get(what);
-    if (lastMs !== undefined && monotonicMs - lastMs < TELL_EVERY_MS) return false;
-    if (lastMs === undefined && this.#told.size >= TOLD_MAX) return false;
-    this.#told.set(what, monotonicMs);
+  #shouldLog(key: string, monotonicMs: number): boolean {
+    const lastMs = this.#lastLoggedMs.get(key);
+    if (lastMs !== undefined && monotonicMs - lastMs < LOG_EVERY_MS) return false;
+    if (lastMs === undefined && this.#lastLoggedMs.size >= TRACKED_MAX) return false;
+    this.#lastLoggedMs.set(key, monotonicMs);
     return true;
   }
 }

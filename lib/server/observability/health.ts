@@ -1,24 +1,24 @@
-/** What a node says of its own health: why it is not ready, and what it has refused. */
+/** The health of a node: why it is not ready, and how much input it has rejected. */
 import type { Gate } from "../../api/http/app.ts";
 import type { Meter } from "../../net/listener/meter.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Tallies } from "./counters.ts";
 
-/** Undefined when clients may be sent here. */
+/** Undefined if the node is ready for clients. */
 export function whyNotReady(node: Pick<Node, "stopped">, gate: Pick<Gate, "isOpen">): string | undefined {
   if (node.stopped !== undefined) return node.stopped.message;
   return gate.isOpen ? undefined : "the first round with the peers is not over";
 }
 
 export interface Refused {
-  /** Requests, by reason. */
+  /** Rejected requests, by reason. */
   readonly requests: Readonly<Record<string, number>>;
-  /** What peers sent, by reason. */
+  /** Rejected peer messages, by reason. */
   readonly peers: Readonly<Record<string, number>>;
-  /** Values that a peer would have removed without an explanation, and that stayed. */
+  /** Values that were kept because a peer's removal of them was unexplained. */
   readonly valuesKept: number;
-  /** Values whose time was too far ahead to be followed. They are stored. */
+  /** Values with a timestamp too far in the future to advance the clock. They are still stored. */
   readonly valuesFarAhead: number;
 }
 

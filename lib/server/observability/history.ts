@@ -1,9 +1,9 @@
 /**
- * The last hour as this node has seen it: with which peers it agreed, what repairs moved here and why, how much was asked of it and what it
- * refused. For whoever looks only when something has happened already.
+ * The last hour on this node, for diagnosis after an incident: when each peer was in sync, what repairs transferred and why, and how many
+ * requests were served or rejected.
  *
- * It is in memory alone, and limited. Peers and repairs cost something only when they change; requests are counted anyway, and are looked at
- * once a minute.
+ * The history is bounded and kept in memory only. Peers and repairs are recorded when they change. The request counters are sampled once a
+ * minute.
  */
 import type { RefusedRequest } from "../../api/http/app.ts";
 import { LATENCY_BOUNDS_S, type ClientRequests } from "../../net/listener/meter.ts";
@@ -13,24 +13,23 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
-/** Of one peer: a change every four seconds. */
+/** Per peer. Enough for a change every four seconds. */
 const SPANS_MAX = 1_000;
 const PEERS_MAX = 64;
 const REPAIRS_MAX = 100;
-const REFUSALS_MAX = 20;
+const REJECTIONS_MAX = 20;
 
-/** What a peer held, beside what this node did. */
+/** How a peer's data compared with this node's. */
 type Agreement = "same" | "other" | "away" | "unknown";
 
-/** It goes on until the next one. Times are kept by the monotonic clock, and told by the one that all nodes share. */
+/** A span lasts until the next one starts. Times are stored as monotonic time and reported as cluster time. */
 interface Span {
   readonly fromMs: number;
   readonly is: Agreement;
 }
 
 /**
- * Why there was something to repair. `start`: this node had just begun. `away`: the two had not heard of each other for a while. `push`: a push was
- * lost, or came late.
+ * Why a repair was needed. `start`: this node had just started. `away`: the two nodes had lost contact. `push`: a push was lost or late.
  */
 type Cause = { readonly cause: "start" | "push" } | { readonly cause: "away"; readonly awayMs: number };
 
@@ -41,32 +40,32 @@ interface Minute extends Omit<ClientRequests, "buckets"> {
 
 export interface History {
   onEvent(event: ReplicaEvent): void;
-  /** To be called about once a second. */
+  /** Call about once a second. */
   onTick(): void;
   onRefused(refusal: RefusedRequest): void;
-  /** What 99 of 100 requests since the last full minute did not take longer than; undefined without requests. */
+  /** The 99th percentile of the latency in the current minute. Undefined without requests. */
   readonly slowMs: number | undefined;
   view(membership: Pick<Membership, "find">): object;
 }
 
-/** `requests`: all that clients have asked for since the node began. */
+/** `requests` returns the totals since startup. */
 export function createHistory(clock: Clock, requests: () => ClientRequests): History {
-  const beganMs = clock.now().monotonicMs;
+  const startedMs = clock.now().monotonicMs;
   const spans = new Map<string, Span[]>();
   const repairs: (Cause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
-  /** Of the repairs that run, by the peer: before they end, a ping may have shown that both agree. */
+  /** The cause of each running repair, by peer. Recorded at the start, because a ping may mark the peer in sync before the repair ends. */
   const causes = new Map<string, Cause>();
   const refusals: (RefusedRequest & { readonly fromMs: number })[] = [];
   const minutes: Minute[] = [];
   let before: ClientRequests = { reads: 0, writes: 0, refused: 0, buckets: [] };
-  let minuteMs = beganMs;
+  let minuteMs = startedMs;
 
-  const turn = (peer: string, is: Agreement): void => {
+  const startSpan = (peer: string, is: Agreement): void => {
     const { monotonicMs: fromMs } = clock.now();
     const all = spans.get(peer) ?? [];
     if (all.at(-1)?.is === is) return;
     all.push({ fromMs, is });
-    // What ended over an hour ago is of no interest any more.
+    // Drop the spans that ended more than an hour ago.
     while (all.length > SPANS_MAX || (all.length > 1 && all[1]!.fromMs < fromMs - HOUR_MS)) all.shift();
     spans.set(peer, all);
     if (spans.size > PEERS_MAX) spans.delete(spans.keys().next().value!);
@@ -80,11 +79,11 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
   };
   return {
     onEvent(event) {
-      if (event.kind === "peer-up") turn(event.peer, "unknown");
-      else if (event.kind === "in-sync") turn(event.peer, "same");
-      else if (event.kind === "differs") turn(event.peer, "other");
+      if (event.kind === "peer-up") startSpan(event.peer, "unknown");
+      else if (event.kind === "in-sync") startSpan(event.peer, "same");
+      else if (event.kind === "differs") startSpan(event.peer, "other");
       else if (event.kind === "peer-merged" || event.kind === "peer-gone") for (const map of [spans, causes]) map.delete(event.peer);
-      else if (event.kind === "peer-down") turn(event.peer, "away");
+      else if (event.kind === "peer-down") startSpan(event.peer, "away");
       else if (event.kind === "repair-started") causes.set(event.peer, causeOf(event.peer));
       else if (event.kind === "repair-ended" && event.receipt.entriesIn + event.receipt.dropped > 0) {
         repairs.unshift({
@@ -106,7 +105,7 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
     },
     onRefused(refusal) {
       refusals.unshift({ ...refusal, fromMs: clock.now().monotonicMs });
-      refusals.length = Math.min(refusals.length, REFUSALS_MAX);
+      refusals.length = Math.min(refusals.length, REJECTIONS_MAX);
     },
     get slowMs() {
       return since(requests(), before).slowMs;
@@ -115,23 +114,23 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
       const nameOf = (peer: string): string => membership.find(peer)?.name ?? "";
       const { monotonicMs, wallMs } = clock.now();
       const oldestMs = monotonicMs - HOUR_MS;
-      const told = (ms: number): number => Math.round(wallMs - monotonicMs + ms);
+      const toWallMs = (ms: number): number => Math.round(wallMs - monotonicMs + ms);
       const isRecent = ({ endedMs }: { readonly endedMs: number }): boolean => endedMs >= oldestMs;
       return {
-        fromMs: told(Math.max(beganMs, oldestMs)),
+        fromMs: toWallMs(Math.max(startedMs, oldestMs)),
         peers: [...spans].map(([peer, all]) => {
           const recent = all.filter((_, at) => (all[at + 1]?.fromMs ?? Infinity) >= oldestMs);
-          return { peer, name: nameOf(peer), spans: recent.map(({ fromMs, is }) => ({ fromMs: told(Math.max(fromMs, oldestMs)), is })) };
+          return { peer, name: nameOf(peer), spans: recent.map(({ fromMs, is }) => ({ fromMs: toWallMs(Math.max(fromMs, oldestMs)), is })) };
         }),
         repairs: repairs.filter(isRecent).map(({ receipt, endedMs, ...cause }) => {
-          return { ...receipt, name: nameOf(receipt.peer), endedMs: told(endedMs), ...cause };
+          return { ...receipt, name: nameOf(receipt.peer), endedMs: toWallMs(endedMs), ...cause };
         }),
-        // The last is the one that runs.
+        // The last item is the current minute.
         minutes: [...minutes, { fromMs: minuteMs, ...since(requests(), before) }].map(({ fromMs, ...counts }) => ({
-          atMs: told(fromMs),
+          atMs: toWallMs(fromMs),
           ...counts,
         })),
-        refusals: refusals.filter(({ fromMs }) => fromMs >= oldestMs).map(({ fromMs, ...refusal }) => ({ atMs: told(fromMs), ...refusal })),
+        refusals: refusals.filter(({ fromMs }) => fromMs >= oldestMs).map(({ fromMs, ...refusal }) => ({ atMs: toWallMs(fromMs), ...refusal })),
       };
     },
   };
@@ -143,12 +142,12 @@ function since(now: ClientRequests, before: ClientRequests): Omit<Minute, "fromM
     reads: now.reads - before.reads,
     writes: now.writes - before.writes,
     refused: now.refused - before.refused,
-    slowMs: slowestOf100(buckets),
+    slowMs: p99Ms(buckets),
   };
 }
 
-/** What 99 of 100 requests did not take longer than, as near as the bounds tell; undefined without requests. */
-function slowestOf100(buckets: readonly number[]): number | undefined {
+/** The 99th percentile in milliseconds, interpolated from the histogram buckets. Undefined without requests. */
+function p99Ms(buckets: readonly number[]): number | undefined {
   const all = buckets.reduce((sum, count) => sum + count, 0);
   if (all === 0) return undefined;
   let left = 0.99 * all;

@@ -1,4 +1,4 @@
-/** What a node's events say to a person: one line each, or nothing. The lines about peers and hashes are those of the base protocol. */
+/** Turns each event of a node into one log line, or none. The base protocol fixes the wording of the lines about peers and hashes. */
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
@@ -11,6 +11,8 @@ export interface Line {
   readonly level: LogLevel;
   readonly text: string;
 }
+
+type EventOf<Kind extends string> = Extract<ReplicaEvent, { readonly kind: Kind }>;
 
 export function lineOf(event: ReplicaEvent): Line | undefined {
   switch (event.kind) {
@@ -30,100 +32,117 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return event.result === "left" ? info(`Left the cluster: ${event.holder} holds the data`) : warn(WHY_IT_STAYS[event.result]);
     case "all-peers-up":
       return info("All peers are up");
+    case "sibling-created":
+      return debug("concurrent writes to one key: both values are kept until the next write to it");
+    case "swept":
+      return debug(`${event.siblings} expired values removed`);
+    case "scrub-failed":
+    case "scrub-started":
+    case "scrub-ended":
+    case "damage-found":
+    case "lost-deleted":
+    case "all-refilled":
+      return lineOfIntegrity(event);
+    default:
+      return lineOfReplication(event);
+  }
+}
+
+type ReplicationKind =
+  "in-sync" | "differs" | "compared" | `repair-${string}` | "push-dropped" | "refused" | "clock-far-ahead" | "incarnation-renounced" | "id-renewed";
+
+function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
+  switch (event.kind) {
     case "in-sync":
       return info(`${event.peer}: store hashes match, no replication needed`);
     case "differs":
       return info(`${event.peer}: store hashes differ, replicating`);
     case "repair-started":
-      return debug(`${event.peer}: repair begins`);
+      return debug(`${event.peer}: repair started`);
     case "repair-ended":
       return lineOfRepair(event.receipt);
     case "repair-stalled":
-      return warn(
-        `${event.peer} has held something else for ${Math.round(event.forMs / 60_000)} minutes, and no repair gets on: ${event.why}`,
-      );
+      return warn(`${event.peer} has been out of sync for ${Math.round(event.forMs / 60_000)} minutes, and repairs make no progress: ${event.why}`);
     case "compared":
       return debug(`${event.peer}: compared`);
     case "repair-answered":
-      return debug(`${event.peer}: repairs from here: ${counted(event.entries, "entry", "entries")}, ${event.bytes} bytes`);
+      return debug(`${event.peer}: sent ${counted(event.entries, "entry", "entries")}, ${event.bytes} bytes for its repair`);
     case "push-dropped":
-      return debug(`${event.peer}: too many writes wait for it, ${event.keys} are left to repair`);
+      return debug(`${event.peer}: push queue full; ${counted(event.keys, "key", "keys")} left to the next repair`);
     case "refused":
-      return warn(`${event.peer}: what it sent was refused: ${event.why}`);
+      return warn(`${event.peer}: rejected a message from this peer: ${event.why}`);
     case "clock-far-ahead":
       if (!event.isFirst) return undefined;
-      return warn(`${event.peer}: its clock is far ahead of this node's; set it right, until then its writes win over concurrent ones`);
+      return warn(`${event.peer}: its clock is far ahead of this node's, so its writes win over concurrent ones; correct its clock`);
     case "incarnation-renounced":
       return warn(
-        `${event.peer} knows writes of this node that are not here: the data folder is an old copy, so this node goes on under a new identity`,
+        `${event.peer} has seen writes by this node that are missing here: the data folder is an old copy, so this node continues under a new identity`,
       );
     case "id-renewed":
-      return warn(
-        `${event.peer} runs on a copy of this node's data: two nodes cannot be one, so this one goes on under a new identity; nothing is lost`,
-      );
-    case "sibling-created":
-      return debug("concurrent writes to one key: both are kept until the next write to it");
-    case "swept":
-      return debug(`${event.siblings} expired values removed`);
-    case "scrub-failed":
-      return warn(`the store does not agree with its entries: ${event.problem}`);
-    case "damage-found":
-      return warn(`the stored record of ${printableKey(event.key)} is damaged; everything that is stored is looked over now`);
-    case "scrub-started":
-      return debug(`scrub ${event.number} begins`);
-    case "scrub-ended":
-      return lineOfScrub(event.report);
-    case "lost-deleted":
-      return debug(`${printableKey(event.key)}, which the disk had lost, is deleted`);
-    case "all-refilled":
-      return info("all that the disk had lost is here again, or known to be deleted");
+      return warn(`${event.peer} runs on a copy of this node's data folder, so this node continues under a new identity; no data is lost`);
   }
 }
 
-/** Who belongs to the cluster, and who does not. */
-function lineOfMember(event: Extract<ReplicaEvent, { readonly kind: `peer-${string}` | "alone" }>): Line {
+function lineOfIntegrity(event: EventOf<`scrub-${string}` | "damage-found" | "lost-deleted" | "all-refilled">): Line {
+  switch (event.kind) {
+    case "scrub-failed":
+      return warn(`the store's metadata does not match its entries: ${event.problem}`);
+    case "damage-found":
+      return warn(`the stored record of ${printableKey(event.key)} is damaged; starting a scrub of all data`);
+    case "scrub-started":
+      return debug(`scrub ${event.number} started`);
+    case "scrub-ended":
+      return lineOfScrub(event.report);
+    case "lost-deleted":
+      return debug(`quarantined key ${printableKey(event.key)} has been deleted`);
+    case "all-refilled":
+      return info("all quarantined keys have been restored or are known to be deleted");
+  }
+}
+
+function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
   switch (event.kind) {
     case "peer-up":
       return info(`Peer ${event.peer} is up`);
     case "peer-down":
-      // Nodes that are started together meet like this.
+      // This is normal when several nodes start at the same time.
       if (event.isNew === true && event.why === "connection refused") return info(`Peer ${event.peer} is not up yet`);
       return warn(`Peer ${event.peer} is down: ${event.why}`);
     case "peer-merged":
-      return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are one node`);
+      return debug(event.into === undefined ? `${event.peer} is this node itself` : `${event.peer} and ${event.into} are the same node`);
     case "alone":
       return warn(aloneText(event.unreached));
     case "peer-learned":
-      if (isAtBroker(event.peer)) return info(`Peer ${event.peer} is at the broker`);
-      if (event.isTold === true) return info(`Peer ${event.peer} is a member too, says another one`);
-      return info(`Peer ${event.peer} was not on the list; it pinged this node and counts as a peer now`);
+      if (isAtBroker(event.peer)) return info(`Peer ${event.peer} was discovered through the broker`);
+      if (event.isTold === true) return info(`Peer ${event.peer} was discovered through another member`);
+      return info(`Peer ${event.peer} pinged this node and was added to the peer list`);
     case "peer-foreign":
       return warn(refusedText(event));
     case "peer-gone":
-      if (event.how === "replaced") return debug(`Peer ${event.peer}: another node is there in its place`);
+      if (event.how === "replaced") return debug(`Peer ${event.peer} was replaced by another node at the same address`);
       return info(
-        event.how === "left" ? `Peer ${event.peer} has left the cluster` : `Peer ${event.peer} is forgotten: it is no member any more`,
+        event.how === "left" ? `Peer ${event.peer} has left the cluster` : `Peer ${event.peer} was forgotten and is no longer a member`,
       );
   }
 }
 
-/** What was found wrong when the data was opened, and how many keys wait for a peer. */
+/** Reports the problems found while opening the data. `waiting` is the number of quarantined keys. */
 export function linesOfOpening(rebuilt: string | undefined, healed: string | undefined, waiting: number): Line[] {
   const lines: Line[] = [];
   if (rebuilt !== undefined) lines.push(warn(`the store was rebuilt from its entries: ${rebuilt}`));
-  if (healed !== undefined) lines.push(warn(`the disk has damaged what is stored, and it was put right: ${healed}`));
-  if (waiting > 0) lines.push(warn(`${counted(waiting, "key waits", "keys wait")} for a peer that has what the disk has lost`));
+  if (healed !== undefined) lines.push(warn(`damaged data was found on disk and repaired: ${healed}`));
+  if (waiting > 0) lines.push(warn(`${counted(waiting, "damaged key is", "damaged keys are")} quarantined until a peer sends a copy`));
   return lines;
 }
 
 function scrubText({ records, bytes, damaged, remade, lost, tablesWrong, tookMs }: ScrubReport): string {
-  const looked = `${counted(records, "record", "records")}, ${bytes} bytes in ${(tookMs / 1_000).toFixed(1)} s`;
-  if (damaged === 0 && remade === 0 && lost === 0 && !tablesWrong) return `${looked}: all sound`;
+  const scanned = `${counted(records, "record", "records")}, ${bytes} bytes in ${(tookMs / 1_000).toFixed(1)} s`;
+  if (damaged === 0 && remade === 0 && lost === 0 && !tablesWrong) return `${scanned}: no damage found`;
   const found = [`${damaged} damaged`];
-  if (remade > 0) found.push(`${remade} made anew`);
-  if (lost > 0) found.push(`${counted(lost, "key", "keys")} set apart until a peer sends them`);
-  if (tablesWrong) found.push("the sketch tables made anew");
-  return `${looked}: ${found.join(", ")}`;
+  if (remade > 0) found.push(`${remade} rebuilt`);
+  if (lost > 0) found.push(`${counted(lost, "key", "keys")} quarantined until a peer sends a copy`);
+  if (tablesWrong) found.push("sketch tables rebuilt");
+  return `${scanned}: ${found.join(", ")}`;
 }
 
 function lineOfScrub(report: ScrubReport): Line {
@@ -139,13 +158,13 @@ function lineOfRepair(receipt: RepairReceipt): Line {
   const by = `by ${kind} (${why})`;
   switch (result) {
     case "joined":
-      return entriesIn + dropped === 0 ? debug(`${peer}: nothing was missing here`) : info(`${peer}: repaired ${by}: ${counts}`);
+      return entriesIn + dropped === 0 ? debug(`${peer}: nothing to repair`) : info(`${peer}: repaired ${by}: ${counts}`);
     case "behind":
-      return debug(`${peer}: merged ${by}: ${counts}; it has to repair from here before the two can be compared`);
+      return debug(`${peer}: merged ${by}: ${counts}; the peer must catch up before the stores can be compared`);
     case "differs":
-      return info(`${peer}: repaired ${by}, and it changed meanwhile: ${counts}`);
+      return info(`${peer}: repaired ${by}, but the peer's data changed in the meantime: ${counts}`);
     case "interrupted":
-      return warn(`${peer}: the repair ${by} broke off after ${counts}; it will be tried again`);
+      return warn(`${peer}: the repair ${by} was interrupted after ${counts}; it will be retried`);
     case "too-many-drops":
       return warn(keptText(receipt));
   }

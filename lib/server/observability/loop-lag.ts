@@ -1,8 +1,8 @@
 /**
- * How late this process is for its own timers: what slows down every request at once.
+ * Measures the event loop lag, which delays all requests at once.
  *
- * The figures are those of the last half minute to minute, whoever asks and however often: two servers that scrape a node, or a person with
- * curl between two scrapes, take nothing from each other. So there are two histograms, begun half a minute apart, and the older one is read.
+ * The quantiles cover the last 30 to 60 seconds. Reading does not reset them, so several scrapers do not affect each other. To achieve
+ * this, two histograms are reset in turn every 30 seconds, and the older one is read.
  */
 import { monitorEventLoopDelay, type IntervalHistogram } from "node:perf_hooks";
 import type { SummarySample } from "../../runtime/metrics.ts";
@@ -12,15 +12,15 @@ export interface LoopLag {
   stop(): void;
 }
 
-/** Looked at so often: a tenth of a per cent of one processor, and no stall of a moment goes unseen. */
+/** The sampling interval. It costs about 0.1% of one CPU and still detects short stalls. */
 const RESOLUTION_MS = 50;
 const RENEW_EVERY_MS = 30_000;
 const NS_PER_S = 1e9;
 
 export function createLoopLag(): LoopLag {
-  const counted = begun();
+  const counted = startHistogram();
   /** The older one first. */
-  let windows = [counted, begun()] as const;
+  let windows = [counted, startHistogram()] as const;
   let past = { count: 0, sum: 0 };
   const totals = () => ({ count: past.count + counted.count, sum: past.sum + secondsOf(counted) });
   const renewal = setInterval(() => {
@@ -33,7 +33,7 @@ export function createLoopLag(): LoopLag {
   return {
     read() {
       const [shown] = windows;
-      const at = (quantile: number): number => lateSeconds(quantile === 1 ? shown.max : shown.percentile(quantile * 100));
+      const at = (quantile: number): number => lagSeconds(quantile === 1 ? shown.max : shown.percentile(quantile * 100));
       return { quantiles: [0.5, 0.99, 1].map((quantile) => ({ quantile, value: at(quantile) })), ...totals() };
     },
     stop() {
@@ -43,17 +43,17 @@ export function createLoopLag(): LoopLag {
   };
 }
 
-function begun(): IntervalHistogram {
+function startHistogram(): IntervalHistogram {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   histogram.enable();
   return histogram;
 }
 
-/** Each entry holds the interval itself as well. */
-function lateSeconds(ns: number): number {
+/** Each sample includes the sampling interval, which is not lag. */
+function lagSeconds(ns: number): number {
   return Math.max(0, ns / NS_PER_S - RESOLUTION_MS / 1000);
 }
 
 function secondsOf({ count, mean }: IntervalHistogram): number {
-  return count === 0 ? 0 : count * lateSeconds(mean);
+  return count === 0 ? 0 : count * lagSeconds(mean);
 }

@@ -1,4 +1,4 @@
-/** What a message between nodes says, for people and programs that look on: names and numbers, and never the values. */
+/** Summarises a peer message for the event stream. A summary contains key names and counts, never values. */
 import type { Context } from "../../core/data/context.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
@@ -33,13 +33,13 @@ export function saidIn(message: Message): object {
   }
 }
 
-/** The hash of all that the sender of a ping holds, as /store/hash says it there. */
+/** The store hash of the sender of a ping or pong, as its /store/hash reports it. */
 export function hashIn(message: Message): string | undefined {
   if (message.kind !== "ping" && message.kind !== "pong") return undefined;
   return storeHash(Digest.fromHash(message.summary.root), message.summary.count);
 }
 
-/** Which writes were seen: the numbers of each writer, such as "1-3,5". Of many writers the last ones that this process has met. */
+/** The counters seen from each writer, such as "1-3,5". With too many writers, only the most recently added ones are listed. */
 export function seenIn(context: Context): Record<string, string> {
   const seen: Record<string, string> = {};
   let known = context.incarnationCount;

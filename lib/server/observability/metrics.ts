@@ -1,6 +1,4 @@
-/**
- * The metrics of one node: each with its name, what it says, and where it is read. The names are part of the interface; units are in them.
- */
+/** The metrics of a node: the name, help text and source of each. The names are a public interface and include the unit. */
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { diskSpace } from "../../storage/disk-space.ts";
@@ -23,21 +21,21 @@ export interface MetricsDeps {
   readonly node: Node;
   readonly clock: Clock;
   readonly tallies: Tallies;
-  /** The file that the data is in; undefined in memory. */
+  /** The data file. Undefined for an in-memory node. */
   readonly file: string | undefined;
   readonly isReady: () => boolean;
   /** Undefined without a certificate. */
   readonly certificateUntilMs: () => number | undefined;
   readonly grpc: () => Pick<GrpcDoor, "counts">;
   readonly redis: () => Pick<RedisServer, "connections" | "counts">;
-  /** Those of backups and compaction. */
+  /** The metrics of backups and compaction. */
   readonly upkeep: readonly Family[];
-  /** Undefined without one. */
+  /** Undefined if no broker is configured. */
   readonly broker: Pick<BrokerLink, "view"> | undefined;
 }
 
 export interface NodeMetrics {
-  /** The library is loaded by whoever asks first: a node that nobody watches starts a tenth of a second sooner. */
+  /** Loads prom-client on the first call, which saves about 100 ms at startup. */
   text(): Promise<MetricsText>;
   stop(): void;
 }
@@ -45,15 +43,15 @@ export interface NodeMetrics {
 export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
   const lag = createLoopLag();
   const families = [
-    ...ofRequests(deps),
-    ...ofRedis(deps),
-    ...ofGrpc(deps),
-    ...ofBroker(deps),
-    ...ofPeers(deps),
-    ...ofRepairs(deps),
-    ...ofTheStore(deps),
+    ...httpMetrics(deps),
+    ...redisMetrics(deps),
+    ...grpcMetrics(deps),
+    ...brokerMetrics(deps),
+    ...peerMetrics(deps),
+    ...repairMetrics(deps),
+    ...storeMetrics(deps),
     ...deps.upkeep,
-    ...ofTheProcess(deps, lag),
+    ...processMetrics(deps, lag),
   ];
   let loading: Promise<Metrics> | undefined;
   return {
@@ -65,14 +63,14 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
   };
 }
 
-function ofRequests({ server: { meter }, server, tallies }: MetricsDeps): Family[] {
+function httpMetrics({ server: { meter }, server, tallies }: MetricsDeps): Family[] {
   const used = (): RouteMeter[] => meter.routes.filter(({ classes }) => classes.some((count) => count > 0));
   const nameOf = (route: RouteMeter): string => (route === meter.other ? "other" : `${route.method} ${route.path}`);
   return [
     {
       kind: "counter",
       name: "concord_http_requests_total",
-      help: "Requests by route and by the class of their answer's status; aborted: the client was gone before the answer was.",
+      help: "HTTP requests by route and status class. Status aborted means that the client disconnected before the response was sent.",
       labels: ["route", "status"],
       read: () =>
         used().flatMap((route) =>
@@ -84,7 +82,7 @@ function ofRequests({ server: { meter }, server, tallies }: MetricsDeps): Family
     {
       kind: "histogram",
       name: "concord_http_request_duration_seconds",
-      help: "From a request's headers to the last byte of its answer.",
+      help: "Time from receiving the request headers to sending the last byte of the response.",
       labels: ["route"],
       bounds: LATENCY_BOUNDS_S,
       read: () => used().map((route) => ({ labels: { route: nameOf(route) }, counts: route.buckets, sum: route.seconds })),
@@ -92,57 +90,57 @@ function ofRequests({ server: { meter }, server, tallies }: MetricsDeps): Family
     {
       kind: "counter",
       name: "concord_refused_total",
-      help: "Input that was refused: requests of anybody (source http), and what messages of peers held (source peer).",
+      help: "Rejected input by reason: HTTP requests (source http) and contents of peer messages (source peer).",
       labels: ["source", "reason"],
       read: () => [...labelled(meter.refused, "http"), ...labelled(tallies.refused, "peer")],
     },
     gauge("concord_http_connections", "Open connections.", () => server.connections),
     counter(
       "concord_http_connections_dropped_total",
-      "Connections that were closed unanswered because there were too many.",
+      "Connections closed without a response because the connection limit was reached.",
       () => meter.droppedConnections,
     ),
   ];
 }
 
-function ofRedis({ redis }: MetricsDeps): Family[] {
+function redisMetrics({ redis }: MetricsDeps): Family[] {
   return [
     {
       kind: "counter",
       name: "concord_redis_commands_total",
-      help: "Commands of the Redis protocol, by whether they read or write keys.",
+      help: "Redis commands by kind: read, write or other.",
       labels: ["kind"],
       read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis().counts[kind] })),
     },
     counter(
       "concord_redis_refused_total",
-      "Commands of the Redis protocol that were answered with an error.",
+      "Redis commands that returned an error.",
       () => redis().counts.refused,
     ),
-    gauge("concord_redis_connections", "Open connections that speak the Redis protocol.", () => redis().connections),
+    gauge("concord_redis_connections", "Open Redis protocol connections.", () => redis().connections),
   ];
 }
 
-function ofGrpc({ grpc }: MetricsDeps): Family[] {
+function grpcMetrics({ grpc }: MetricsDeps): Family[] {
   return [
     {
       kind: "counter",
       name: "concord_grpc_calls_total",
-      help: "Calls of gRPC by method and by the code with which they ended.",
+      help: "gRPC calls by method and status code.",
       labels: ["method", "code"],
       read: () => grpc().counts.map(({ method, code, count }) => ({ labels: { method, code }, value: count })),
     },
   ];
 }
 
-function ofBroker({ broker }: MetricsDeps): Family[] {
+function brokerMetrics({ broker }: MetricsDeps): Family[] {
   if (broker === undefined) return [];
   return [
-    gauge("concord_mqtt_up", "1 while the MQTT broker is up.", () => (broker.view().state === "up" ? 1 : 0)),
-    counter("concord_mqtt_published_total", "Writes that this node has published for other stores.", () => broker.view().published),
-    counter("concord_mqtt_taken_total", "Writes of other stores that this node has taken from the broker.", () => broker.view().taken),
-    counter("concord_mqtt_refused_total", "Messages of other stores that were not taken.", () => broker.view().refused),
-    gauge("concord_mqtt_waiting_keys", "Keys that are still to be published.", () => broker.view().waiting),
+    gauge("concord_mqtt_up", "1 if the MQTT broker is up, otherwise 0.", () => (broker.view().state === "up" ? 1 : 0)),
+    counter("concord_mqtt_published_total", "Writes published to the broker for other stores.", () => broker.view().published),
+    counter("concord_mqtt_taken_total", "Writes from other stores accepted through the broker.", () => broker.view().taken),
+    counter("concord_mqtt_refused_total", "Messages from other stores that were rejected.", () => broker.view().refused),
+    gauge("concord_mqtt_waiting_keys", "Keys waiting to be published to the broker.", () => broker.view().waiting),
   ];
 }
 
@@ -150,7 +148,7 @@ function labelled(counts: ReadonlyMap<string, number>, source: string): Sample[]
   return [...counts].map(([reason, value]) => ({ labels: { source, reason }, value }));
 }
 
-function ofPeers({ node, clock }: MetricsDeps): Family[] {
+function peerMetrics({ node, clock }: MetricsDeps): Family[] {
   const startedMs = clock.now().monotonicMs;
   const members = (): readonly Member[] => node.replica.membership.members();
   const perPeer = (name: string, help: string, of: (member: Member) => number | undefined): Family => ({
@@ -168,7 +166,7 @@ function ofPeers({ node, clock }: MetricsDeps): Family[] {
     {
       kind: "gauge",
       name: "concord_peers",
-      help: "Peers by what this node thinks of them.",
+      help: "Number of peers by status, as seen from this node.",
       labels: ["status"],
       read: () =>
         ["alive", "suspect", "dead", "unknown"].map((status) => ({
@@ -176,20 +174,20 @@ function ofPeers({ node, clock }: MetricsDeps): Family[] {
           value: members().filter((member) => member.status === status).length,
         })),
     },
-    perPeer("concord_peer_up", "1 for a peer that answers, 0 for one that does not.", ({ isUp }) => (isUp ? 1 : 0)),
-    perPeer("concord_peer_lag_seconds", "Since when the peer and this node hold different data; 0 while they hold the same.", (member) =>
+    perPeer("concord_peer_up", "1 if the peer is up, otherwise 0.", ({ isUp }) => (isUp ? 1 : 0)),
+    perPeer("concord_peer_lag_seconds", "Time since the peer was last in sync with this node; 0 while in sync.", (member) =>
       member.isInSync ? 0 : Math.max(0, clock.now().monotonicMs - (member.agreedMs ?? startedMs)) / 1000,
     ),
     {
       kind: "gauge",
       name: "concord_clock_offset_seconds",
-      help: "By how much this machine's clock is ahead of the time that all nodes share; negative when it is behind.",
+      help: "Offset of this machine's clock from the cluster time; positive if the clock is ahead.",
       read: () => samplesOf(node.replica.time.ownClockAheadMs),
     },
-    perPeer("concord_peer_clock_offset_seconds", "The same of the clock of a peer's machine.", (member) =>
+    perPeer("concord_peer_clock_offset_seconds", "Offset of the peer's clock from the cluster time; positive if it is ahead.", (member) =>
       secondsOf(node.replica.time.clockAheadMs(member)),
     ),
-    perPeer("concord_peer_round_trip_seconds", "How long the last ping took.", ({ roundTripMs }) => secondsOf(roundTripMs)),
+    perPeer("concord_peer_round_trip_seconds", "Round-trip time of the last ping.", ({ roundTripMs }) => secondsOf(roundTripMs)),
   ];
 }
 
@@ -201,9 +199,9 @@ function secondsOf(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : ms / 1000;
 }
 
-function ofRepairs({ tallies }: MetricsDeps): Family[] {
+function repairMetrics({ tallies }: MetricsDeps): Family[] {
   const { repaired } = tallies;
-  const bothWays = (name: string, help: string, received: () => number, sent: () => number): Family => ({
+  const byDirection = (name: string, help: string, received: () => number, sent: () => number): Family => ({
     kind: "counter",
     name,
     help,
@@ -217,88 +215,88 @@ function ofRepairs({ tallies }: MetricsDeps): Family[] {
     {
       kind: "counter",
       name: "concord_repairs_total",
-      help: "Repairs of this node from a peer, by what they came to and how they ended.",
+      help: "Repairs started by this node, by strategy (kind) and result.",
       labels: ["kind", "result"],
       read: () => tallies.repairs.map(({ kind, result, count }) => ({ labels: { kind, result }, value: count })),
     },
-    bothWays(
+    byDirection(
       "concord_repair_bytes_total",
-      "Bytes of entries that repairs have moved.",
+      "Bytes of entries transferred by repairs.",
       () => repaired.bytesIn,
       () => repaired.bytesOut,
     ),
-    bothWays(
+    byDirection(
       "concord_repair_entries_total",
-      "Entries that repairs have moved.",
+      "Entries transferred by repairs.",
       () => repaired.entriesIn,
       () => repaired.entriesOut,
     ),
-    counter("concord_repair_removed_values_total", "Values that repairs have removed because a peer had.", () => repaired.dropped),
-    counter("concord_push_keys_dropped_total", "Keys left to repair because too many waited for a peer.", () => tallies.pushesDropped),
-    counter("concord_far_ahead_values_total", "Values whose time was too far ahead to be followed.", () => tallies.stampsFarAhead),
-    counter("concord_identities_renounced_total", "Times that this node went on under a new identity.", () => tallies.identitiesRenounced),
+    counter("concord_repair_removed_values_total", "Values removed by repairs because a peer had removed them.", () => repaired.dropped),
+    counter("concord_push_keys_dropped_total", "Keys dropped from a full push queue and left to repair.", () => tallies.pushesDropped),
+    counter("concord_far_ahead_values_total", "Values received with a timestamp too far in the future.", () => tallies.stampsFarAhead),
+    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => tallies.identitiesRenounced),
   ];
 }
 
-function ofTheStore({ node, tallies, file }: MetricsDeps): Family[] {
+function storeMetrics({ node, tallies, file }: MetricsDeps): Family[] {
   const { store } = node.replica;
   return [
-    gauge("concord_keys", "Keys.", () => store.durable.keyCount),
-    gauge("concord_values", "Live values.", () => store.durable.count),
-    gauge("concord_siblings", "Live values beyond one for each key: writes that did not know of each other.", () =>
+    gauge("concord_keys", "Number of stored keys.", () => store.durable.keyCount),
+    gauge("concord_values", "Number of stored values, including siblings.", () => store.durable.count),
+    gauge("concord_siblings", "Values in excess of one per key, caused by concurrent writes.", () =>
       Math.max(0, store.durable.count - store.durable.keyCount),
     ),
-    gauge("concord_context_identities", "Identities that have written.", () => store.context.incarnationCount),
-    gauge("concord_context_gaps", "Gaps in what was seen of them.", () => store.context.exceptionCount),
+    gauge("concord_context_identities", "Writer identities in the context (version vector).", () => store.context.incarnationCount),
+    gauge("concord_context_gaps", "Gaps in the context: ranges of writes that this node has not seen.", () => store.context.exceptionCount),
     counter("concord_expired_values_total", "Values that expired and were removed.", () => tallies.expired),
     counter(
       "concord_kept_values_total",
-      "Values that a peer would have removed without an explanation, and that stayed.",
+      "Values kept because a peer's removal of them was unexplained.",
       () => store.removals.refused,
     ),
-    gauge("concord_lost_keys", "Keys that the disk has lost and that wait for a peer.", () => store.quarantine.size),
+    gauge("concord_lost_keys", "Damaged keys that are quarantined until a peer sends a copy.", () => store.quarantine.size),
     {
       kind: "gauge",
       name: "concord_disk_free_bytes",
-      help: "What is left on the disk that holds the data. Missing in memory.",
-      read: () => freeOf(file),
+      help: "Free space on the disk that holds the data. Absent for an in-memory node.",
+      read: () => freeSpaceOf(file),
     },
-    gauge("concord_storage_bytes", "Size of the data's file; 0 in memory.", () => sizeOf(file)),
+    gauge("concord_storage_bytes", "Size of the data file; 0 for an in-memory node.", () => sizeOf(file)),
   ];
 }
 
-function ofTheProcess({ version, node, isReady, certificateUntilMs }: MetricsDeps, lag: LoopLag): Family[] {
+function processMetrics({ version, node, isReady, certificateUntilMs }: MetricsDeps, lag: LoopLag): Family[] {
   return [
     {
       kind: "gauge",
       name: "concord_info",
-      help: "1, with the version.",
+      help: "Always 1. The label contains the Concord version.",
       labels: ["version"],
       read: () => [{ labels: { version }, value: 1 }],
     },
-    gauge("concord_ready", "1 when clients may be sent here.", () => (isReady() ? 1 : 0)),
+    gauge("concord_ready", "1 if the node is ready to serve clients, otherwise 0.", () => (isReady() ? 1 : 0)),
     {
       kind: "gauge",
       name: "concord_certificate_expiry_timestamp_seconds",
-      help: "When this node's certificate ends, or that of its CA if that is sooner, in seconds since 1970.",
+      help: "Expiry time of this node's certificate or its CA, whichever is earlier, in Unix seconds.",
       read: () => samplesOf(certificateUntilMs()),
     },
-    gauge("concord_inbox_length", "Messages and writes that wait to be taken.", () => node.backlog.inbox),
-    gauge("concord_waiting_writes", "Writes of clients under way.", () => node.backlog.writes),
-    gauge("concord_push_queue_keys", "Keys that wait to be pushed to peers.", () => node.replica.load.pushKeys),
+    gauge("concord_inbox_length", "Messages and writes waiting to be processed.", () => node.backlog.inbox),
+    gauge("concord_waiting_writes", "Client writes in progress.", () => node.backlog.writes),
+    gauge("concord_push_queue_keys", "Keys waiting to be pushed to peers.", () => node.replica.load.pushKeys),
     {
       kind: "summary",
       name: "concord_event_loop_lag_seconds",
-      help: "How late this process was in the last half minute to minute; quantile 1 is the latest.",
+      help: "Event loop lag over the last 30 to 60 seconds; quantile 1 is the maximum.",
       read: () => lag.read(),
     },
-    gauge("concord_resident_memory_bytes", "Memory of this process.", () => process.memoryUsage.rss()),
-    gauge("concord_heap_bytes", "Of it JavaScript's.", () => process.memoryUsage().heapUsed),
-    counter("concord_processor_seconds_total", "Time on the processor.", () => {
+    gauge("concord_resident_memory_bytes", "Resident memory of this process.", () => process.memoryUsage.rss()),
+    gauge("concord_heap_bytes", "JavaScript heap in use.", () => process.memoryUsage().heapUsed),
+    counter("concord_processor_seconds_total", "User and system CPU time of this process.", () => {
       const { user, system } = process.cpuUsage();
       return (user + system) / 1e6;
     }),
-    gauge("concord_uptime_seconds", "Since this process began.", () => process.uptime()),
+    gauge("concord_uptime_seconds", "Time since this process started.", () => process.uptime()),
   ];
 }
 
@@ -314,12 +312,12 @@ function sizeOf(file: string | undefined): number {
   return file === undefined ? 0 : (statSync(file, { throwIfNoEntry: false })?.size ?? 0);
 }
 
-function freeOf(file: string | undefined): Sample[] {
+function freeSpaceOf(file: string | undefined): Sample[] {
   if (file === undefined) return [];
   try {
     return [{ value: diskSpace(dirname(file)).freeBytes }];
   } catch {
-    // A disk that is gone is told of by who writes to it.
+    // The storage reports disk failures.
     return [];
   }
 }

@@ -1,9 +1,9 @@
 /**
- * What a node says, hears and does, as events for GET /v1/events. They are taken down where messages come and go and where decisions are
- * carried out (node/node.ts); the replica, which decides, knows nothing of it.
+ * Records a node's messages and actions as events for GET /v1/events. The driver (lib/cluster/node/node.ts) reports them; the replica is
+ * not involved.
  *
- * A node that nobody looks at pays a comparison for each message between nodes, and nothing for a client's request. It begins to take notes with
- * the first listener, and goes on for a minute after the last one, so that a connection that broke can go on where it was.
+ * Without listeners, the cost is one comparison per peer message and nothing per client request. Recording starts with the first listener
+ * and continues for a minute after the last one, so that a client can resume after a broken connection.
  */
 import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
@@ -21,7 +21,7 @@ import { showKeys } from "./shown-keys.ts";
 
 export interface Observer extends MessageListener, NodeEvents {
   onEvent(event: ReplicaEvent): void;
-  /** These keys hold something else now. */
+  /** Reports the keys whose values have changed. */
   onChanged(keys: readonly EntryKey[]): void;
   stop(): void;
 }
@@ -34,19 +34,19 @@ export interface ObserverDeps {
 
 const LOG_LIMITS = { eventsMax: 1_000, bytesMax: 4 * 1024 * 1024 } as const;
 
-/** Longer than a page takes to be loaded anew, or a client to come back. */
-const REMEMBER_MS = 60_000;
+/** Long enough for a page to reload or a client to reconnect. */
+const LINGER_MS = 60_000;
 
-/** More often nobody can look at what a node holds. A few changes in a row are told at once: before what the node says of them to others. */
+/** The rate limit for store events. A short burst is emitted immediately, so that a change appears before the push that it causes. */
 const STORE_EVERY_MS = 50;
-const AT_ONCE_MAX = 10;
+const BURST_MAX = 10;
 
 export function createObserver(deps: ObserverDeps): Observer {
   const { replica, clock } = deps;
   const log = createEventLog<NodeEvent>(LOG_LIMITS);
   let isOn = false;
   let listeners = 0;
-  let forgetting: NodeJS.Timeout | undefined;
+  let stopTimer: NodeJS.Timeout | undefined;
 
   const add = (name: string, fields: object, keys?: object): void => {
     const about = { ...timesNow(clock), ...fields };
@@ -55,18 +55,18 @@ export function createObserver(deps: ObserverDeps): Observer {
       return { number, bytes: bytesOf(about), withKeys: keys === undefined ? undefined : bytesOf({ ...about, ...keys }) };
     });
   };
-  const storeNews = createStoreNews(deps, add);
-  /** The first note is what the node holds: what comes after it can be understood. */
-  const takeNotes = (): void => {
-    clearTimeout(forgetting);
+  const storeEvents = createStoreEvents(deps, add);
+  /** The first event is a snapshot of the store, which later events build on. */
+  const startRecording = (): void => {
+    clearTimeout(stopTimer);
     if (isOn) return;
     isOn = true;
-    storeNews.tellAll();
+    storeEvents.emitSnapshot();
   };
-  const forgetLater = (): void => void (forgetting = setTimeout(stopTakingNotes, REMEMBER_MS).unref());
-  const stopTakingNotes = (): void => {
+  const stopLater = (): void => void (stopTimer = setTimeout(stopRecording, LINGER_MS).unref());
+  const stopRecording = (): void => {
     isOn = false;
-    storeNews.stop();
+    storeEvents.stop();
     log.interrupt();
   };
   const listened: EventLog<NodeEvent> = {
@@ -78,16 +78,16 @@ export function createObserver(deps: ObserverDeps): Observer {
     },
     since: (id) => log.since(id),
     listen(listener) {
-      takeNotes();
+      startRecording();
       listeners++;
       const unlisten = log.listen(listener);
       return () => {
         unlisten();
-        if (--listeners === 0) forgetLater();
+        if (--listeners === 0) stopLater();
       };
     },
   };
-  /** By whichever address or id the peer is known here. */
+  /** Resolves the peer by its id, or else by any of its addresses. */
   const peerOf = (address: string, { extras }: Pick<Message, "extras"> = {}) => {
     const { membership } = replica;
     const byId = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
@@ -104,31 +104,31 @@ export function createObserver(deps: ObserverDeps): Observer {
     },
     log: listened,
     expect() {
-      takeNotes();
-      if (listeners === 0) forgetLater();
+      startRecording();
+      if (listeners === 0) stopLater();
     },
-    begin: (withKeys, lastId) => renderEvent(lastId, "store", JSON.stringify({ ...timesNow(clock), ...storeNews.now(withKeys) })),
+    begin: (withKeys, lastId) => renderEvent(lastId, "store", JSON.stringify({ ...timesNow(clock), ...storeEvents.now(withKeys) })),
     sent: (to, message) => addMessage("sent", peerOf(to), message),
     received: (from, message) =>
       addMessage("received", peerOf(from, message), message, hashIn(message) === undefined ? undefined : hashOf(replica)),
-    replied: (to, reply, asked) => addMessage("sent", peerOf(to, asked), reply, hashIn(asked)),
+    replied: (to, reply, request) => addMessage("sent", peerOf(to, request), reply, hashIn(request)),
     onEvent(event) {
       if (!isOn) return;
-      const told = fieldsOf(event);
-      if (told !== undefined) add(event.kind, { ...peerOf(told.peer), ...told });
-      // A repair may end with nothing new but what this node has seen.
-      if (event.kind === "repair-ended" || event.kind === "in-sync") storeNews.tell([]);
+      const fields = fieldsOf(event);
+      if (fields !== undefined) add(event.kind, { ...peerOf(fields.peer), ...fields });
+      // A repair may have changed the context without changing any key.
+      if (event.kind === "repair-ended" || event.kind === "in-sync") storeEvents.onChanged([]);
     },
-    onChanged: (keys) => void (isOn && storeNews.tell(keys)),
+    onChanged: (keys) => void (isOn && storeEvents.onChanged(keys)),
     stop() {
-      clearTimeout(forgetting);
-      stopTakingNotes();
+      clearTimeout(stopTimer);
+      stopRecording();
     },
   };
 }
 
 function timesNow(clock: Clock): { readonly atMs: number; readonly machineMs: number } {
-  // All processes of a machine share this clock, so it puts the events of several nodes in order.
+  // All processes on a machine share this clock, so it orders the events of several local nodes.
   const [seconds, nanoseconds] = process.hrtime();
   return { atMs: Math.round(clock.now().wallMs), machineMs: seconds * 1_000 + Math.round(nanoseconds / 1_000) / 1_000 };
 }
@@ -137,7 +137,7 @@ function hashOf({ store: { root, count } }: Replica): string {
   return storeHash(root, count);
 }
 
-/** What is told of an event; undefined for those that concern no peer. */
+/** The fields to publish for an event. Undefined for events that are not published. */
 function fieldsOf(event: ReplicaEvent): { readonly peer: string } | undefined {
   switch (event.kind) {
     case "peer-up":
@@ -158,21 +158,21 @@ function fieldsOf(event: ReplicaEvent): { readonly peer: string } | undefined {
   }
 }
 
-interface StoreNews {
-  /** What the node holds. */
+interface StoreEvents {
+  /** A snapshot of the store. */
   now(withKeys: boolean): object;
-  tell(changed: readonly EntryKey[]): void;
-  /** Whether it has changed or not, with the keys. */
-  tellAll(): void;
+  onChanged(changed: readonly EntryKey[]): void;
+  /** Emits a snapshot with the keys, even if nothing has changed. */
+  emitSnapshot(): void;
   stop(): void;
 }
 
-/** Tells what the node holds whenever that changes; changes that follow each other quickly become one event. */
-function createStoreNews({ replica, kv }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreNews {
+/** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
+function createStoreEvents({ replica, kv }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
   const { store } = replica;
   let changed = new Set<EntryKey>();
-  /** When all that was told would have been told, had there been a pause after each. */
-  let paidMs = -Infinity;
+  /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
+  let drainedMs = -Infinity;
   let last = "";
   let waiting: NodeJS.Timeout | undefined;
 
@@ -183,24 +183,24 @@ function createStoreNews({ replica, kv }: ObserverDeps, add: (name: string, fiel
     writesAs: store.incarnation && formatIncarnation(store.incarnation),
     seen: seenIn(store.context),
   });
-  const tellNow = (): void => {
+  const emitChanges = (): void => {
     waiting = undefined;
-    paidMs = Math.max(paidMs, performance.now()) + STORE_EVERY_MS;
-    const held = about();
-    const text = JSON.stringify(held);
-    if (changed.size > 0 || text !== last) add("store", { ...held, changed: namesOf(changed) }, showKeys(kv()));
+    drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;
+    const snapshot = about();
+    const text = JSON.stringify(snapshot);
+    if (changed.size > 0 || text !== last) add("store", { ...snapshot, changed: namesOf(changed) }, showKeys(kv()));
     last = text;
     changed = new Set();
   };
   return {
     now: (withKeys) => (withKeys ? { ...about(), ...showKeys(kv()) } : about()),
-    tellAll: () => add("store", about(), showKeys(kv())),
-    tell(keys) {
+    emitSnapshot: () => add("store", about(), showKeys(kv())),
+    onChanged(keys) {
       for (const key of keys.slice(0, CHANGED_MAX)) if (changed.size < CHANGED_MAX) changed.add(key);
       if (waiting !== undefined) return;
-      const leftMs = paidMs - AT_ONCE_MAX * STORE_EVERY_MS - performance.now();
-      if (leftMs <= 0) tellNow();
-      else waiting = setTimeout(tellNow, leftMs).unref();
+      const leftMs = drainedMs - BURST_MAX * STORE_EVERY_MS - performance.now();
+      if (leftMs <= 0) emitChanges();
+      else waiting = setTimeout(emitChanges, leftMs).unref();
     },
     stop() {
       clearTimeout(waiting);

@@ -1,4 +1,4 @@
-/** Who is up, as others have heard; and who pings whom in a large cluster. */
+/** Liveness gossip, and the choice of neighbours in a large cluster. */
 import test from "ava";
 import fc from "fast-check";
 import { Hearsay } from "../../../lib/cluster/membership/liveness-gossip.ts";
@@ -8,7 +8,7 @@ import { holds } from "../../support/property.ts";
 const IDS = ["a", "b", "c"];
 const SILENT_MS = 60_000;
 
-test("news grows old on its way, and nobody seems to be heard later than it was", (t) => {
+test("ages grow as they are forwarded, so a member never appears more recently seen than it was", (t) => {
   holds(
     t,
     fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(9_999)), { maxLength: 30 }), (steps) => {
@@ -25,21 +25,21 @@ test("news grows old on its way, and nobody seems to be heard later than it was"
   );
 });
 
-test("who does not answer one is up as long as others hear it", (t) => {
+test("a member that misses one node's pings stays up while other nodes see it", (t) => {
   const [here, there] = [new Hearsay(), new Hearsay()];
   t.is(here.isUp("c", SILENT_MS, 0), undefined);
   there.hear("c", 100_000);
   there.miss("c", false, 110_000);
   here.take(IDS, there.tell(IDS, "b", 110_000), 110_000);
-  t.true(here.isUp("c", SILENT_MS, 115_000), "somebody may object");
+  t.true(here.isUp("c", SILENT_MS, 115_000), "the suspicion can still be refuted");
   t.false(here.isUp("c", SILENT_MS, 118_000));
   there.hear("c", 119_000);
   here.take(IDS, there.tell(IDS, "b", 119_000), 119_000);
   t.true(here.isUp("c", SILENT_MS, 119_000));
-  t.false(here.isUp("c", SILENT_MS, 180_001), "nobody has heard it for long");
+  t.false(here.isUp("c", SILENT_MS, 180_001), "no node has seen it for too long");
 });
 
-test("a process that is gone is down at once, for everybody", (t) => {
+test("a member whose process is gone is down immediately on all nodes", (t) => {
   const [here, there] = [new Hearsay(), new Hearsay()];
   there.hear("c", 100_000);
   here.take(IDS, there.tell(IDS, "b", 100_000), 100_000);
@@ -48,7 +48,7 @@ test("a process that is gone is down at once, for everybody", (t) => {
   t.false(here.isUp("c", SILENT_MS, 102_500));
 });
 
-test("in a small cluster everybody is a neighbour; in a large one a few are, and any member is a few steps away", (t) => {
+test("in a small cluster all members are neighbours; in a large one a few are, and any member is a few hops away", (t) => {
   const idsOf = (count: number) => Array.from({ length: count }, (_, at) => String(at).padStart(4, "0"));
   t.is(neighboursOf("0000", idsOf(PING_ALL_MAX)), undefined);
   for (const count of [17, 100, 200]) {

@@ -1,17 +1,17 @@
-/** The failure detector's transcripts: signals in, a verdict out, and only the monotonic clock is read. */
+/** The failure detector: the status that follows from each sequence of pings and replies. */
 import test from "ava";
 import { Detector, type MemberStatus } from "../../../lib/cluster/membership/member.ts";
 
 const TIMEOUT_MS = 1000;
 
-test("a peer that was never heard is unknown, then dead", (t) => {
+test("a peer that has never replied is unknown, then dead", (t) => {
   const detector = new Detector(TIMEOUT_MS);
-  t.is(detector.status(1_000_000), "unknown", "nobody asked it");
+  t.is(detector.status(1_000_000), "unknown", "no ping was sent");
   detector.asked(0);
-  t.deepEqual([0, 500, 999, 1000].map((ms) => detector.status(ms)), ["unknown", "unknown", "unknown", "dead"]); // prettier-ignore
+  t.deepEqual([0, 500, 999, 1000].map((ms) => detector.status(ms)), ["unknown", "unknown", "unknown", "dead"]);
 });
 
-test("a peer that answers is alive, however long nobody asks", (t) => {
+test("a peer that has replied stays alive while no ping is outstanding", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   detector.asked(0);
   detector.signal();
@@ -19,7 +19,7 @@ test("a peer that answers is alive, however long nobody asks", (t) => {
   t.is(detector.status(1_000_000), "alive");
 });
 
-test("silence after a ping: alive, from half the timeout suspect, from the whole of it dead, until it is heard", (t) => {
+test("a silent peer is suspect after half the timeout and dead after the full timeout, until it replies", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   detector.signal();
   detector.asked(100);
@@ -36,7 +36,7 @@ test("silence after a ping: alive, from half the timeout suspect, from the whole
   t.is(detector.status(99_999), "alive");
 });
 
-test("silence counts from the first ping that is unanswered, not from the last", (t) => {
+test("the timeout counts from the first unanswered ping, not the last", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   detector.signal();
   detector.asked(0);
@@ -44,30 +44,30 @@ test("silence counts from the first ping that is unanswered, not from the last",
   t.is(detector.status(1000), "dead");
   detector.signal();
   detector.asked(2000);
-  t.is(detector.status(2400), "alive", "and anew after it was heard");
+  t.is(detector.status(2400), "alive", "the timeout restarts after a reply");
 });
 
-test("a refused connection is death at once, until the peer is heard", (t) => {
+test("a refused connection marks the peer dead immediately, until it replies", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   detector.signal();
   detector.asked(0);
   detector.refused();
   t.is(detector.status(1), "dead");
   detector.asked(2);
-  t.is(detector.status(3), "dead", "another ping does not raise it");
+  t.is(detector.status(3), "dead", "another ping does not revive it");
   detector.signal();
   t.is(detector.status(4), "alive");
 });
 
-test("part of an answer is a sign of life: on a slow link the pong waits behind it", (t) => {
+test("a partial response restarts the timeout, because the pong may be queued behind it", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   detector.signal();
   detector.moved(0);
-  t.is(detector.status(99_999), "alive", "nothing was asked");
+  t.is(detector.status(99_999), "alive", "no ping is outstanding");
   detector.asked(100_000);
   for (let ms = 100_000; ms < 110_000; ms += 400) {
     detector.moved(ms);
     t.is(detector.status(ms + 400), "alive");
   }
-  t.is(detector.status(109_600 + TIMEOUT_MS), "dead", "nothing has come since");
+  t.is(detector.status(109_600 + TIMEOUT_MS), "dead", "no bytes have arrived since");
 });

@@ -1,4 +1,4 @@
-/** The law of membership: however addresses are written, and in whatever order nodes start and pings arrive, the members are the other nodes, each once. */
+/** Membership properties: for any address spelling, start order and ping order, each other node is listed exactly once. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -20,7 +20,7 @@ const anyNodes: fc.Arbitrary<SpelledNode[]> = fc.integer({ min: 2, max: 4 }).cha
   return fc.tuple(...Array.from({ length: count }, (_, at) => node(at)));
 });
 
-/** What happens before all is quiet: a node starts, again or for the first time; time passes; a ping arrives. */
+/** The random steps before the cluster settles: a node starts or restarts, time passes, or a ping arrives. */
 const anyHistory = fc.array(
   fc.record({ what: fc.constantFrom("start", "stop", "tick", "deliver", "deliver", "deliver"), which: fc.nat(1_000) }),
   {
@@ -28,7 +28,7 @@ const anyHistory = fc.array(
   },
 );
 
-/** Those on its list, and those that can tell it how they are reached. */
+/** The nodes on this node's list, plus those that can advertise a working address to it. */
 function expected(world: SpelledNodes, node: number): number[] {
   const lists = (from: number, to: number): boolean => world.nodes[from]!.peers.some((address) => world.leadsTo(address, from) === to);
   return world.nodes.flatMap(({ told }, other) =>
@@ -55,9 +55,9 @@ test("the members are exactly the other nodes, each once", (t) => {
   );
 });
 
-test("nodes that start in any order have all met as soon as their pings have arrived, and each is said to be up once", (t) => {
+test("nodes started in any order have all met once their pings arrive, and each is reported up once", (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
-  /** As people start a cluster: each node is told of all others, by one address or another. */
+  /** The usual setup: each node lists all others, by any of their addresses. */
   const anyCluster = anyNodes.map((nodes) =>
     nodes.map((node) => ({
       ...node,
@@ -87,7 +87,7 @@ test("nodes that start in any order have all met as soon as their pings have arr
   );
 });
 
-test("nodes that a broker tells of each other are members, each once, whatever their lists say", (t) => {
+test("nodes discovered through a broker become members exactly once, regardless of their peer lists", (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
   const told = anyNodes.map((nodes) => nodes.map((node) => ({ ...node, isReleased: false })));
   holds(
@@ -116,7 +116,7 @@ test("nodes that a broker tells of each other are members, each once, whatever t
   );
 });
 
-test("nodes that all call themselves localhost, and know each other in a ring, do not ping without a pause", (t) => {
+test("a ring of nodes that all advertise localhost does not ping in an endless loop", (t) => {
   const told = LOCAL;
   const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], told, peers: [`a${(i + 1) % 3}`], isReleased: false }));
   const world = new SpelledNodes(ring);

@@ -1,4 +1,4 @@
-/** The static list: who is on it stays; who pings without being on it is learned, within limits, and forgotten when silent. */
+/** The peer list: configured peers stay, and discovered peers are added up to a limit and forgotten when silent. */
 import test from "ava";
 import {
   createStaticMembership,
@@ -11,7 +11,7 @@ import {
 const create = (...peers: string[]): Membership => createStaticMembership({ self: "a", instance: "aaaaaaaa", peers, timeoutMs: 1000 }, 5);
 const addresses = (membership: Membership): string[] => membership.members().map(({ address }) => address);
 
-test("the list, without this node itself and without doubles, in its order", (t) => {
+test("the list keeps its order and omits this node and duplicates", (t) => {
   const membership = create("c", "a", "b", "c");
   t.deepEqual(addresses(membership), ["c", "b"]);
   t.deepEqual(
@@ -22,7 +22,7 @@ test("the list, without this node itself and without doubles, in its order", (t)
   t.is(membership.find("a"), undefined);
 });
 
-test("a stranger is learned once; this node, members and nobody are not", (t) => {
+test("an unknown address is added once; the own, a known and an empty address are not", (t) => {
   const membership = create("b");
   t.false(membership.learn("c", 9)?.listed);
   t.is(membership.find("c")?.sinceMs, 9);
@@ -30,7 +30,7 @@ test("a stranger is learned once; this node, members and nobody are not", (t) =>
   t.deepEqual(addresses(membership), ["b", "c"]);
 });
 
-test("so many strangers are learned and no more; one who is forgotten makes room", (t) => {
+test("discovered peers are limited, and forgetting one frees a slot", (t) => {
   const membership = create("b");
   for (let n = 0; n < LEARNED_MAX; n++) t.not(membership.learn(`s${n}`, 0), undefined);
   t.is(membership.learn("one-more", 0), undefined);
@@ -41,7 +41,7 @@ test("so many strangers are learned and no more; one who is forgotten makes room
   t.not(membership.learn("one-more", 0), undefined);
 });
 
-test("who is silent for long is forgotten, unless it is listed or up", (t) => {
+test("a peer that is silent for too long is forgotten, unless it is configured or up", (t) => {
   const membership = create("b");
   for (const address of ["heard", "up", "silent"]) membership.learn(address, 0);
   membership.find("heard")!.lastHeardMs = 1;
@@ -53,38 +53,38 @@ test("who is silent for long is forgotten, unless it is listed or up", (t) => {
   t.deepEqual(addresses(membership), ["b", "heard", "up"]);
 });
 
-const sighting = (instance: string, id = ""): NodeIds => ({ instance, id });
+const nodeIds = (instance: string, id = ""): NodeIds => ({ instance, id });
 
-test("a node that answers at two addresses is one member, the listed one; one that is this node itself is none", (t) => {
+test("two addresses of one node merge into the configured member, and an address of this node is removed", (t) => {
   const membership = create("http://b", "http://127.0.0.1:b", "http://me");
   membership.learn("http://b.local", 0);
-  membership.identify("http://b.local", sighting("bbbbbbbb"), 0);
-  t.is(membership.identify("http://b", sighting("bbbbbbbb"), 0).gone?.address, "http://b.local");
+  membership.identify("http://b.local", nodeIds("bbbbbbbb"), 0);
+  t.is(membership.identify("http://b", nodeIds("bbbbbbbb"), 0).gone?.address, "http://b.local");
   t.deepEqual(addresses(membership), ["http://b", "http://127.0.0.1:b", "http://me"]);
-  t.is(membership.identify("http://127.0.0.1:b", sighting("bbbbbbbb"), 0).member?.address, "http://b");
+  t.is(membership.identify("http://127.0.0.1:b", nodeIds("bbbbbbbb"), 0).member?.address, "http://b");
   t.deepEqual(membership.find("http://b")?.routes, ["http://127.0.0.1:b", "http://b"]);
   t.is(membership.find("http://127.0.0.1:b"), membership.find("http://b"));
-  t.is(membership.identify("http://me", sighting("aaaaaaaa"), 0).member, undefined);
-  t.is(membership.learn("http://me", 0), undefined, "nor later");
+  t.is(membership.identify("http://me", nodeIds("aaaaaaaa"), 0).member, undefined);
+  t.is(membership.learn("http://me", 0), undefined, "it is not added later either");
   t.deepEqual(addresses(membership), ["http://b"]);
-  t.is(membership.identify("http://b", sighting("b-again-"), 0).gone, undefined, "a restart draws another number");
+  t.is(membership.identify("http://b", nodeIds("b-again-"), 0).gone, undefined, "a restart changes the instance");
 });
 
-test("a node that is back at another address is the member that was away", (t) => {
+test("a node that returns at a new address is recognised as the same member", (t) => {
   const membership = create("http://old");
   const before = membership.find("http://old")!;
-  membership.identify("http://old", sighting("before--", "the-id--"), 0);
+  membership.identify("http://old", nodeIds("before--", "the-id--"), 0);
   membership.learn("http://new", 0);
-  t.is(membership.identify("http://new", sighting("after---", "the-id--"), 0).member, before);
+  t.is(membership.identify("http://new", nodeIds("after---", "the-id--"), 0).member, before);
   t.deepEqual([addresses(membership), before.route], [["http://old"], "http://new"]);
 });
 
-test("an address of several that leads to another node now is another member", (t) => {
+test("an address that now leads to a different node becomes a separate member", (t) => {
   const membership = create("http://b", "http://c");
-  membership.identify("http://b", sighting("bbbbbbbb", "id-of-b-"), 0);
-  membership.identify("http://c", sighting("bbbbbbbb", "id-of-b-"), 0);
+  membership.identify("http://b", nodeIds("bbbbbbbb", "id-of-b-"), 0);
+  membership.identify("http://c", nodeIds("bbbbbbbb", "id-of-b-"), 0);
   t.deepEqual(addresses(membership), ["http://b"]);
-  t.is(membership.identify("http://c", sighting("cccccccc", "id-of-c-"), 0).member?.address, "http://c");
+  t.is(membership.identify("http://c", nodeIds("cccccccc", "id-of-c-"), 0).member?.address, "http://c");
   t.deepEqual(addresses(membership), ["http://b", "http://c"]);
-  t.deepEqual(membership.members().map(({ routes }) => routes), [["http://b"], ["http://c"]]); // prettier-ignore
+  t.deepEqual(membership.members().map(({ routes }) => routes), [["http://b"], ["http://c"]]);
 });

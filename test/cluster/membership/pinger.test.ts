@@ -1,4 +1,4 @@
-/** Pings, as transcripts: who is asked when, who is said to be up or down, and when a difference is worth a repair. */
+/** The pinger: when it pings, when it reports peers up or down, and when a difference triggers a repair. */
 import test from "ava";
 import { NEWEST_MESSAGE, type Ping, type Summary } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
@@ -16,7 +16,7 @@ interface Bench {
   readonly membership: Membership;
   readonly pinger: Pinger;
   tick(elapsedMs: number): string[];
-  /** The peer answers its last ping. */
+  /** Makes the peer reply to its last ping. */
   pong(from: string, elapsedMs: number, theirs?: Summary, extras?: Ping["extras"]): string[];
   ping(from: string, elapsedMs: number, theirs?: Summary, extras?: Ping["extras"]): string[];
   unreachable(to: string, elapsedMs: number): string[];
@@ -37,22 +37,22 @@ function benchOf(peers: readonly string[], pingEveryMs: number): Bench {
     const number = kind === "ping" ? 77 : (membership.find(address)?.ping?.exchange ?? 999);
     return { kind, exchange: number, name: `node-${address}`, address, instance: instanceOf(address), summary: theirs, extras };
   };
-  const heard = ({ outputs, pullFrom }: ReturnType<Pinger["onPong"]>): string[] => {
-    return [...shown(outputs), ...(pullFrom === undefined ? [] : [`pull from ${pullFrom.address}`])];
+  const describeResult = ({ outputs, pullFrom }: ReturnType<Pinger["onPong"]>): string[] => {
+    return [...describeOutputs(outputs), ...(pullFrom === undefined ? [] : [`pull from ${pullFrom.address}`])];
   };
   return {
     membership,
     pinger,
-    tick: (elapsedMs) => shown(pinger.onTick(() => MINE, at(elapsedMs))),
+    tick: (elapsedMs) => describeOutputs(pinger.onTick(() => MINE, at(elapsedMs))),
     pong: (address, elapsedMs, theirs = MINE, extras = undefined) =>
-      heard(pinger.onPong(address, from("pong", address, theirs, extras), MINE, at(elapsedMs))),
+      describeResult(pinger.onPong(address, from("pong", address, theirs, extras), MINE, at(elapsedMs))),
     ping: (address, elapsedMs, theirs = MINE, extras = undefined) =>
-      heard(pinger.onPing(from("ping", address, theirs, extras), MINE, at(elapsedMs))),
-    unreachable: (to, elapsedMs) => shown(pinger.onUnreachable(to, "connection refused", () => MINE, at(elapsedMs))),
+      describeResult(pinger.onPing(from("ping", address, theirs, extras), MINE, at(elapsedMs))),
+    unreachable: (to, elapsedMs) => describeOutputs(pinger.onUnreachable(to, "connection refused", () => MINE, at(elapsedMs))),
   };
 }
 
-function shown(outputs: readonly Output[]): string[] {
+function describeOutputs(outputs: readonly Output[]): string[] {
   return outputs.map((output) => {
     if (output.type === "send") return `${output.message.kind} ${output.to}`;
     if (output.type === "reply") return output.message.kind;
@@ -61,7 +61,7 @@ function shown(outputs: readonly Output[]): string[] {
   });
 }
 
-test("each peer is pinged every so often, and never again before it has answered", (t) => {
+test("each peer is pinged at the interval, with at most one ping outstanding", (t) => {
   const bench = createBench("b", "c");
   t.deepEqual(bench.tick(0), ["ping b", "ping c"]);
   t.deepEqual(bench.tick(PING_MS), []);
@@ -73,7 +73,7 @@ test("each peer is pinged every so often, and never again before it has answered
 });
 
 for (const seconds of [1, 2, 7]) {
-  test(`every ${seconds} s means that, although ticks come some milliseconds early or late`, (t) => {
+  test(`a ping interval of ${seconds} s is kept although ticks are slightly early or late`, (t) => {
     const bench = benchOf(["b"], seconds * TICK_MS);
     const pinged: number[] = [];
     for (let tick = 0; tick < 50; tick++) {
@@ -88,7 +88,7 @@ for (const seconds of [1, 2, 7]) {
   });
 }
 
-test("a ping says who we are and what we hold; a ping is answered by the same", (t) => {
+test("pings and pongs carry the node's identity and summary", (t) => {
   const { pinger } = createBench("b");
   const [sent] = pinger.onTick(() => MINE, at(0));
   t.deepEqual(sent, {
@@ -121,7 +121,7 @@ test("a ping says who we are and what we hold; a ping is answered by the same", 
   ]);
 });
 
-test("the first answer makes a peer up; the last of them makes all up", (t) => {
+test("the first reply marks a peer up, and the last peer's reply reports all up", (t) => {
   const bench = createBench("b", "c");
   bench.tick(0);
   t.deepEqual(bench.pong("b", 7), ["peer-up b", "in-sync b"]);
@@ -130,7 +130,7 @@ test("the first answer makes a peer up; the last of them makes all up", (t) => {
   t.deepEqual({ name, roundTripMs, sinceMs, status }, { name: "node-c", roundTripMs: 9, sinceMs: at(9).wallMs, status: "alive" });
 });
 
-test("when the last peer that is down is removed, all are up, and that is said once", (t) => {
+test("removing the last peer that is down reports all up, once", (t) => {
   const bench = createBench("b", "c");
   bench.tick(0);
   bench.pong("b", 7);
@@ -141,7 +141,7 @@ test("when the last peer that is down is removed, all are up, and that is said o
   t.deepEqual(bench.tick(12), []);
 });
 
-test("answers that are late, doubled, of strangers or to nothing change nothing", (t) => {
+test("late, duplicate and unsolicited replies are ignored", (t) => {
   const bench = createBench("b");
   t.deepEqual(bench.pong("b", 0), []);
   bench.tick(0);
@@ -154,7 +154,7 @@ test("answers that are late, doubled, of strangers or to nothing change nothing"
   t.deepEqual(bench.pong("b", 4), []);
 });
 
-test("a silent peer is suspect without a word, then down; it is asked on, and comes up when it answers", (t) => {
+test("a silent peer becomes suspect without an event, then down; it is still pinged and comes up when it replies", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   bench.pong("b", 1);
@@ -163,12 +163,12 @@ test("a silent peer is suspect without a word, then down; it is asked on, and co
   t.is(bench.membership.find("b")!.status, "suspect");
   t.true(bench.membership.find("b")!.isUp);
   t.deepEqual(bench.tick(2500), ["peer-down b", "ping b"]);
-  t.deepEqual([2600, 2999].flatMap((ms) => bench.tick(ms)), []); // prettier-ignore
+  t.deepEqual([2600, 2999].flatMap((ms) => bench.tick(ms)), []);
   t.deepEqual(bench.tick(3500), ["ping b"]);
   t.deepEqual(bench.pong("b", 3600), ["peer-up b", "all-peers-up", "in-sync b"]);
 });
 
-test("a refused connection is down at once, and said once", (t) => {
+test("a refused connection marks the peer down immediately and is reported once", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   bench.pong("b", 1);
@@ -179,13 +179,13 @@ test("a refused connection is down at once, and said once", (t) => {
   t.deepEqual(bench.unreachable("z", 2001), []);
 });
 
-test("a first meeting that differs is worth a repair at once", (t) => {
+test("a difference at first contact triggers a repair immediately", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   t.deepEqual(bench.pong("b", 1, summary("x")), ["peer-up b", "all-peers-up", "differs b", "ping b", "pull from b"]);
 });
 
-test("a peer that has come up with other contents hears of what was written since it was asked, and looks at once", (t) => {
+test("a peer that comes up with different data is immediately sent a fresh summary", (t) => {
   const { pinger, membership } = createBench("b");
   const { exchange } = (pinger.onTick(() => MINE, at(0))[0] as { message: Ping }).message;
   const pong: Ping = { kind: "pong", exchange, name: "b", address: "b", instance: instanceOf("b"), summary: summary("x") };
@@ -195,7 +195,7 @@ test("a peer that has come up with other contents hears of what was written sinc
   t.true(membership.find("b")!.isUp);
 });
 
-test("later, one difference is a write on its way; the second in a row is worth a repair, and so is each after it", (t) => {
+test("after first contact, one difference is tolerated and each further one in a row triggers a repair", (t) => {
   const bench = createBench("b");
   const round = (n: number, theirs: Summary): string[] => {
     bench.tick(n * PING_MS);
@@ -212,21 +212,21 @@ test("later, one difference is a write on its way; the second in a row is worth 
   t.deepEqual(round(7, MINE), []);
 });
 
-test("what a peer says in its own pings is compared too, once it is up", (t) => {
+test("the summary in a peer's own pings is also compared once the peer is up", (t) => {
   const bench = createBench("b");
-  t.deepEqual(bench.ping("b", 0, summary("x")), ["pong", "ping b"], "that it reaches us does not mean that we reach it");
+  t.deepEqual(bench.ping("b", 0, summary("x")), ["pong", "ping b"], "an incoming ping does not prove that the peer is reachable");
   bench.pong("b", 1);
   t.deepEqual(bench.ping("b", 2, summary("x")), ["pong"]);
   t.deepEqual(bench.ping("b", 3, summary("x")), ["pong", "differs b", "pull from b"]);
 });
 
-test("equal contents with other contexts differ: deletions that one has not heard of", (t) => {
+test("equal data with different contexts counts as a difference, because a deletion may be missing", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   t.deepEqual(bench.pong("b", 1, { ...MINE, context: "other..." }), ["peer-up b", "all-peers-up", "differs b", "ping b", "pull from b"]);
 });
 
-test("a dead peer that pings us is pinged back at once", (t) => {
+test("a dead peer that pings this node is pinged back immediately", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   bench.unreachable("b", 1);
@@ -235,7 +235,7 @@ test("a dead peer that pings us is pinged back at once", (t) => {
   t.deepEqual(bench.pong("b", 4), ["peer-up b", "all-peers-up", "in-sync b"]);
 });
 
-test("a peer that comes up while a ping is on its way to nobody is asked again as soon as that is clear", (t) => {
+test("a peer that comes up while a ping is outstanding is pinged again once that ping has failed", (t) => {
   const refused = createBench("b");
   refused.tick(0);
   t.deepEqual(refused.ping("b", 500), ["pong"]);
@@ -248,30 +248,30 @@ test("a peer that comes up while a ping is on its way to nobody is asked again a
   t.deepEqual([...silent.tick(900), ...silent.tick(1_100)], ["ping b"]);
 });
 
-test("a node that pings us without being on our list is learned, pinged, and up when it answers", (t) => {
+test("an unlisted node that pings this node is added, pinged, and up when it replies", (t) => {
   const bench = createBench("b");
   bench.tick(0);
   bench.pong("b", 1);
   t.deepEqual(bench.ping("c", 2, summary("x")), ["pong", "peer-learned c", "ping c"]);
   t.deepEqual(bench.pong("c", 3, summary("x")), ["peer-up c", "differs c", "ping c", "pull from c"]);
-  t.deepEqual(bench.ping("c", 4), ["pong", "in-sync c"], "and known from then on");
+  t.deepEqual(bench.ping("c", 4), ["pong", "in-sync c"], "it stays known");
 });
 
-test("a stranger may be a peer of the list that calls itself something else: that one is asked first", (t) => {
+test("listed peers are pinged first, because an unknown node may be one of them under another address", (t) => {
   const bench = createBench("127.0.0.1:b");
   bench.tick(0);
   bench.unreachable("127.0.0.1:b", 1);
   t.deepEqual(bench.ping("localhost:b", 2), ["pong", "ping 127.0.0.1:b"]);
   const pong = { kind: "pong", name: "b", address: "localhost:b", instance: instanceOf("localhost:b"), summary: MINE } as const;
   const { exchange } = bench.membership.find("127.0.0.1:b")!.ping!;
-  t.deepEqual(shown(bench.pinger.onPong("127.0.0.1:b", { ...pong, exchange }, MINE, at(3)).outputs), [
+  t.deepEqual(describeOutputs(bench.pinger.onPong("127.0.0.1:b", { ...pong, exchange }, MINE, at(3)).outputs), [
     ...["peer-up 127.0.0.1:b", "all-peers-up", "in-sync 127.0.0.1:b"],
   ]);
   t.deepEqual(bench.ping("localhost:b", 4), ["pong"]);
   t.deepEqual(bench.tick(400), []);
 });
 
-test("when none of those that are not up is the stranger, or they stay silent for long, it is learned", (t) => {
+test("an unknown node is added once the listed peers turn out to be other nodes or stay silent", (t) => {
   const bench = createBench("b", "silent");
   t.deepEqual(bench.ping("c", 0), ["pong", "ping b", "ping silent"]);
   t.deepEqual(bench.unreachable("b", 1), ["peer-down b"]);
@@ -296,7 +296,7 @@ test("two nodes on copies of one folder are two peers, also when neither ever re
   );
 });
 
-test("a node that comes back at an address that nobody was told of is the member that was away", (t) => {
+test("a node that returns at an unlisted address is recognised as the same member", (t) => {
   const extras = { id: "one-id--" };
   const bench = createBench("b");
   bench.tick(0);
@@ -312,16 +312,16 @@ test("a node that comes back at an address that nobody was told of is the member
   );
 });
 
-test("an address of this node itself is no peer, and does not keep the others from being all up", (t) => {
+test("an address of this node is not a peer and does not prevent the all-up report", (t) => {
   const bench = createBench("me", "b");
   bench.tick(0);
   t.deepEqual(bench.pong("b", 1), ["peer-up b", "in-sync b"]);
   const { exchange } = bench.membership.find("me")!.ping!;
   const pong: Ping = { kind: "pong", exchange, name: "node-a", address: "a", instance: instanceOf("a"), summary: MINE };
-  t.deepEqual(shown(bench.pinger.onPong("me", pong, MINE, at(2)).outputs), ["peer-merged me", "all-peers-up"]);
+  t.deepEqual(describeOutputs(bench.pinger.onPong("me", pong, MINE, at(2)).outputs), ["peer-merged me", "all-peers-up"]);
 });
 
-test("when the address in use fails, another one of the node is tried before it counts as down", (t) => {
+test("when the address in use fails, the peer's other addresses are tried before it is marked down", (t) => {
   const bench = createBench("lan", "vpn");
   const both = (exchange: number): Ping => ({
     kind: "pong",
@@ -333,14 +333,14 @@ test("when the address in use fails, another one of the node is tried before it 
   });
   const answer = (from: string, elapsedMs: number): string[] => {
     const { exchange } = bench.membership.find(from)!.ping!;
-    return shown(bench.pinger.onPong(from, both(exchange), MINE, at(elapsedMs)).outputs);
+    return describeOutputs(bench.pinger.onPong(from, both(exchange), MINE, at(elapsedMs)).outputs);
   };
   bench.tick(0);
   t.deepEqual(answer("lan", 1), ["peer-up lan", "in-sync lan"]);
   t.deepEqual(answer("vpn", 2), ["peer-merged vpn", "all-peers-up"]);
   t.deepEqual(bench.tick(1_000), ["ping lan"]);
   t.deepEqual(bench.unreachable("lan", 1_001), ["ping vpn"]);
-  t.deepEqual(bench.unreachable("lan", 1_001), [], "a push that was on its way there as well");
+  t.deepEqual(bench.unreachable("lan", 1_001), [], "a push to the old address fails too");
   t.deepEqual(answer("vpn", 1_002), []);
   t.deepEqual(bench.tick(2_000), ["ping vpn"]);
   t.deepEqual(bench.tick(2_750), ["ping lan"], "it is silent for half the timeout");
@@ -348,7 +348,7 @@ test("when the address in use fails, another one of the node is tried before it 
   t.deepEqual(bench.unreachable("vpn", 2_752), ["peer-down lan"]);
 });
 
-test("a learned node stays while it pings, though it cannot be reached, and is forgotten when it falls silent", (t) => {
+test("an unreachable discovered node stays while it sends pings, and is forgotten when it stops", (t) => {
   const bench = createBench();
   bench.ping("c", 0);
   bench.tick(0);

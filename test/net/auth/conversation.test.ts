@@ -1,4 +1,4 @@
-/** Signed requests and answers between a sender and a receiver, with everything between them in the test's hands: tampering, replay, clocks. */
+/** Signed requests and responses over a network that the test controls: tampering, replay and clock skew. */
 import { createSecretKey } from "node:crypto";
 import test from "ava";
 import type { ClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
@@ -8,7 +8,7 @@ import { Verifier } from "../../../lib/net/auth/verifier.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 
 const keyOf = (text: string): ClusterKeys[number] => createSecretKey(Buffer.from(text));
-const [old, young, foreign] = [keyOf("the old key"), keyOf("the new key"), keyOf("somebody else's")] as const;
+const [old, young, foreign] = [keyOf("the old key"), keyOf("the new key"), keyOf("a foreign key")] as const;
 const LINE: RequestLine = { method: "POST", path: "/peer", from: "http://n1:1" };
 const HOUR_MS = 3_600_000;
 
@@ -20,12 +20,12 @@ interface Sent {
 
 interface World {
   readonly conversation: Conversation;
-  /** What went over the wire, in order. */
+  /** The requests sent, in order. */
   readonly sent: Sent[];
-  /** Bodies that the receiver took. */
-  readonly taken: string[];
+  /** The bodies that the receiver accepted. */
+  readonly accepted: string[];
   deliver: (sent: Sent) => SealedAnswer;
-  /** Changed on the way. */
+  /** Tampers with a message in transit. */
   change: { request?: (sent: Sent) => Sent; answer?: (answer: SealedAnswer) => SealedAnswer };
   /** The two clocks. */
   now: { sender: number; receiver: number };
@@ -35,11 +35,11 @@ interface World {
 }
 
 function createWorld(): World {
-  const taken: string[] = [];
+  const accepted: string[] = [];
   const sent: Sent[] = [];
   const world: World = {
     sent,
-    taken,
+    accepted,
     change: {},
     now: { sender: 5_000, receiver: 9_000_000 },
     keys: { sender: [old], receiver: [old] },
@@ -54,9 +54,9 @@ function createWorld(): World {
     deliver({ line, body, authorization }) {
       const verdict = world.verifier.check(authorization, line);
       if (verdict.kind === "stranger") return { status: 401, body: Buffer.from('{"error":"no"}'), seal: "" };
-      const text = verdict.kind === "peer" ? `heard ${body}` : verdict.kind === "again" ? verdict.challenge : "full";
+      const text = verdict.kind === "peer" ? `echo ${body}` : verdict.kind === "again" ? verdict.challenge : "full";
       const status = verdict.kind === "peer" ? 200 : verdict.kind === "again" ? 401 : 503;
-      if (verdict.kind === "peer") taken.push(body);
+      if (verdict.kind === "peer") accepted.push(body);
       return { status, body: Buffer.from(text), seal: verdict.seal(status, text) };
     },
     say: (body) => world.conversation.exchange(LINE, body, carry),
@@ -72,9 +72,9 @@ function createWorld(): World {
 
 const refused = (why: RegExp) => ({ instanceOf: ConcordError, code: "peer-failed", message: why });
 
-test("a first request asks for the other clock; after that each is one exchange", async (t) => {
+test("the first request fetches the peer's clock, and later requests need one round trip", async (t) => {
   const world = createWorld();
-  t.is(Buffer.from((await world.say("one")).body).toString(), "heard one");
+  t.is(Buffer.from((await world.say("one")).body).toString(), "echo one");
   t.deepEqual(
     world.sent.map(({ line, body }) => [line.path, body]),
     [
@@ -85,10 +85,10 @@ test("a first request asks for the other clock; after that each is one exchange"
   );
   t.is((await world.say("two")).status, 200);
   t.is(world.sent.length, 3);
-  t.deepEqual(world.taken, ["one", "two"]);
+  t.deepEqual(world.accepted, ["one", "two"]);
 });
 
-test("clocks that are hours apart, or that jump, do not keep two nodes from talking", async (t) => {
+test("clocks that are hours apart, or that jump, do not break communication", async (t) => {
   const world = createWorld();
   await world.say("one");
   for (const [side, byMs] of [
@@ -102,7 +102,7 @@ test("clocks that are hours apart, or that jump, do not keep two nodes from talk
   }
 });
 
-test("a receiver that has restarted is met again", async (t) => {
+test("the sender recovers after the receiver restarts", async (t) => {
   const world = createWorld();
   await world.say("one");
   world.verifier = new Verifier(
@@ -110,10 +110,10 @@ test("a receiver that has restarted is met again", async (t) => {
     () => (world.now.receiver = 10),
   );
   t.is((await world.say("two")).status, 200);
-  t.deepEqual(world.taken, ["one", "two"]);
+  t.deepEqual(world.accepted, ["one", "two"]);
 });
 
-test("whatever is changed in a request makes it a stranger's", async (t) => {
+test("changing any part of a request invalidates its signature", async (t) => {
   const changes: readonly (readonly [what: string, change: (sent: Sent) => Sent])[] = [
     ["method", (sent) => ({ ...sent, line: { ...sent.line, method: "GET" } })],
     ["path", (sent) => ({ ...sent, line: { ...sent.line, path: "/replicate" } })],
@@ -122,7 +122,7 @@ test("whatever is changed in a request makes it a stranger's", async (t) => {
     ["nothing signed", (sent) => ({ ...sent, authorization: "" })],
     ["another scheme", (sent) => ({ ...sent, authorization: sent.authorization.replace("Concord", "Bearer_") })],
     ...[0, 1, 2, 3, 4, 5].map(
-      (field) => [`field ${field}`, (sent: Sent) => ({ ...sent, authorization: bumped(sent.authorization, field) })] as const,
+      (field) => [`field ${field}`, (sent: Sent) => ({ ...sent, authorization: corruptField(sent.authorization, field) })] as const,
     ),
   ];
   for (const [what, change] of changes) {
@@ -130,25 +130,25 @@ test("whatever is changed in a request makes it a stranger's", async (t) => {
     await world.say("one");
     world.change = { request: change };
     await t.throwsAsync(world.say("two"), refused(/^it does not know this node's cluster key$/), what);
-    t.deepEqual(world.taken, ["one"], what);
+    t.deepEqual(world.accepted, ["one"], what);
   }
 });
 
-/** One character of one field is another one. */
-function bumped(authorization: string, field: number): string {
+/** Changes one character of one field. */
+function corruptField(authorization: string, field: number): string {
   const fields = authorization.slice("Concord ".length).split(".");
   const text = fields[field] ?? "";
   fields[field] = (text.startsWith("1") ? "2" : "1") + text.slice(1);
   return `Concord ${fields.join(".")}`;
 }
 
-test("an answer that was changed, made up, or is that to another request, is none", async (t) => {
+test("a response that was modified, forged or meant for another request is rejected", async (t) => {
   const answers: readonly (readonly [what: string, change: (answer: SealedAnswer, before: SealedAnswer) => SealedAnswer, why: RegExp])[] = [
-    ["body", (answer) => ({ ...answer, body: Buffer.from("lies") }), /signed with another cluster key/],
-    ["status", (answer) => ({ ...answer, status: 204 }), /signed with another cluster key/],
-    ["seal", (answer) => ({ ...answer, seal: bumped(`Concord ${answer.seal}`, 0).slice(8) }), /signed with another cluster key/],
+    ["body", (answer) => ({ ...answer, body: Buffer.from("lies") }), /signed with a different cluster key/],
+    ["status", (answer) => ({ ...answer, status: 204 }), /signed with a different cluster key/],
+    ["seal", (answer) => ({ ...answer, seal: corruptField(`Concord ${answer.seal}`, 0).slice(8) }), /signed with a different cluster key/],
     ["no seal", (answer) => ({ ...answer, seal: "" }), /it answered 200, not signed/],
-    ["an older answer", (_answer, before) => before, /signed with another cluster key/],
+    ["an older answer", (_answer, before) => before, /signed with a different cluster key/],
     ["not found", () => ({ status: 404, body: Buffer.from(""), seal: "" }), /it answered 404, not signed/],
   ];
   for (const [what, change, why] of answers) {
@@ -159,7 +159,7 @@ test("an answer that was changed, made up, or is that to another request, is non
   }
 });
 
-test("nobody can set a sender's idea of the other clock but whoever has the key", async (t) => {
+test("a challenge is only accepted from a holder of the key", async (t) => {
   const world = createWorld();
   const challenge = Buffer.from(JSON.stringify({ base: "a".repeat(16), timeMs: 1 }));
   world.change = { answer: () => ({ status: 401, body: challenge, seal: "" }) };
@@ -167,31 +167,31 @@ test("nobody can set a sender's idea of the other clock but whoever has the key"
   world.change = {};
   await world.say("two");
   world.change = { answer: (answer) => ({ ...answer, status: 401, body: challenge }) };
-  await t.throwsAsync(world.say("three"), refused(/signed with another cluster key/));
+  await t.throwsAsync(world.say("three"), refused(/signed with a different cluster key/));
   world.change = {};
   t.is((await world.say("four")).status, 200);
 });
 
-test("a request that is sent again is refused, at once, later, and after the receiver's restart", async (t) => {
+test("a replayed request is rejected immediately, later, and after the receiver restarts", async (t) => {
   const world = createWorld();
   await world.say("one");
   const captured = world.sent.at(-1)!;
   t.is(world.deliver(captured).status, 401);
   for (let i = 0; i < 2_000; i++) await world.say(`${i}`);
-  t.is(world.deliver(captured).status, 401, "when many others have come since");
+  t.is(world.deliver(captured).status, 401, "after many other requests");
   world.now.receiver += 29_000;
   t.is(world.deliver(captured).status, 401, "within the window");
   world.now.receiver += HOUR_MS;
-  t.is(world.deliver(captured).status, 401, "after it");
-  t.deepEqual([world.taken[0], world.taken.length], ["one", 2_001]);
+  t.is(world.deliver(captured).status, 401, "after the window");
+  t.deepEqual([world.accepted[0], world.accepted.length], ["one", 2_001]);
   world.verifier = new Verifier(
     () => world.keys.receiver,
     () => world.now.receiver,
   );
-  t.is(world.deliver(captured).status, 401, "at another start");
+  t.is(world.deliver(captured).status, 401, "after a restart");
 });
 
-test("a request that was held back is refused after half a minute", async (t) => {
+test("a delayed request is rejected after 30 seconds", async (t) => {
   const world = createWorld();
   await world.say("one");
   let held: Sent | undefined;
@@ -204,10 +204,10 @@ test("a request that was held back is refused after half a minute", async (t) =>
   await t.throwsAsync(world.say("two"));
   world.now.receiver += 31_000;
   t.is(world.deliver(held!).status, 401);
-  t.deepEqual(world.taken, ["one"]);
+  t.deepEqual(world.accepted, ["one"]);
 });
 
-test("a request for one node is of no use at another", async (t) => {
+test("a request signed for one node is rejected by another", async (t) => {
   const world = createWorld();
   await world.say("one");
   const other = new Verifier(
@@ -218,7 +218,7 @@ test("a request for one node is of no use at another", async (t) => {
   t.is(other.check(authorization, line).kind, "again");
 });
 
-test("a key is changed in three steps, and at none of them a node is shut out", async (t) => {
+test("no node is locked out during the three steps of a key rotation", async (t) => {
   const world = createWorld();
   const steps: readonly ClusterKeys[] = [[old], [old, young], [young, old], [young]];
   for (let step = 1; step < steps.length; step++) {
@@ -235,14 +235,14 @@ test("a key is changed in three steps, and at none of them a node is shut out", 
   await t.throwsAsync(world.say("too late"), refused(/does not know this node's cluster key/));
 });
 
-test("another cluster's key opens nothing", async (t) => {
+test("the key of another cluster is rejected", async (t) => {
   const world = createWorld();
   world.keys = { sender: [foreign], receiver: [old, young] };
   await t.throwsAsync(world.say("one"), refused(/does not know this node's cluster key/));
-  t.deepEqual(world.taken, []);
+  t.deepEqual(world.accepted, []);
 });
 
-test("what is remembered of senders is bounded, and what is still good is never forgotten to make room", async (t) => {
+test("the session table is bounded, and live sessions are never evicted", async (t) => {
   const world = createWorld();
   await world.say("first");
   const captured = world.sent.at(-1)!;
@@ -274,7 +274,7 @@ test("what is remembered of senders is bounded, and what is still good is never 
   t.is((await late.exchange(LINE, "there is room again", carry)).status, 200);
 });
 
-test("a peer that signs a challenge which is none is told apart from one that signs nothing", async (t) => {
+test("a signed but invalid challenge gives a different error than an unsigned response", async (t) => {
   const world = createWorld();
   world.deliver = ({ authorization, line }) => {
     const verdict = world.verifier.check(authorization, line);
@@ -285,6 +285,6 @@ test("a peer that signs a challenge which is none is told apart from one that si
     world.conversation.exchange(LINE, "one", async (line, body, authorization) =>
       world.deliver({ line, body: String(body ?? ""), authorization }),
     ),
-    refused(/did not say what to sign/),
+    refused(/without sending a valid challenge/),
   );
 });

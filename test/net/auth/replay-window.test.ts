@@ -5,7 +5,7 @@ import { holds } from "../../support/property.ts";
 
 const WINDOW = 1_024;
 
-test("every number is taken once at most, and at once unless it is older than the window", (t) => {
+test("each counter is accepted at most once, and on first use unless it is older than the window", (t) => {
   const steps = fc.array(fc.oneof(fc.integer({ min: 0, max: 40 }), fc.integer({ min: 0, max: 5_000 })), { maxLength: 300 });
   holds(
     t,
@@ -26,7 +26,7 @@ test("every number is taken once at most, and at once unless it is older than th
   );
 });
 
-test("numbers beyond 32 bits are told apart", (t) => {
+test("counters beyond 32 bits are distinguished", (t) => {
   const window = new ReplayWindow();
   const base = 2 ** 45;
   t.true(window.take(base));

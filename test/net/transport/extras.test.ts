@@ -1,4 +1,4 @@
-/** Extras (lib/core/wire/extras.ts) reach the nodes that read them, and a released node is never sent any. */
+/** Extras (lib/core/wire/extras.ts) are sent to nodes that can read them, and never to older nodes. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
@@ -11,7 +11,7 @@ const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://loca
 const pong: Ping = { ...ping, kind: "pong" };
 const extras = { id: "abcdefgh" };
 
-/** A peer that is of the released version or of this one, as `isReleased` says at the moment. */
+/** A peer that acts as an older or a current node, depending on `isReleased`. */
 async function startPeer(t: ExecutionContext) {
   const peer = { isReleased: true, heard: [] as Buffer[], asked: [] as (string | undefined)[], url: "" };
   const server = createServer((incoming, outgoing) => {
@@ -39,7 +39,7 @@ function read(frame: Buffer | undefined): Message {
   return decoded.message;
 }
 
-test("a peer is sent extras once it has answered with some, and no longer when an older version runs there", async (t) => {
+test("a peer is sent extras after it has replied with some, and no longer after a downgrade", async (t) => {
   const peer = await startPeer(t);
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs: 5_000 });
   t.teardown(() => transport.close());
@@ -57,17 +57,17 @@ test("a peer is sent extras once it has answered with some, and no longer when a
 
   t.deepEqual(await ask(), pong);
   t.deepEqual(await ask(), pong);
-  t.deepEqual(peer.heard, [encodeFrame(ping), encodeFrame(ping)], "a released node reads what it always did");
+  t.deepEqual(peer.heard, [encodeFrame(ping), encodeFrame(ping)], "an older node gets the old format");
   t.deepEqual(peer.asked, ["1", "1"]);
 
   peer.isReleased = false;
   t.deepEqual(await ask(), { ...pong, extras });
-  t.deepEqual(read(peer.heard.at(-1)), ping, "it has not shown yet that it reads them");
+  t.deepEqual(read(peer.heard.at(-1)), ping, "the peer has not sent extras yet");
   t.deepEqual(await ask(), { ...pong, extras });
   t.deepEqual(read(peer.heard.at(-1)), { ...ping, extras });
-  t.is(peer.asked.at(-1), undefined, "who asks with extras need not say that it reads them");
+  t.is(peer.asked.at(-1), undefined, "a request with extras needs no header");
 
   peer.isReleased = true;
-  t.deepEqual(await ask(), pong, "refused once, it is asked again without");
+  t.deepEqual(await ask(), pong, "after a rejection, the request is repeated without extras");
   t.deepEqual(peer.heard.at(-1), encodeFrame(ping));
 });

@@ -1,4 +1,4 @@
-/** The transport against a server that means harm: what it sends is not followed, not unpacked, not taken for an answer, and not endless. */
+/** The transport against a malicious server: redirects, compression, endless responses and replies of the wrong kind. */
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http";
 import { createServer as createTcpServer, type AddressInfo, type Socket } from "node:net";
 import { brotliCompressSync, constants, gzipSync } from "node:zlib";
@@ -21,24 +21,24 @@ async function listen(t: ExecutionContext, listener: RequestListener): Promise<s
   return `http://localhost:${(server.address() as AddressInfo).port}`;
 }
 
-/** What the transport says of the peer, as it says it. */
-function createHearing(t: ExecutionContext, timeoutMs = 3_000): { readonly transport: HttpTransport; readonly heard: string[] } {
-  const heard: string[] = [];
+/** A transport that records its callbacks. */
+function createRecorder(t: ExecutionContext, timeoutMs = 3_000): { readonly transport: HttpTransport; readonly reports: string[] } {
+  const reports: string[] = [];
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   transport.attach({
-    receive: (_from, message) => void heard.push(message.kind),
-    unreachable: (_to, why) => void heard.push(why),
-    speakBase: () => void heard.push("base"),
+    receive: (_from, message) => void reports.push(message.kind),
+    unreachable: (_to, why) => void reports.push(why),
+    speakBase: () => void reports.push("base"),
   });
   t.teardown(() => transport.close());
-  return { transport, heard };
+  return { transport, reports };
 }
 
 async function verdictOn(t: ExecutionContext, listener: RequestListener, message: Message = ping): Promise<string | undefined> {
-  const { transport, heard } = createHearing(t);
+  const { transport, reports } = createRecorder(t);
   transport.send(await listen(t, listener), message);
-  for (let i = 0; i < 400 && heard.length === 0; i++) await pause(10);
-  return heard[0];
+  for (let i = 0; i < 400 && reports.length === 0; i++) await pause(10);
+  return reports[0];
 }
 
 const FAST = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
@@ -54,30 +54,30 @@ for (const status of REDIRECTS) {
     });
     const verdict = await verdictOn(t, (_incoming, outgoing) => outgoing.writeHead(status, { location: `${elsewhere}/peer` }).end());
     t.deepEqual([verdict, followed], [`it answered ${status}`, 0]);
-    const { transport } = createHearing(t);
+    const { transport } = createRecorder(t);
     const url = await listen(t, (_incoming, outgoing) => outgoing.writeHead(status, { location: elsewhere }).end());
     t.is((await transport.request(url, { method: "GET", path: "/store/hash" })).status, status);
     t.is(followed, 0);
   });
 }
 
-test("what is compressed is neither asked for nor unpacked", async (t) => {
-  const asked: (string | undefined)[] = [];
+test("compression is neither requested nor decoded", async (t) => {
+  const requests: (string | undefined)[] = [];
   const packings = { gzip: gzipSync(encodeFrame(pong)), br: brotliCompressSync(Buffer.alloc(200 * 1024 * 1024), FAST) };
   for (const [coding, body] of Object.entries(packings)) {
     const before = process.memoryUsage.rss();
     const verdict = await verdictOn(t, (incoming, outgoing) => {
-      asked.push(incoming.headers["accept-encoding"]);
+      requests.push(incoming.headers["accept-encoding"]);
       outgoing.writeHead(200, { "content-encoding": coding }).end(body);
     });
     t.regex(verdict ?? "", /^its answer cannot be read: /, coding);
     t.true(process.memoryUsage.rss() - before < 100 * 1024 * 1024, coding);
   }
-  t.deepEqual(asked, [undefined, undefined]);
+  t.deepEqual(requests, [undefined, undefined]);
 });
 
-/** Writes until it is stopped, and counts. */
-function pour(outgoing: ServerResponse, chunk: Buffer): { sent: number } {
+/** Writes until the connection closes, and counts the bytes. */
+function writeForever(outgoing: ServerResponse, chunk: Buffer): { sent: number } {
   const count = { sent: 0 };
   const more = (): void => {
     while (!outgoing.destroyed && outgoing.write(chunk)) count.sent += chunk.length;
@@ -88,23 +88,23 @@ function pour(outgoing: ServerResponse, chunk: Buffer): { sent: number } {
   return count;
 }
 
-test("every answer is capped: endless, in chunks or declared, to a message and to a request", async (t) => {
+test("every response is size-limited, whether chunked or with a declared length, for messages and plain requests", async (t) => {
   for (const headers of [{}, { "content-length": String(2 ** 40) }]) {
     const counts: { sent: number }[] = [];
     const pourer = (_incoming: IncomingMessage, outgoing: ServerResponse): void => {
       outgoing.writeHead(200, headers);
-      counts.push(pour(outgoing, Buffer.alloc(65_536)));
+      counts.push(writeForever(outgoing, Buffer.alloc(65_536)));
     };
     t.is(await verdictOn(t, pourer), "its answer is too large");
-    const { transport } = createHearing(t);
+    const { transport } = createRecorder(t);
     const url = await listen(t, pourer);
     await t.throwsAsync(transport.request(url, { method: "GET", path: "/store/hash" }), { message: "its answer is too large" });
-    // What the kernel's buffers hold comes on top.
+    // Allow for the kernel's socket buffers.
     for (const { sent } of counts) t.true(sent < FRAME_BYTES_MAX + 32 * 1024 * 1024, `${sent} bytes`);
   }
 });
 
-test("headers without end are cut", async (t) => {
+test("endless headers abort the request", async (t) => {
   const server = createTcpServer((socket: Socket) => {
     socket.on("error", () => undefined);
     socket.write("HTTP/1.1 200 OK\r\n");
@@ -116,12 +116,12 @@ test("headers without end are cut", async (t) => {
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   t.teardown(() => server.close());
-  const { transport } = createHearing(t);
+  const { transport } = createRecorder(t);
   const url = `http://localhost:${(server.address() as AddressInfo).port}`;
   await t.throwsAsync(transport.request(url, { method: "GET", path: "/ping" }), { code: "peer-failed" });
 });
 
-test("an answer of another kind is none", async (t) => {
+test("a reply of the wrong kind is rejected", async (t) => {
   const ack: Message = { kind: "push-ack", exchange: 7, accepted: true };
   const push: Message = { kind: "push", exchange: 7, entries: [], context: new Context() };
   t.is(await verdictOn(t, (_incoming, outgoing) => outgoing.end(encodeFrame(ack))), "it answered a ping with a push-ack");
@@ -130,20 +130,20 @@ test("an answer of another kind is none", async (t) => {
   t.is(await verdictOn(t, (_incoming, outgoing) => outgoing.end(encodeFrame(pong)), push), "it answered a push with a pong");
 });
 
-test("a peer that is busy is not gone, one that stops is", async (t) => {
-  const { transport, heard } = createHearing(t);
-  let asked = 0;
+test("a busy peer is not reported unreachable, but a stopping one is", async (t) => {
+  const { transport, reports } = createRecorder(t);
+  let requests = 0;
   let headers: Record<string, string> = { "retry-after": "1" };
   const url = await listen(t, (_incoming, outgoing) => {
-    asked++;
+    requests++;
     outgoing.writeHead(503, headers).end('{"error":"the node is stopping"}');
   });
   transport.send(url, ping);
-  while (asked === 0) await pause(10);
+  while (requests === 0) await pause(10);
   await pause(100);
-  t.deepEqual(heard, []);
+  t.deepEqual(reports, []);
   headers = {};
   transport.send(url, ping);
-  while (heard.length === 0) await pause(10);
-  t.deepEqual(heard, ["it answered 503: the node is stopping"]);
+  while (reports.length === 0) await pause(10);
+  t.deepEqual(reports, ["it answered 503: the node is stopping"]);
 });

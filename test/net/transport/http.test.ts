@@ -1,4 +1,4 @@
-/** The transport against peers that refuse, break off, stall, or talk nonsense. */
+/** The transport against peers that refuse connections, disconnect, stall or send garbage. */
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
@@ -13,30 +13,30 @@ const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://loca
 const pong: Ping = { ...ping, kind: "pong", name: "b" };
 const ack: Message = { kind: "push-ack", exchange: 8, accepted: true };
 
-type Heard = readonly ["receive" | "unreachable" | "base", string, unknown];
+type Report = readonly ["receive" | "unreachable" | "base", string, unknown];
 
 interface Bench {
   readonly transport: HttpTransport;
-  readonly heard: Heard[];
-  /** Resolves with the next thing that the transport says. */
-  readonly next: () => Promise<Heard>;
+  readonly reports: Report[];
+  /** Resolves with the transport's next callback. */
+  readonly next: () => Promise<Report>;
 }
 
 function createBench(t: ExecutionContext, timeoutMs = 2_000): Bench {
-  const heard: Heard[] = [];
+  const reports: Report[] = [];
   let read = 0;
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   transport.attach({
-    receive: (from, message) => void heard.push(["receive", from, message]),
-    unreachable: (to, why) => void heard.push(["unreachable", to, why]),
-    speakBase: (to, message) => void heard.push(["base", to, message.kind]),
+    receive: (from, message) => void reports.push(["receive", from, message]),
+    unreachable: (to, why) => void reports.push(["unreachable", to, why]),
+    speakBase: (to, message) => void reports.push(["base", to, message.kind]),
   });
   t.teardown(() => transport.close());
-  const next = async (): Promise<Heard> => {
-    for (let i = 0; i < 500 && heard.length <= read; i++) await pause(10);
-    return heard[read++] ?? ["unreachable", "", "nothing was said in five seconds"];
+  const next = async (): Promise<Report> => {
+    for (let i = 0; i < 500 && reports.length <= read; i++) await pause(10);
+    return reports[read++] ?? ["unreachable", "", "no report within five seconds"];
   };
-  return { transport, heard, next };
+  return { transport, reports, next };
 }
 
 async function startPeer(t: ExecutionContext, listener: RequestListener): Promise<{ readonly url: string; readonly server: Server }> {
@@ -47,7 +47,7 @@ async function startPeer(t: ExecutionContext, listener: RequestListener): Promis
   return { url: `http://localhost:${(server.address() as AddressInfo).port}`, server };
 }
 
-test("a message goes out as a frame, and its reply comes back from where it was sent to", async (t) => {
+test("a message is sent as a frame, and the reply is attributed to the same address", async (t) => {
   const bodies: Buffer[] = [];
   const headers: string[][] = [];
   const { url } = await startPeer(t, (incoming, outgoing) => {
@@ -69,25 +69,25 @@ test("a message goes out as a frame, and its reply comes back from where it was 
   t.is(headers[1]?.[headers[1].indexOf("from") + 1], "http://localhost:1");
 });
 
-test("nobody listens: unreachable, at once and in words", async (t) => {
+test("a closed port is reported unreachable immediately, with a readable reason", async (t) => {
   const [port] = (await freePorts(1)) as [number];
   const { transport, next } = createBench(t);
   const url = `http://localhost:${port}`;
   transport.send(url, ping);
   t.deepEqual(await next(), ["unreachable", url, "connection refused"]);
   transport.send("http://no-such-machine.invalid:1", ping);
-  t.regex(String((await next())[2]), /no machine of this name|the name server does not answer/);
+  t.regex(String((await next())[2]), /host name not found|the name server does not answer/);
 });
 
-test("an address that is none is unreachable, not a crash", async (t) => {
+test("an invalid address is reported unreachable without a crash", async (t) => {
   const { transport, next } = createBench(t);
   for (const address of ["", "garbage", "file:///etc/passwd", "http://"]) {
     transport.send(address, ping);
-    t.deepEqual(await next(), ["unreachable", address, "its address is not a URL of HTTP"]);
+    t.deepEqual(await next(), ["unreachable", address, "its address is not an HTTP URL"]);
   }
 });
 
-test("a connection that broke while it was idle is not noticed", async (t) => {
+test("a connection that broke while idle is retried transparently", async (t) => {
   const peer = await startPeer(t, (_incoming, outgoing) => outgoing.end(encodeFrame(pong)));
   const { transport, next } = createBench(t);
   transport.send(peer.url, ping);
@@ -97,7 +97,7 @@ test("a connection that broke while it was idle is not noticed", async (t) => {
   t.is((await next())[0], "receive");
 });
 
-test("a peer that breaks off every time is unreachable", async (t) => {
+test("a peer that drops every connection is unreachable", async (t) => {
   let requests = 0;
   const { url } = await startPeer(t, (incoming) => {
     requests++;
@@ -109,27 +109,27 @@ test("a peer that breaks off every time is unreachable", async (t) => {
   t.is(requests, 2);
 });
 
-test("silence is left to the failure detector, and holds nothing for ever", async (t) => {
+test("a silent peer is left to the failure detector, and its request is eventually aborted", async (t) => {
   const { url } = await startPeer(t, () => undefined);
-  const { transport, heard } = createBench(t, 200);
+  const { transport, reports } = createBench(t, 200);
   for (let i = 0; i < 100; i++) transport.send(url, ack);
   await pause(600);
-  t.deepEqual(heard, []);
+  t.deepEqual(reports, []);
   await t.throwsAsync(transport.request(url, { method: "GET", path: "/ping" }), { message: "no answer in time" });
 });
 
-test("an answer that trickles is given up at the deadline", async (t) => {
+test("a trickling response is aborted at the timeout", async (t) => {
   const { url } = await startPeer(t, (_incoming, outgoing) => {
     outgoing.write("x");
     const timer = setInterval(() => outgoing.write("x"), 20);
     outgoing.on("close", () => clearInterval(timer));
   });
   const { transport } = createBench(t, 300);
-  // It would never end.
+  // The response itself would never end.
   await t.throwsAsync(transport.request(url, { method: "GET", path: "/ping" }), { message: "no answer in time" });
 });
 
-test("what is no frame, or is refused, makes the peer unreachable with the reason", async (t) => {
+test("an invalid frame or an error response makes the peer unreachable, with the reason", async (t) => {
   let status = 200;
   let body: string | Buffer = "<html>";
   const { url } = await startPeer(t, (_incoming, outgoing) => outgoing.writeHead(status).end(body));
@@ -147,7 +147,7 @@ test("what is no frame, or is refused, makes the peer unreachable with the reaso
   t.is((await next())[2], "its answer is too large");
 });
 
-test("a peer without /peer is spoken to in the base protocol until it has been away", async (t) => {
+test("a peer without /peer is treated as a base-protocol node until it has been down", async (t) => {
   let requests = 0;
   const peer = await startPeer(t, (_incoming, outgoing) => {
     requests++;
@@ -158,7 +158,7 @@ test("a peer without /peer is spoken to in the base protocol until it has been a
   t.deepEqual(await next(), ["base", peer.url, "ping"]);
   transport.send(peer.url, ping);
   t.deepEqual(await next(), ["base", peer.url, "ping"]);
-  t.is(requests, 1, "the second time nobody asked whether it knows /peer");
+  t.is(requests, 1, "the second message does not probe /peer again");
   peer.server.close();
   peer.server.closeAllConnections();
   await t.throwsAsync(transport.request(peer.url, { method: "GET", path: "/ping" }), { message: "connection refused" });
@@ -166,7 +166,7 @@ test("a peer without /peer is spoken to in the base protocol until it has been a
   t.deepEqual(await next(), ["unreachable", peer.url, "connection refused"]);
 });
 
-test("after close nothing is sent and nothing is said", async (t) => {
+test("after close, nothing is sent or reported", async (t) => {
   let requests = 0;
   let arrived: () => void = () => undefined;
   const first = new Promise<void>((resolve) => (arrived = resolve));
@@ -174,11 +174,11 @@ test("after close nothing is sent and nothing is said", async (t) => {
     requests++;
     arrived();
   });
-  const { transport, heard } = createBench(t);
+  const { transport, reports } = createBench(t);
   transport.send(url, ping);
   await first;
   await transport.close();
   transport.send(url, ping);
   await pause(100);
-  t.deepEqual([requests, heard], [1, []]);
+  t.deepEqual([requests, reports], [1, []]);
 });

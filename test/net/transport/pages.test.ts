@@ -1,6 +1,5 @@
 /**
- * Answers of several pages over real sockets: what comes along is handed over page by page, and whatever goes wrong with the rest, the next
- * page is asked for in a request of its own.
+ * Multi-page responses over real sockets. Pages are delivered one at a time, and after any failure the next page is requested separately.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -24,15 +23,15 @@ interface Bench {
   readonly store: Store;
   readonly transport: HttpTransport;
   readonly url: string;
-  /** Sends a request and gives the answer to it, or why there is none. */
+  /** Sends a request and resolves with its reply, or with the reason for its failure. */
   readonly ask: (seen: Context, goesOn: boolean) => Promise<RepairAnswer | string>;
-  /** Requests that came, and connections that were opened. */
+  /** The requests received and the connections opened. */
   readonly counts: { requests: number; connections: number };
 }
 
 type Respond = (outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, incoming: IncomingMessage) => void;
 
-/** A peer that holds some keys and answers with pages of four. `respond`: how it sends them. */
+/** A peer that holds some keys and returns them in pages of four. `respond` controls how it sends them. */
 async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_000): Promise<Bench> {
   const { store } = await openTestStore("b");
   for (let n = 0; n < KEYS; n++) store.put(`k${n}`, json(`${n}`), START_MS);
@@ -53,15 +52,15 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
   const url = `http://localhost:${(server.address() as AddressInfo).port}`;
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   t.teardown(() => transport.close());
-  const heard: (RepairAnswer | string)[] = [];
+  const reports: (RepairAnswer | string)[] = [];
   transport.attach({
-    receive: (_from, message: Message) => void heard.push(message as RepairAnswer),
-    unreachable: (_to, why) => void heard.push(why),
-    speakBase: () => void heard.push("base"),
+    receive: (_from, message: Message) => void reports.push(message as RepairAnswer),
+    unreachable: (_to, why) => void reports.push(why),
+    speakBase: () => void reports.push("base"),
   });
   let exchange = 0;
   const ask = async (seen: Context, goesOn: boolean): Promise<RepairAnswer | string> => {
-    const before = heard.length;
+    const before = reports.length;
     const goesOnFrom = goesOn ? exchange : undefined;
     transport.send(url, {
       kind: "repair-request",
@@ -72,13 +71,13 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
       cells: 0,
       goesOnFrom,
     });
-    for (let i = 0; i < 500 && heard.length === before; i++) await pause(10);
-    return heard[before] ?? "nothing was said in five seconds";
+    for (let i = 0; i < 500 && reports.length === before; i++) await pause(10);
+    return reports[before] ?? "no report within five seconds";
   };
   return { store, transport, url, ask, counts };
 }
 
-/** As a node does it. */
+/** Streams the pages like a real node. */
 function inPages(outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, store: Store): void {
   if (!mayGoOn(request, first)) return void outgoing.end(encodeFrame(first));
   outgoing.writeHead(200, PAGES_FOLLOW);
@@ -94,7 +93,7 @@ function inPages(outgoing: ServerResponse, request: RepairRequest, first: Repair
   })();
 }
 
-/** Asks until the last page has come. Gives the entries and what each page was a part of. */
+/** Requests pages until the last one. Returns the entries and each page's role in its stream. */
 async function pullAll(
   { ask }: Bench,
   seen = new Context(),
@@ -113,7 +112,7 @@ async function pullAll(
 
 const ALL = Array.from({ length: KEYS }, (_, n) => `k${n}`);
 
-test("one request brings every page, and the connection serves the next one", async (t) => {
+test("one request returns all pages, and its connection is reused", async (t) => {
   const wishes: (string | undefined)[] = [];
   const bench: Bench = await createBench(t, (outgoing, request, first, { headers }) => {
     wishes.push(headers.prefer as string | undefined);
@@ -129,7 +128,7 @@ test("one request brings every page, and the connection serves the next one", as
   t.deepEqual(wishes, ["pages", "pages"]);
 });
 
-test("a peer that knows nothing of this is asked for each page", async (t) => {
+test("a peer without streaming gets one request per page", async (t) => {
   const bench = await createBench(t, (outgoing, _request, first) => outgoing.end(encodeFrame(first)));
   const { keys, parts } = await pullAll(bench);
   t.deepEqual(keys, ALL);
@@ -137,7 +136,7 @@ test("a peer that knows nothing of this is asked for each page", async (t) => {
   t.is(bench.counts.requests, parts.length);
 });
 
-test("the connection breaks in the middle of a page: the next is asked for, and nothing comes twice", async (t) => {
+test("if the connection breaks within a page, that page is requested again and nothing arrives twice", async (t) => {
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
     outgoing.writeHead(200, PAGES_FOLLOW);
@@ -149,7 +148,7 @@ test("the connection breaks in the middle of a page: the next is asked for, and 
   t.is(bench.counts.requests, 2);
 });
 
-test("a part that is damaged, too long, or no answer is not taken: the next page is asked for", async (t) => {
+test("a damaged, oversized or unexpected part is discarded, and the page is requested again", async (t) => {
   const flipped = finished(pagePartSteps([{ key: "no", record: Buffer.from("x"), gone: [] }]));
   flipped[6]! ^= 1;
   const long = Buffer.alloc(100);
@@ -167,12 +166,12 @@ test("a part that is damaged, too long, or no answer is not taken: the next page
   }
 });
 
-test("a first part that cannot be read is an answer that cannot be read", async (t) => {
+test("an unreadable first part is reported as an unreadable response", async (t) => {
   const bench = await createBench(t, (outgoing) => outgoing.writeHead(200, PAGES_FOLLOW).end("what is this?"));
   t.is(await bench.ask(new Context(), false), "its answer cannot be read");
 });
 
-test("whoever asks anew is answered anew, and what was on its way is let go", async (t) => {
+test("a new repair request gets a new response and closes the old stream", async (t) => {
   let closed = 0;
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     outgoing.on("close", () => void closed++);
@@ -188,7 +187,7 @@ test("whoever asks anew is answered anew, and what was on its way is let go", as
   }
 });
 
-test("pages that nobody asks for, and pages that do not come, are given up", async (t) => {
+test("a stream is closed when its pages are not requested or do not arrive", async (t) => {
   let closed = 0;
   const bench: Bench = await createBench(
     t,
@@ -202,15 +201,15 @@ test("pages that nobody asks for, and pages that do not come, are given up", asy
   );
   await bench.ask(new Context(), false);
   for (let tries = 0; tries < 300 && closed < 1; tries++) await pause(10);
-  t.is(closed, 1, "nobody asked on");
+  t.is(closed, 1, "the stream is closed when no page is requested");
   const first = await bench.ask(new Context(), false);
   t.not(typeof first, "string");
   const second = await bench.ask((first as RepairAnswer).covered, true);
-  t.deepEqual([bench.counts.requests, closed], [3, 2], "it waited, and then asked");
+  t.deepEqual([bench.counts.requests, closed], [3, 2], "the page is requested again after the timeout");
   t.is((second as RepairAnswer).part?.is, "first");
 });
 
-test("a first page that is slow says nothing against the peer: whoever waited for it asks for less, and has that", async (t) => {
+test("a slow first page does not make the peer unreachable, and a smaller request succeeds", async (t) => {
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
     outgoing.writeHead(200, PAGES_FOLLOW).flushHeaders();
@@ -222,7 +221,7 @@ test("a first page that is slow says nothing against the peer: whoever waited fo
   for (const answer of answers) t.is(typeof answer === "string" ? answer : answer.exchange, 2);
 });
 
-test("pages of an answer that came too late are not taken for those of the one that was gone on from", async (t) => {
+test("the pages of a late response are not mistaken for those of the current one", async (t) => {
   let late: (() => void) | undefined;
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     const respond = () => inPages(outgoing, request, first, bench.store);
@@ -239,7 +238,7 @@ test("pages of an answer that came too late are not taken for those of the one t
   t.deepEqual([bench.counts.requests, third.part?.is], [3, "first"]);
 });
 
-test("an error is read to its end, whatever its headers say", async (t) => {
+test("an error response is read to its end, regardless of its headers", async (t) => {
   const bench = await createBench(t, (outgoing) => outgoing.writeHead(500, PAGES_FOLLOW).end('{"error":"no"}'));
   t.is(await bench.ask(new Context(), false), "it answered 500: no");
 });
