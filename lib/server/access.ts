@@ -125,7 +125,9 @@ function reloadableTokens(path: string, keys: () => ClusterKeys): Current<Tokens
     const tokens = readTokens(path);
     const isShared = keys().some((key) => tokens.roleOf(key.export().toString("utf8")) !== undefined);
     if (isShared)
-      throw invalid(`${TOKENS} ${path} contains the cluster key, which would give clients the rights of peers: create tokens with concord keygen --tokens FILE`);
+      throw invalid(
+        `${TOKENS} ${path} contains the cluster key, which would give clients the rights of peers: create tokens with concord keygen --tokens FILE`,
+      );
     return tokens;
   };
   return new Current({ what: TOKENS, paths: [path], read });

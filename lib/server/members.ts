@@ -109,7 +109,8 @@ export function createMembers(deps: MembersDeps): Members {
     const found = rows.filter(({ id, name, addresses }) => [name, id, ...addresses].includes(memberName.replace(/\/$/, "")));
     if (found.length === 1) return found[0]!;
     const names = rows.map(({ name, addresses }) => (name === "" ? addresses[0] : name)).join(", ");
-    if (found.length === 0) throw new ConcordError("invalid", `no member is called ${JSON.stringify(memberName)}; the members are ${names}`);
+    if (found.length === 0)
+      throw new ConcordError("invalid", `no member is called ${JSON.stringify(memberName)}; the members are ${names}`);
     throw new ConcordError(
       "invalid",
       `${found.length} members are called ${JSON.stringify(memberName)}: give the id, ${found.map(({ id }) => id).join(" or ")}`,
@@ -131,7 +132,10 @@ export function createMembers(deps: MembersDeps): Members {
       if (row.asked === true) return own.request();
       const member = membership.find(row.addresses[0] ?? "");
       if (member?.isUp !== true)
-        throw new ConcordError("invalid", `${row.name} is down, so it cannot leave gracefully; if it will not come back, use concord forget`);
+        throw new ConcordError(
+          "invalid",
+          `${row.name} is down, so it cannot leave gracefully; if it will not come back, use concord forget`,
+        );
       const { status, body } = await links.request(member.route, { method: "POST", path: "/v1/members/leave" });
       if (status === 202) forwarded.set(name, row.id);
       if (status === 200 || status === 202) return status === 200;

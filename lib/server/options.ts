@@ -87,7 +87,8 @@ export interface NodeOptions {
 export function checkOptions(options: ServeOptions): void {
   const { port, peerPort = 0, idleMs } = options;
   for (const value of [port, peerPort])
-    if (!Number.isInteger(value) || value < 0 || value > 65_535) throw invalid(`the port is ${value}; it must be an integer from 0 to 65535`);
+    if (!Number.isInteger(value) || value < 0 || value > 65_535)
+      throw invalid(`the port is ${value}; it must be an integer from 0 to 65535`);
   checkMs("the idle timeout", idleMs);
   checkNodeOptions(options);
   checkAccess(options);
@@ -135,7 +136,9 @@ function checkOrigin(given: string): void {
 function checkAccess({ hostname = DEFAULT_HOSTNAME, peerHostname = hostname, clusterKeyFile, insecure = false }: ServeOptions): void {
   const publicHost = [hostname, peerHostname].find((host) => !isLoopback(host));
   if (clusterKeyFile === undefined && !insecure && publicHost !== undefined) {
-    throw invalid(`listening on ${publicHost} would let anyone on that network read and change the data: set a cluster key file, or set insecure`);
+    throw invalid(
+      `listening on ${publicHost} would let anyone on that network read and change the data: set a cluster key file, or set insecure`,
+    );
   }
 }
 

@@ -204,7 +204,14 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const { node, round, links, members } = core;
   const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");
   const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
-  const { metrics, ...reports } = createReports(parts, options, core, { history, upkeep, requests, notReady, redis: () => redis, grpc: () => grpc });
+  const { metrics, ...reports } = createReports(parts, options, core, {
+    history,
+    upkeep,
+    requests,
+    notReady,
+    redis: () => redis,
+    grpc: () => grpc,
+  });
   const { app, redis, grpc } = createHandlers(parts, options, core, { reports, notReady, stopping: shutdown.signal });
 
   // Everything must exist before this call, because it dispatches the queued requests immediately.

@@ -122,7 +122,7 @@ test("certs: supports names and addresses, reuses the CA, and rejects invalid ho
   t.true(read("n1.example.org").verify(ca.publicKey));
 
   writeFileSync(`${out}/ca.key`, "no key");
-  t.regex((await runCommand(certs, [`--out=${out}`, "--hosts=a"])).failure, /^the CA is not one that concord certs has made: /);
+  t.regex((await runCommand(certs, [`--out=${out}`, "--hosts=a"])).failure, /^the CA was not created by concord certs: /);
   t.regex((await runCommand(certs, [`--out=${out}/ca.crt`, "--hosts=a"])).failure, /cannot be written: (EEXIST|ENOTDIR)$/);
   for (const hosts of ["*.example.org", "a b", "a/b", "-a", "a..b", "a:80", "ca", ","]) {
     t.is((await runCommand(certs, [`--out=${out}`, `--hosts=${hosts}`])).exitCode, 2, hosts);

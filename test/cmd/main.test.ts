@@ -94,7 +94,7 @@ const rejected: readonly (readonly [argv: string, line: string])[] = [
   ["serve --port=0 --peers=", "concord serve: with --port=0 there is no default data folder: add --data=DIR, --id=NAME or --memory"],
   [
     "serve --port=0 --peers= --memory --scrub=nightly",
-    'concord serve: scrub is "nightly", which is not cron text: write "0 3 * * *" for three in the night (UTC), every day',
+    'concord serve: scrub is "nightly", which is not a cron expression: write "0 3 * * *" for every day at 03:00 UTC',
   ],
   ["up --nodes=0", 'concord up: --nodes must be a whole number from 1 to 16, not "0"'],
 ];

@@ -18,8 +18,8 @@ test("a node comes back with a clock that is off by an hour: values live as long
   const startedMs = performance.now();
   await waitFor("the session to arrive", async () => (await left(second, "session")) !== undefined, { nodes });
   for (const { offS, isBoot, line } of [
-    { offS: -HOUR_S, isBoot: false, line: /clock is 60 min behind the time of the nodes/ },
-    { offS: HOUR_S, isBoot: true, line: /clock is 60 min ahead of the time of the nodes/ },
+    { offS: -HOUR_S, isBoot: false, line: /clock is 60 min behind the cluster time/ },
+    { offS: HOUR_S, isBoot: true, line: /clock is 60 min ahead of the cluster time/ },
   ]) {
     await first.end("SIGTERM");
     await clock.set(offS);

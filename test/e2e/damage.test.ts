@@ -38,7 +38,7 @@ async function toldOf(node: TestNode, key: string): Promise<unknown> {
 
 /** By all scrubs together: one that was half way through when the node was halted finds only those that were still before it. */
 function setApartIn(lines: readonly string[]): number {
-  return lines.reduce((sum, line) => sum + Number(/ (\d+) keys? set apart until a peer sends them/.exec(line)?.[1] ?? 0), 0);
+  return lines.reduce((sum, line) => sum + Number(/ (\d+) keys? quarantined until a peer sends a copy/.exec(line)?.[1] ?? 0), 0);
 }
 
 /** Two nodes that hold the same; the first is stopped then, and a bit flips in some of its values. */
@@ -68,7 +68,7 @@ test("flipped bits in stored values are found, never served, and refilled from t
     t.is(await peer.client.get(nameOf(i)), valueOf(i));
   }
   await waitFor("equal hashes", async () => (await node.client.hash()) === (await peer.client.hash()), { nodes });
-  t.regex(node.lines.join("\n"), /the disk has damaged what is stored, and it was put right: 3 records are damaged, 3 values are lost/);
+  t.regex(node.lines.join("\n"), /damaged data was found on disk and repaired: 3 records are damaged, 3 values are lost/);
   const { stdout } = await run(process.execPath, [...MAIN, "scrub", "--json", `--node=${node.url}`], {
     cwd: ROOT,
     env: plainEnvironment(),
@@ -109,7 +109,7 @@ test("bits that flip under a running node are found by the scheduled scrub, with
   for (let i = 0; i < KEYS; i++) t.is(await node.client.get(nameOf(i)), valueOf(i));
   t.deepEqual([await node.client.hash(), await peer.client.hash()], [hash, hash]);
   t.false(
-    node.lines.some((line) => line.includes("is damaged; everything that is stored is looked over now")),
+    node.lines.some((line) => line.includes("is damaged; starting a scrub of all data")),
     "nobody had to read them",
   );
   const { scrub } = await node.client.status();

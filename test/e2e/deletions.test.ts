@@ -17,5 +17,5 @@ test.serial("nearly everything was deleted while a node was away, on one that wa
   await one.start();
   await two.start();
   t.deepEqual(await sameData(nodes, 1), { k1499: 1_499 });
-  for (const { lines } of nodes) t.deepEqual(lines.filter((line) => line.includes("cannot show")), []); // prettier-ignore
+  for (const { lines } of nodes) t.deepEqual(lines.filter((line) => line.includes("--accept-removals")), []); // prettier-ignore
 });

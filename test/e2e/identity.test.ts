@@ -62,7 +62,7 @@ const memberNames = async ({ url }: TestNode) =>
   ((await send(url, "GET", "/v1/members")).json.members as { name: string }[]).map(({ name }) => name).sort();
 
 const REFUSES = /refuses http.*belongs to cluster.*same --cluster=NAME/;
-const ALONE = /has joined nobody.*keeps trying/;
+const ALONE = /has not reached any peer.*keeps trying/;
 
 /** The log and the doctor say what the status says. */
 async function expectReported(t: ExecutionContext, node: TestNode, pattern: RegExp): Promise<void> {
@@ -129,7 +129,7 @@ test.serial("--join through a balancer that leads to the node itself: it reports
   await write(await site.start("a"), "k");
   const balancer = await openBalancer(t, site.portOf("b"));
   const b = await site.start("b", { join: [balancer.url] });
-  await site.reports(b, /has joined nobody.*led to this node itself/);
+  await site.reports(b, /has not reached any peer.*led to this node itself/);
   await expectReported(t, b, ALONE);
   balancer.port = site.portOf("a");
   await site.together("k");

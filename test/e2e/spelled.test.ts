@@ -43,7 +43,7 @@ test("each node counts once, whatever its peers call it; a write is everywhere a
     t.deepEqual(await peersOf(nodes[node]!), others);
   const impossible = await fetch(`${nodes[0]!.url}/store?w=4`, { method: "POST", body: '{"key":"k","value":1}' });
   t.regex(await impossible.text(), /this node knows of 3 nodes/);
-  t.deepEqual(nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("was not on the list"))), []); // prettier-ignore
+  t.deepEqual(nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("was added to the peer list"))), []); // prettier-ignore
 
   const [original] = nodes as [TestNode];
   await original.end("SIGTERM");

@@ -161,13 +161,19 @@ test("revoking a token also closes its open streams and subscriptions", async (t
 test("the cluster key cannot be used as a client token", async (t) => {
   const secret = createClusterKey();
   const options = { clusterKeyFile: await secretFile(t, `${secret}\n`), tokenFile: await secretFile(t, `ro ${secret}\n`) };
-  await t.throwsAsync(startTestNode(t, options), { code: "invalid", message: /contains the cluster key, which would give clients the rights of peers/ });
+  await t.throwsAsync(startTestNode(t, options), {
+    code: "invalid",
+    message: /contains the cluster key, which would give clients the rights of peers/,
+  });
 });
 
 test("startup rejects a public interface without a key, tokens without a key, and missing files", async (t) => {
   const refused = (message: RegExp) => ({ instanceOf: ConcordError, code: "invalid", message });
   for (const hostname of ["0.0.0.0", "::", "10.0.0.1", "127.example.org"]) {
-    await t.throwsAsync(startTestNode(t, { hostname }), refused(/would let anyone on that network read and change the data: set a cluster key/));
+    await t.throwsAsync(
+      startTestNode(t, { hostname }),
+      refused(/would let anyone on that network read and change the data: set a cluster key/),
+    );
   }
   await t.throwsAsync(startTestNode(t, { tokenFile: await tokenFile(t) }), refused(/client tokens without a cluster key/));
   await t.throwsAsync(startTestNode(t, { clusterKeyFile: "/no/such/file" }), refused(/there is no such file/));

@@ -141,9 +141,6 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
   freeBytes = 20 * MIB;
   bytes = 90 * MIB;
   t.deepEqual(await tick(HOUR_MS), [], "most of the file is in use");
-  t.deepEqual(lines, [
-    "could not compact the data file: a record is damaged",
-    "compacted the data file: 100.0 MiB before, 40.0 MiB now",
-  ]);
+  t.deepEqual(lines, ["could not compact the data file: a record is damaged", "compacted the data file: 100.0 MiB before, 40.0 MiB now"]);
   t.throws(() => createCompactions({ ...common, disk: undefined, scrub: () => undefined }).begin(), { message: /in memory/ });
 });

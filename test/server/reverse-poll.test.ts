@@ -95,7 +95,11 @@ test("reverse polls work between two machines that both advertise localhost", as
       startTestNode(t, { name, tuning: TUNING, address: office.address, peers: [office.address.replace("localhost", "127.0.0.1")] }),
     ),
   );
-  const names = () => office.kv.status().peers.filter(({ status, connects }) => status === "alive" && connects === "peer").map(({ name }) => name);
+  const names = () =>
+    office.kv
+      .status()
+      .peers.filter(({ status, connects }) => status === "alive" && connects === "peer")
+      .map(({ name }) => name);
   await until(t, "both nodes poll the office", () => names().sort().join() === "one,two", [office, ...homes]);
   await put(office, "k");
   await until(t, "both nodes have the write", () => homes.every((home) => home.kv.get("k") !== undefined));

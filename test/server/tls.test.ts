@@ -220,7 +220,11 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
     await pause(300);
     return node.lines.some((each) => line.test(each));
   };
-  await until(t, "the invalid files are logged", logged(/are not a matching certificate and key in PEM format: .*; the certificate was not reloaded/));
+  await until(
+    t,
+    "the invalid files are logged",
+    logged(/are not a matching certificate and key in PEM format: .*; the certificate was not reloaded/),
+  );
   t.is(await serialOf(), before);
   // Well-formed files that all peers would reject.
   for (const [bad, why] of [
@@ -250,7 +254,7 @@ test("startup rejects a key that does not match the certificate, and missing fil
   const { cert, ca } = good.paths("localhost");
   const { key } = good.paths("n2");
   const start = (tls: { cert: string; key: string; ca: string }): Promise<unknown> => startTestNode(t, { tls });
-  await t.throwsAsync(start({ cert, key, ca }), { message: /the key is that of another certificate$/ });
+  await t.throwsAsync(start({ cert, key, ca }), { message: /the key belongs to another certificate$/ });
   await t.throwsAsync(start({ cert, key: `${key}x`, ca }), { message: /the certificate's key .*x cannot be read: there is no such file/ });
   await t.throwsAsync(start({ cert, key, ca: key }), { message: /is not a certificate in PEM format/ });
   await t.throwsAsync(startTestNode(t, { tls: good.paths("localhost"), peers: ["http://localhost:1"] }), {

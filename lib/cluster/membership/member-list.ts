@@ -159,7 +159,8 @@ export class Roll {
       (received.version === known.version && BELONGS.indexOf(received.belongs) > BELONGS.indexOf(known.belongs));
     const goneMs = isGone ? (known !== undefined && known.goneMs > 0 ? known.goneMs : Math.max(1, wallMs)) : 0;
     if (isNewer) this.#rows.set(received.id, { ...received, goneMs });
-    else if (received.version === known.version) this.#rows.set(received.id, { ...known, addresses: mergeAddresses(known.addresses, received.addresses) });
+    else if (received.version === known.version)
+      this.#rows.set(received.id, { ...known, addresses: mergeAddresses(known.addresses, received.addresses) });
     return isNewer;
   }
 

@@ -168,7 +168,9 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
         return { member: undefined, gone: removeRoute(address, pinged, nowWallMs) };
       }
       const isSameId = (member: Member): boolean => id !== "" && member.id === id;
-      const known = [...members].find((member) => member !== pinged && (member.instance === instance || (isSameId(member) && !member.isUp)));
+      const known = [...members].find(
+        (member) => member !== pinged && (member.instance === instance || (isSameId(member) && !member.isUp)),
+      );
       let identified: Identified = { member: pinged, gone: undefined };
       if (known !== undefined) {
         identified = mergeMembers(pinged, address, known, nowWallMs);

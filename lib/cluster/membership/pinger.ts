@@ -193,7 +193,8 @@ export class Pinger {
       if (member === atAddress) outputs.push(...this.#pingNow(member, ping.address, mine, now));
       else if (member === known || (member.toldAddress === ping.address && !this.#hasJustAnswered(member, now)))
         outputs.push(...this.#pingNow(member, member.route, mine, now));
-      else if (atAddress === undefined && known === undefined && !member.isUp) outputs.push(...this.#pingNow(member, member.route, mine, now));
+      else if (atAddress === undefined && known === undefined && !member.isUp)
+        outputs.push(...this.#pingNow(member, member.route, mine, now));
     }
     if (atAddress !== undefined || known?.instance === ping.instance) return outputs;
     this.#unknownNodes.add({ ...idsOf(ping), address: ping.address, name: ping.name }, now.monotonicMs);
@@ -416,7 +417,9 @@ class UnknownNodes {
 
   /** Removes and returns the nodes that are ready to be added. `isAwaited`: a listed peer that could be this node has not replied yet. */
   takeReady(isAwaited: (candidate: UnknownNode) => boolean, monotonicMs: number): UnknownNode[] {
-    const ready = [...this.#waiting.values()].filter((candidate) => monotonicMs - candidate.sinceMs >= IDENTIFY_WAIT_MS || !isAwaited(candidate));
+    const ready = [...this.#waiting.values()].filter(
+      (candidate) => monotonicMs - candidate.sinceMs >= IDENTIFY_WAIT_MS || !isAwaited(candidate),
+    );
     for (const { instance } of ready) this.#waiting.delete(instance);
     return ready;
   }

@@ -152,10 +152,7 @@ async function checkProtocol(deps: BasePeersDeps, peer: BasePeer): Promise<void>
   const isPage = Buffer.from(body).toString("latin1", 0, 100).trimStart().startsWith("<");
   if (status !== 200 || isPage) {
     const response = isPage && status === 200 ? "a page" : String(status);
-    throw new ConcordError(
-      "peer-failed",
-      `the server at this address is not a Concord node; it answers GET /ping with ${response}`,
-    );
+    throw new ConcordError("peer-failed", `the server at this address is not a Concord node; it answers GET /ping with ${response}`);
   }
   if (!peer.isKnown) deps.log.write("info", `Peer ${peer.address} speaks only the base protocol`);
   peer.isKnown = true;
@@ -243,7 +240,10 @@ function acknowledge(deps: BasePeersDeps, peer: BasePeer): void {
 function warnOfSkip(deps: BasePeersDeps, peer: BasePeer): void {
   if (peer.warnedOfSkips) return;
   peer.warnedOfSkips = true;
-  deps.log.write("warn", `${peer.address}: the base protocol does not support deletions or binary values, so they are not sent to this peer`);
+  deps.log.write(
+    "warn",
+    `${peer.address}: the base protocol does not support deletions or binary values, so they are not sent to this peer`,
+  );
 }
 
 /** Reads the peer's hash. Any other response body is used as it is, because only changes matter. */

@@ -106,7 +106,8 @@ export class PageStream {
       return this.#reader && { ...this.#reader.answerOf(entries, exchange), part: { is: "page", bytes: length } };
     }
     const decoded = await inTurns(decodeSteps(part), setImmediate);
-    if (!decoded.ok || decoded.message.kind !== "repair-answer") throw new ConcordError("malformed", "a part of the stream is not a repair answer");
+    if (!decoded.ok || decoded.message.kind !== "repair-answer")
+      throw new ConcordError("malformed", "a part of the stream is not a repair answer");
     const is = this.#reader === undefined ? "first" : goesOn ? "frame" : "last";
     this.#reader ??= new PageReader(decoded.message);
     if (is === "last") {

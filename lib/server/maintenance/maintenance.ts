@@ -54,7 +54,11 @@ export function createUpkeep({ node, plan, disk, ...deps }: UpkeepDeps): NodeUpk
       return failed === undefined ? [] : [`the last backup into ${folder} has failed: ${failed.why}`];
     },
     families: [
-      gauge("concord_storage_empty_bytes", "Free space inside the data file. Absent for an in-memory node.", () => compactions.view()?.emptyBytes),
+      gauge(
+        "concord_storage_empty_bytes",
+        "Free space inside the data file. Absent for an in-memory node.",
+        () => compactions.view()?.emptyBytes,
+      ),
       gauge(
         "concord_backup_timestamp_seconds",
         "Start time of the last successful scheduled backup of this process, in Unix seconds.",

@@ -120,7 +120,11 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
         fromMs: toWallMs(Math.max(startedMs, oldestMs)),
         peers: [...spans].map(([peer, all]) => {
           const recent = all.filter((_, at) => (all[at + 1]?.fromMs ?? Infinity) >= oldestMs);
-          return { peer, name: nameOf(peer), spans: recent.map(({ fromMs, is }) => ({ fromMs: toWallMs(Math.max(fromMs, oldestMs)), is })) };
+          return {
+            peer,
+            name: nameOf(peer),
+            spans: recent.map(({ fromMs, is }) => ({ fromMs: toWallMs(Math.max(fromMs, oldestMs)), is })),
+          };
         }),
         repairs: repairs.filter(isRecent).map(({ receipt, endedMs, ...cause }) => {
           return { ...receipt, name: nameOf(receipt.peer), endedMs: toWallMs(endedMs), ...cause };
@@ -130,7 +134,9 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
           atMs: toWallMs(fromMs),
           ...counts,
         })),
-        refusals: refusals.filter(({ fromMs }) => fromMs >= oldestMs).map(({ fromMs, ...refusal }) => ({ atMs: toWallMs(fromMs), ...refusal })),
+        refusals: refusals
+          .filter(({ fromMs }) => fromMs >= oldestMs)
+          .map(({ fromMs, ...refusal }) => ({ atMs: toWallMs(fromMs), ...refusal })),
       };
     },
   };

@@ -49,7 +49,15 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
 }
 
 type ReplicationKind =
-  "in-sync" | "differs" | "compared" | `repair-${string}` | "push-dropped" | "refused" | "clock-far-ahead" | "incarnation-renounced" | "id-renewed";
+  | "in-sync"
+  | "differs"
+  | "compared"
+  | `repair-${string}`
+  | "push-dropped"
+  | "refused"
+  | "clock-far-ahead"
+  | "incarnation-renounced"
+  | "id-renewed";
 
 function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
   switch (event.kind) {
@@ -62,7 +70,9 @@ function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
     case "repair-ended":
       return lineOfRepair(event.receipt);
     case "repair-stalled":
-      return warn(`${event.peer} has been out of sync for ${Math.round(event.forMs / 60_000)} minutes, and repairs make no progress: ${event.why}`);
+      return warn(
+        `${event.peer} has been out of sync for ${Math.round(event.forMs / 60_000)} minutes, and repairs make no progress: ${event.why}`,
+      );
     case "compared":
       return debug(`${event.peer}: compared`);
     case "repair-answered":

@@ -112,11 +112,7 @@ function redisMetrics({ redis }: MetricsDeps): Family[] {
       labels: ["kind"],
       read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis().counts[kind] })),
     },
-    counter(
-      "concord_redis_refused_total",
-      "Redis commands that returned an error.",
-      () => redis().counts.refused,
-    ),
+    counter("concord_redis_refused_total", "Redis commands that returned an error.", () => redis().counts.refused),
     gauge("concord_redis_connections", "Open Redis protocol connections.", () => redis().connections),
   ];
 }
@@ -249,11 +245,7 @@ function storeMetrics({ node, tallies, file }: MetricsDeps): Family[] {
     gauge("concord_context_identities", "Writer identities in the context (version vector).", () => store.context.incarnationCount),
     gauge("concord_context_gaps", "Gaps in the context: ranges of writes that this node has not seen.", () => store.context.exceptionCount),
     counter("concord_expired_values_total", "Values that expired and were removed.", () => tallies.expired),
-    counter(
-      "concord_kept_values_total",
-      "Values kept because a peer's removal of them was unexplained.",
-      () => store.removals.refused,
-    ),
+    counter("concord_kept_values_total", "Values kept because a peer's removal of them was unexplained.", () => store.removals.refused),
     gauge("concord_lost_keys", "Damaged keys that are quarantined until a peer sends a copy.", () => store.quarantine.size),
     {
       kind: "gauge",

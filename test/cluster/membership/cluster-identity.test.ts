@@ -49,7 +49,11 @@ test("each line of the table", (t) => {
 });
 
 test("both nodes reach the same verdict", (t) => {
-  holds(t, fc.property(anyClaim, anyClaim, (a, b) => judge(a, b) === judge(b, a)), MANY);
+  holds(
+    t,
+    fc.property(anyClaim, anyClaim, (a, b) => judge(a, b) === judge(b, a)),
+    MANY,
+  );
 });
 
 test("nothing that one cluster claims can merge it with another that does not know it", (t) => {

@@ -8,7 +8,10 @@ test("a peer that has never replied is unknown, then dead", (t) => {
   const detector = new Detector(TIMEOUT_MS);
   t.is(detector.status(1_000_000), "unknown", "no ping was sent");
   detector.asked(0);
-  t.deepEqual([0, 500, 999, 1000].map((ms) => detector.status(ms)), ["unknown", "unknown", "unknown", "dead"]);
+  t.deepEqual(
+    [0, 500, 999, 1000].map((ms) => detector.status(ms)),
+    ["unknown", "unknown", "unknown", "dead"],
+  );
 });
 
 test("a peer that has replied stays alive while no ping is outstanding", (t) => {

@@ -86,5 +86,8 @@ test("an address that now leads to a different node becomes a separate member", 
   t.deepEqual(addresses(membership), ["http://b"]);
   t.is(membership.identify("http://c", nodeIds("cccccccc", "id-of-c-"), 0).member?.address, "http://c");
   t.deepEqual(addresses(membership), ["http://b", "http://c"]);
-  t.deepEqual(membership.members().map(({ routes }) => routes), [["http://b"], ["http://c"]]);
+  t.deepEqual(
+    membership.members().map(({ routes }) => routes),
+    [["http://b"], ["http://c"]],
+  );
 });

@@ -163,7 +163,10 @@ test("a silent peer becomes suspect without an event, then down; it is still pin
   t.is(bench.membership.find("b")!.status, "suspect");
   t.true(bench.membership.find("b")!.isUp);
   t.deepEqual(bench.tick(2500), ["peer-down b", "ping b"]);
-  t.deepEqual([2600, 2999].flatMap((ms) => bench.tick(ms)), []);
+  t.deepEqual(
+    [2600, 2999].flatMap((ms) => bench.tick(ms)),
+    [],
+  );
   t.deepEqual(bench.tick(3500), ["ping b"]);
   t.deepEqual(bench.pong("b", 3600), ["peer-up b", "all-peers-up", "in-sync b"]);
 });

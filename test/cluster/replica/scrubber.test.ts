@@ -45,7 +45,7 @@ test("a read of a damaged record fails and starts a scrub, and the peer restores
   await until(t, "the value to be shown", () => shown(side, "b") === '"b"', [side.node, peer.node]);
   t.deepEqual([shown(side, "a"), shown(side, "c"), shown(peer, "b")], ['"a"', '"c"', '"b"']);
   t.is(side.node.kv.hash(), peer.node.kv.hash());
-  await until(t, "a line about it", () => side.node.lines.some((line) => line.includes("all that the disk had lost is here again")), [
+  await until(t, "a line about it", () => side.node.lines.some((line) => line.includes("all quarantined keys have been restored")), [
     side.node,
   ]);
 });

@@ -35,7 +35,7 @@ test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
     ["", /is not the URL/],
   ];
   t.throws(() => checkNodeOptions({ peers: [], mqtt: "mqtt://broker.example" }), {
-    message: /^whoever reaches the broker at broker.example could/,
+    message: /^anyone who can reach the broker at broker.example could/,
   });
   for (const mqtt of ["mqtt://me:word@broker.example", "mqtt://[::1]", "mqtt://127.0.0.2"])
     t.notThrows(() => checkNodeOptions({ peers: [], mqtt }));
@@ -146,7 +146,7 @@ test("an mqtts broker is verified against its CA", async (t) => {
   await put(nodes[0], "hello", "world");
   await allHold(nodes, { hello: "world" });
   await waitFor("the other to refuse", () => unknown.lines.some((line) => /^Broker .* is down: .*certificate/.test(line)));
-  await t.throwsAsync(startAt(t, "mqtt://localhost", { mqttCaFile: tls.ca }), { code: "invalid", message: /of use with mqtts/ });
+  await t.throwsAsync(startAt(t, "mqtt://localhost", { mqttCaFile: tls.ca }), { code: "invalid", message: /requires an mqtts/ });
 });
 
 test("a value over the broker's limit is not bridged, but reaches other nodes in pieces", async (t) => {

@@ -160,7 +160,7 @@ test("a peer that does not respond blocks nothing, and gets no second request me
 test("a peer's error is reported in place of its status", async (t) => {
   const answers = [
     [401, '{"error":"a token is needed here"}', "it answered 401: a token is needed here"],
-    [200, "null", "what it answered is no status"],
+    [200, "null", "its response is not a status"],
     [200, "<html>", "its answer cannot be read"],
   ] as const;
   for (const [status, text, why] of answers) {
