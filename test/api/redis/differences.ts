@@ -15,17 +15,17 @@ export interface Difference {
   readonly changesState?: boolean;
 }
 
-const says = (reply: Resp, pattern: RegExp): boolean => typeof reply === "string" && pattern.test(reply);
+const matches = (reply: Resp, pattern: RegExp): boolean => typeof reply === "string" && pattern.test(reply);
 const errorCode = (reply: Resp): string | undefined => (typeof reply === "string" ? /^-(\w+)/.exec(reply)?.[1] : undefined);
 const numberIn = (reply: Resp): number => (typeof reply === "string" ? Number(reply.slice(1)) : NaN);
-const isClientError = (reply: Resp): boolean => says(reply, /^-(?:ERR|WRONGTYPE) (?!an internal error)/);
+const isClientError = (reply: Resp): boolean => matches(reply, /^-(?:ERR|WRONGTYPE) (?!internal error)/);
 
 /** Commands that treat an emptied hash or set as absent. */
 const IGNORES_EMPTIED = /^(?:TYPE|EXISTS|TTL|EXPIRE.*|PERSIST|RENAME.*|COPY|H(?!INCR).*|S(?!ET|TRLEN).*)$/;
 
 function mayBeEmptied({ words: [name, ...rest], earlier }: Mismatch): boolean {
   const emptied = earlier
-    .filter(([[command], reply]) => /^(?:HDEL|SREM|SMOVE|SPOP)$/.test(command!) && (says(reply, /^:[1-9]/) || itemsOf(reply).length > 0))
+    .filter(([[command], reply]) => /^(?:HDEL|SREM|SMOVE|SPOP)$/.test(command!) && (matches(reply, /^:[1-9]/) || itemsOf(reply).length > 0))
     .map(([[, key]]) => key!);
   if (name === "KEYS" || name === "DBSIZE") return emptied.length > 0;
   // A counter in an emptied hash inherits its expiry.
@@ -55,13 +55,16 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "error order": {
     example: "SET a text; HSET a f 1 g",
     explains: ({ words, redis, node }) =>
-      isClientError(node) && (isClientError(redis) || (words[0] === "GETEX" && says(redis, /^nil/) && says(node, /expire time|integer/))),
+      isClientError(node) &&
+      (isClientError(redis) || (words[0] === "GETEX" && matches(redis, /^nil/) && matches(node, /expire time|integer/))),
   },
   "collections as text": {
     example: "HSET h f 1; GET h",
     explains: ({ words, redis, node }) => {
       if (words[0] === "MGET")
-        return itemsOf(node).every((item, i) => item === itemsOf(redis)[i] || (says(itemsOf(redis)[i]!, /^nil/) && says(item, /^\$[[{]/)));
+        return itemsOf(node).every(
+          (item, i) => item === itemsOf(redis)[i] || (matches(itemsOf(redis)[i]!, /^nil/) && matches(item, /^\$[[{]/)),
+        );
       return /^(?:GET|STRLEN|GETRANGE)$/.test(words[0]!) && errorCode(redis) === "WRONGTYPE" && errorCode(node) === undefined;
     },
   },
@@ -69,7 +72,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "UTF-8": {
     example: "SADD s \xff",
     explains: ({ words, node }) =>
-      words.some((word) => Buffer.from(word, "latin1").toString().includes("\ufffd")) && says(node, /^-ERR .*UTF-8/),
+      words.some((word) => Buffer.from(word, "latin1").toString().includes("\ufffd")) && matches(node, /^-ERR .*UTF-8/),
     changesState: true,
   },
   patterns: {
@@ -79,18 +82,18 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "decimal sums": {
     example: "SET a 1000.1; INCRBYFLOAT a 1",
     explains: ({ words, redis, node }) =>
-      words[0]!.endsWith("FLOAT") && says(redis, /\.\d{10}/) && Math.abs(numberIn(node) / numberIn(redis) - 1) < 1e-12,
+      words[0]!.endsWith("FLOAT") && matches(redis, /\.\d{10}/) && Math.abs(numberIn(node) / numberIn(redis) - 1) < 1e-12,
     changesState: true,
   },
   "number range": {
     example: "SET a 9007199254740991; INCR a",
-    explains: ({ words, redis, node }) => /INCR|DECR/.test(words[0]!) && says(redis, /^[:$]-?\d{16}/) && says(node, /^-ERR /),
+    explains: ({ words, redis, node }) => /INCR|DECR/.test(words[0]!) && matches(redis, /^[:$]-?\d{16}/) && matches(node, /^-ERR /),
     changesState: true,
   },
   "number syntax": {
     example: "SET a 1e3; INCR a",
     explains: ({ words, redis, node, earlier }) => {
-      const rejects = (reply: Resp): boolean => says(reply, /^-ERR .*(?:not an integer|not a (?:valid )?float|LIMIT)/);
+      const rejects = (reply: Resp): boolean => matches(reply, /^-ERR .*(?:not an integer|not a (?:valid )?float|LIMIT)/);
       if (words.includes("007") && rejects(redis)) return true;
       return /INCR|DECR/.test(words[0]!) && rejects(redis) !== rejects(node) && earlier.some(([before]) => mayStoreOddNumber(before));
     },
@@ -111,7 +114,11 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     explains: ({ words, redis, node, earlier }) => {
       const between = earlier[earlier.findLastIndex(([[name]]) => name === "WATCH") + 1];
       return (
-        words[0] === "EXEC" && says(redis, /^nil/) && !says(node, /^(?:nil|-)/) && between !== undefined && mayChangeNothing(between[0])
+        words[0] === "EXEC" &&
+        matches(redis, /^nil/) &&
+        !matches(node, /^(?:nil|-)/) &&
+        between !== undefined &&
+        mayChangeNothing(between[0])
       );
     },
     changesState: true,

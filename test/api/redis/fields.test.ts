@@ -31,7 +31,7 @@ test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async
   t.deepEqual(await send("HTTL h FIELDS 1 b"), [-1]);
   t.deepEqual(await send("HEXPIRE h 0 FIELDS 2 a b"), [2, 2]);
   t.is(await send("HLEN h"), 0);
-  await t.throwsAsync(send("HSETEX h EX 10 FIELDS 2 a 1"), { message: /^ERR syntax error: HSETEX has FIELDS/ });
+  await t.throwsAsync(send("HSETEX h EX 10 FIELDS 2 a 1"), { message: /^ERR syntax error: HSETEX needs FIELDS/ });
   await t.throwsAsync(send("HTTL h FIELDS 2 a"), { message: /numfields/ });
 });
 

@@ -92,9 +92,9 @@ test("inline commands use the quoting rules of redis-cli", (t) => {
 
 test("limits are enforced before the data is buffered", (t) => {
   const problemOf = (text: string) => readAll([Buffer.from(text)]).problem;
-  t.regex(problemOf("*101\r\n") ?? "", /100 arguments at most/);
-  t.regex(problemOf("*1\r\n$10001\r\n") ?? "", /10000 bytes at most/);
-  t.regex(problemOf(`*3\r\n$5000\r\n${"a".repeat(5000)}\r\n$5001\r\n`) ?? "", /10000 bytes at most/);
+  t.regex(problemOf("*101\r\n") ?? "", /is limited to 100 arguments/);
+  t.regex(problemOf("*1\r\n$10001\r\n") ?? "", /is limited to 10000 bytes/);
+  t.regex(problemOf(`*3\r\n$5000\r\n${"a".repeat(5000)}\r\n$5001\r\n`) ?? "", /is limited to 10000 bytes/);
   t.regex(problemOf("a".repeat(10_001)) ?? "", /too big inline request/);
   t.regex(problemOf("*99999999999999999999999\r\n") ?? "", /invalid length/);
 });
