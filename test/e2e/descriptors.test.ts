@@ -38,11 +38,11 @@ test("more clients than a process may have files open", async (t) => {
   await node.start({ wrap: ["sh", "-c", 'ulimit -n 400 && exec "$@"', "sh"] });
   const crowd = Array.from({ length: 600 }, () => connect(port, "127.0.0.1").on("error", () => undefined));
   t.teardown(() => crowd.forEach((socket) => socket.destroy()));
-  await waitFor("the log to say what to do", () => node.lines.some((line) => /may have 400 files open.*ulimit -n/.test(line)), {
+  await waitFor("the log to say what to do", () => node.lines.some((line) => /limit of 400 open files.*ulimit -n/.test(line)), {
     nodes: [node],
   });
   for (const socket of crowd) socket.destroy();
   await waitFor("it to take writes", () => node.client.put("a", 1).then(Boolean, () => false), { nodes: [node] });
-  t.is(node.lines.filter((line) => line.includes("files open")).length, 1);
+  t.is(node.lines.filter((line) => line.includes("open files")).length, 1);
   t.is(await node.client.get("a"), 1);
 });
