@@ -16,6 +16,7 @@ const FOUND: Record<string, readonly number[]> = {
   "two groups that never met keep all promises once they have one name": [17_301],
   "a wrong guess of the time is not held against nodes that could not know better": [4453, 5628, 20_465],
   "a read of two nodes may be refused when the other was forgotten a moment ago": [2902],
+  "a first node that restarts before it has heard the cluster's id is still a member": [927],
   "an expired value that the last repair delivered is removed by the next sweep": [44_907, 45_967, 46_661],
   "a push that waited for a reverse poll may name a write that the disk has lost since": [49_621],
 };

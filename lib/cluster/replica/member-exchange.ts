@@ -151,8 +151,12 @@ export class MemberExchange implements Outlook {
   /** The state to save for the next start: current peers, joined members and departed members. */
   get remembered(): Remembered {
     const { membership } = this.#deps;
-    const shouldSave = ({ id, belongs, hasJoined }: KeptMember) =>
-      belongs !== "here" || hasJoined || membership.findNode({ id, instance: "" }) !== undefined;
+    const shouldSave = ({ id, belongs, hasJoined, addresses }: KeptMember) =>
+      belongs !== "here" ||
+      hasJoined ||
+      membership.findNode({ id, instance: "" }) !== undefined ||
+      // A peer that has pinged this node but not answered it yet is known only by its address.
+      addresses.some((address) => membership.find(address)?.id === "");
     return { cluster: this.#identity.kept, members: this.#memberList.kept.filter(shouldSave) };
   }
 
