@@ -28,7 +28,7 @@ export class CounterDeltas {
   readonly #context: Context;
   #listed: ReadonlySet<string> | undefined;
 
-  /** `context`: that of the push. */
+  /** `context` is the context of the push. */
   constructor(context: Context) {
     this.#context = context;
   }

@@ -17,7 +17,7 @@ import { elementsOf, propertiesOf } from "./slices.ts";
 interface Share {
   /** The counter of the dot that last changed the share. */
   readonly counter: number;
-  /** Of any size: shares may be far apart and their total small. */
+  /** Unbounded, because large shares can add up to a small total. */
   readonly sum: Decimal;
 }
 
@@ -155,7 +155,7 @@ function subtract(a: Decimal, b: Decimal): Decimal {
   return addDecimals(a, negative(b));
 }
 
-/** The safe integer that a JSON text is; undefined when it is another number or none. */
+/** Parses JSON text as a safe integer; undefined if it is anything else. */
 export function integerOf(json: string): number | undefined {
   const number = /^-?[0-9]/.test(json) ? Number(json) : NaN;
   return Number.isSafeInteger(number) ? number : undefined;

@@ -1,36 +1,36 @@
-/** The merge policies by name, and which keys have which: `--merge 'cart:=union'` gives it to all keys that begin with `cart:`. */
+/** The names of the merge policies, and the rules that assign them to keys: `--merge 'cart:=union'` applies to the prefix `cart:`. */
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
 
 export const POLICY_NAMES = ["latest", "siblings", "fields", "union", "max", "min", "counter"] as const;
 
 export type PolicyName = (typeof POLICY_NAMES)[number];
 
-/** Under these a value merges by its parts: the properties of an object, the elements of an array. */
+/** The policies that merge a value by its parts: the properties of an object, or the elements of an array. */
 export type PartsPolicy = "fields" | "union";
 
-/** Of the media types under which policies store what they need beside the value; clients cannot write under them. */
+/** Prefix of the media types that policies use to store merge metadata. Clients cannot write these types. */
 export const CONTENT_TYPE_PREFIX = "application/vnd.concord.";
 
 export interface PolicyRule {
-  /** Of the user's key; "" is every key. */
+  /** A key prefix; "" matches every key. */
   readonly prefix: string;
   readonly policy: PolicyName;
 }
 
-/** Rules that one node takes: each is compared with every key that is written. */
+/** Limit on the rules of one node, because every written key is compared with each rule. */
 export const POLICY_RULES_MAX = 64;
 
-/** `cart:=union`; what stands before the last `=` is the prefix. Returns a sentence when it is no rule. */
+/** Parses a rule such as `cart:=union`. The prefix ends at the last `=`. Returns an error message if the rule is invalid. */
 export function parsePolicyRule(text: string): PolicyRule | string {
   const at = text.lastIndexOf("=");
   if (at === -1) return `"${text}" is not of the form PREFIX=POLICY, as in cart:=union`;
   const policy = POLICY_NAMES.find((name) => name === text.slice(at + 1));
   return policy === undefined
-    ? `"${text.slice(at + 1)}" is no merge policy; there are ${POLICY_NAMES.join(", ")}`
+    ? `"${text.slice(at + 1)}" is not a merge policy; use one of ${POLICY_NAMES.join(", ")}`
     : { prefix: text.slice(0, at), policy };
 }
 
-/** Which policy a key has: that of the longest prefix. */
+/** Looks up the policy of a key. The longest matching prefix wins. */
 export class Policies {
   readonly rules: readonly PolicyRule[];
   readonly #byLength: readonly { readonly prefix: EntryKey; readonly policy: PolicyName }[];

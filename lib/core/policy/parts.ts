@@ -1,18 +1,17 @@
 /**
- * Objects and arrays that are merged part by part: the policies `fields` (properties of an object) and `union` (elements of an array). For
- * each part it is stored which write put it there, and for the whole which writes it has seen.
+ * Objects and arrays that are merged part by part: the policies `fields` (properties of an object) and `union` (elements of an array). The
+ * value is an observed-remove set: each part carries the dot that added it, and the value carries a version vector.
  *
- * Two such values are merged by the same rule as keys are (data/entry.ts): a part stays if both hold it, or if the other one has never
- * seen it. So what one side removed stays removed, and what the other side added meanwhile stays too.
+ * Two values are merged by the same rule as entries (lib/core/data/entry.ts): a part stays if both hold it, or if the other value has never
+ * seen it. So removals and concurrent additions both survive.
  *
- * A property can be counted with. What each writer has added to it is then a part of its own beside the value, which only that writer replaces, and the
- * property shows the sum. To set such a number is to write what is lacking to it, so that what others add meanwhile is added to the new one.
+ * A property can be a counter. Each writer's increments are then a separate part (a share) that only that writer replaces, and the property
+ * shows the sum. Setting such a property stores the new number minus the shares, so concurrent increments are added to it.
  *
- * A property may expire. Its time belongs to the write that has put it there: of two such writes the later decides over both. What has expired is not shown,
- * and goes with the next write.
+ * A property can expire. The expiry belongs to the write that set the property, and the later of two writes decides both value and expiry.
+ * An expired property is hidden, and the next write removes it.
  *
- * Which writes were seen is kept as one number for each writer. That suffices, because each write to a key builds on the earlier ones of
- * the same writer.
+ * One counter per writer is enough for the version vector, because each write to a key builds on the same writer's earlier ones.
  */
 import { compareDots, formatIncarnation, incarnationIn, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { validateJson } from "../json/json.ts";
@@ -20,33 +19,33 @@ import { compareStamps, type Stamp } from "../data/time.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { canonicalPart, elementsOf, propertiesOf, type Property } from "./slices.ts";
 
-/** What a part is called, and its JSON text. For an element of a set both are the element. */
+/** A part's name and its JSON text. For an element of a set, both are the element. */
 export type Named = Property;
 
 export interface Part extends Named {
   readonly dot: Dot;
   readonly stamp: Stamp;
-  /** It is not the value, but what one writer has added to that. */
+  /** True if the part is the sum of one writer's increments rather than the value itself. */
   readonly isShare?: boolean;
-  /** Of a property; undefined when it never does. */
+  /** When the property expires; undefined means never. */
   readonly expiresAtMs?: number;
 }
 
 export interface Parts {
   readonly seen: ReadonlyMap<Incarnation, number>;
   readonly parts: readonly Part[];
-  /** The last first. */
+  /** Recently removed parts, newest first. */
   readonly taken: readonly Taken[];
 }
 
-/** How the parts of one write are written down: as an object's properties or as an array's elements. */
+/** The JSON format for the parts of one write: an object's properties or an array's elements. */
 export interface PartsForm {
-  /** Undefined when the JSON text is of another form. */
+  /** Returns undefined if the JSON text has a different type. */
   read(json: string): readonly Named[] | undefined;
   write(parts: readonly Named[]): string;
 }
 
-/** The parts that stay when all of these meet, those of one name that were put there concurrently included. In no state's order but its own. */
+/** The parts that survive a merge of these states, including concurrent parts with the same name. */
 export function joinParts(states: readonly Parts[]): Part[] {
   if (states.length === 1) return [...states[0]!.parts];
   const holding = states.map((state) => new Set(state.parts.map(identity)));
@@ -83,7 +82,7 @@ function sharesBehindValues(states: readonly Parts[], holding: readonly Readonly
   return [...kept.values()];
 }
 
-/** Without properties whose time has come. What was added to one since then counts from nothing. */
+/** Removes expired properties. Increments made after the expiry are kept and count from zero. */
 export function unexpiredParts(parts: readonly Part[], nowMs: number): readonly Part[] {
   if (parts.every(({ expiresAtMs }) => expiresAtMs === undefined)) return parts;
   const ended = new Map<string, number>();
@@ -105,13 +104,13 @@ function latestValues(parts: readonly Part[]): Map<string, Part> {
   return latest;
 }
 
-/** One part for each name: the one that was put there last, with all that was added to it. */
+/** One part for each name: the latest value plus all of its shares. */
 export function latestParts(parts: readonly Part[]): Map<string, Part> {
   const latest = latestValues(parts);
   for (const [name, { sum, last }] of countedIn(parts)) {
     const value = latest.get(name);
     const number = value === undefined ? ZERO : numberIn(value);
-    // Somebody has written a text meanwhile.
+    // The value may have been concurrently replaced by something that is not a number.
     if (number !== undefined) latest.set(name, { ...(value ?? last), value: textOfDecimal(addDecimals(number, sum)) });
   }
   return latest;
@@ -124,7 +123,7 @@ interface Counted {
 
 const NONE_COUNTED: ReadonlyMap<string, Counted> = new Map();
 
-/** What was added to each name. */
+/** The sum of the shares for each name. */
 function countedIn(parts: readonly Part[]): ReadonlyMap<string, Counted> {
   if (parts.every(({ isShare }) => isShare !== true)) return NONE_COUNTED;
   const counted = new Map<string, Counted>();
@@ -137,77 +136,81 @@ function countedIn(parts: readonly Part[]): ReadonlyMap<string, Counted> {
   return counted;
 }
 
-/** Also of a string that is a number. */
+/** Parses the part as a number. Also accepts a numeric string. */
 export function numberIn({ value }: Pick<Named, "value">): Decimal | undefined {
   return decimalOf(value.startsWith('"') ? value.slice(1, -1) : value);
 }
 
 /** What a writer had seen when it wrote. */
 export interface WriterSeen {
-  /** Of each incarnation, up to which write. */
+  /** The highest counter seen for each incarnation. */
   readonly seen: ReadonlyMap<Incarnation, number>;
-  /** Of the other incarnations it had seen nothing. Otherwise that is not known. */
+  /** True if the writer had seen nothing from other incarnations; false if that is unknown. */
   readonly isWhole: boolean;
 }
 
 export interface PartsWrite {
-  /** All that the replica holds. */
+  /** The states that the replica currently holds. */
   readonly held: readonly Parts[];
-  /** Only of what it had seen can the writer have left something out on purpose, or given it back. */
+  /** A writer can only remove, or write back unchanged, the parts that it had seen. */
   readonly sight: WriterSeen;
   readonly value: readonly Named[];
-  /** By names, when these properties expire; 0 for never. They count as written, also with the same value. */
+  /** Expiry times by property name; 0 means never. These properties count as written even if their value is unchanged. */
   readonly expiries?: ReadonlyMap<string, number> | undefined;
   readonly dot: Dot;
   readonly stamp: Stamp;
 }
 
 /**
- * The value after a write: what would come of it if the writer had written beside what it had read, and that had met what is held. Parts that
- * it gave back as it had read them are not its own: they stay as they are, or gone. What it had not seen stays.
+ * The state after a write, as if the write had been applied to the version that the writer read and then merged with the current state.
+ * Parts that the writer sent back unchanged do not count as written: they stay as they are, or stay removed. Parts that the writer had not
+ * seen are kept.
  */
 export function writeParts({ held, sight, value, expiries, dot, stamp }: PartsWrite): Parts {
   const joined = unexpiredParts(joinParts(held), stamp.ms);
   const taken = joinTaken(held.map((state) => state.taken));
   const counted = countedIn(joined);
   const wasSeen = (part: Part): boolean => hasSeen(sight, part.dot);
-  const then = latestParts(joined.filter(wasSeen));
+  const asRead = latestParts(joined.filter(wasSeen));
   const own: Part[] = [];
   const kept = new Set<string>();
-  /** Then a part that is held may be elsewhere by another write as well, which counts as seen from now on: by this one it stays. */
-  const here = highest(held);
-  const hasReadMore = [...sight.seen].some(([incarnation, counter]) => counter > (here.get(incarnation) ?? 0));
-  /** Numbers that were set: what was added before stays, and the new value lacks as much. */
+  /**
+   * If the writer has seen more than this replica, a held part may also exist elsewhere under a dot that now counts as seen. The part is
+   * then added again under the new dot, so that it survives.
+   */
+  const heldSeen = highest(held);
+  const hasReadMore = [...sight.seen].some(([incarnation, counter]) => counter > (heldSeen.get(incarnation) ?? 0));
+  /** Counters that this write sets. Their shares are kept, and subtracted from the new value. */
   const set = new Set<string>();
   for (const part of new Map(value.map((named) => [named.name, named])).values()) {
     const shares = counted.get(part.name);
     const expiresAtMs = expiries?.get(part.name);
-    if (expiresAtMs === undefined && isSame(part, then.get(part.name))) {
+    if (expiresAtMs === undefined && isSame(part, asRead.get(part.name))) {
       kept.add(part.name);
       if (hasReadMore && shares === undefined) own.push({ ...part, dot, stamp });
-    } else if (expiresAtMs !== undefined || !wasGivenBack(part, taken, sight)) {
+    } else if (expiresAtMs !== undefined || !wasRemovedSinceRead(part, taken, sight)) {
       const number = shares && numberIn(part);
       if (number !== undefined) set.add(part.name);
       const rest = number && textOfDecimal(addDecimals(number, negative(shares.sum)));
       own.push({ ...part, value: rest ?? part.value, dot, stamp, ...expiryOf(expiresAtMs, stamp) });
     } else if (shares !== undefined) kept.add(part.name);
   }
-  // All that were put there concurrently, not the latest alone: who removes one of them has not seen the others.
+  // Consider all concurrent parts of a name, not only the latest: a writer that removes one may not have seen the others.
   const stays = (part: Part): boolean => kept.has(part.name) || !wasSeen(part) || (part.isShare === true && set.has(part.name));
-  const left = joined.filter((part) => !stays(part)).map((part) => takenBy(dot, part, counted.has(part.name) ? then.get(part.name) : part));
-  const seen = highest([{ seen: here }, sight]).set(dot.incarnation, dot.counter);
+  const left = joined.filter((part) => !stays(part)).map((part) => removalOf(dot, part, counted.has(part.name) ? asRead.get(part.name) : part));
+  const seen = highest([{ seen: heldSeen }, sight]).set(dot.incarnation, dot.counter);
   return { seen, parts: [...joined.filter(stays), ...own], taken: [...left, ...taken].slice(0, TAKEN_MAX) };
 }
 
 export interface PartsIncrement {
   readonly held: readonly Parts[];
-  /** By name. */
+  /** Amounts by property name. */
   readonly increments: ReadonlyMap<string, Decimal>;
   readonly dot: Dot;
   readonly stamp: Stamp;
 }
 
-/** The value after something was added to numbers in it. */
+/** The state after incrementing properties. */
 export function incrementParts({ held, increments, dot, stamp }: PartsIncrement): Parts {
   const joined = unexpiredParts(joinParts(held), stamp.ms);
   const shown = latestParts(joined);
@@ -218,33 +221,34 @@ export function incrementParts({ held, increments, dot, stamp }: PartsIncrement)
     const before = replaced.filter((part) => part.name === name).map((part) => numberIn(part) ?? ZERO);
     return { name, value: textOfDecimal(before.reduce(addDecimals, by)), dot, stamp, isShare: true };
   });
-  const left = replaced.map((part) => takenBy(dot, part, shown.get(part.name)));
+  const left = replaced.map((part) => removalOf(dot, part, shown.get(part.name)));
   const taken = joinTaken(held.map((state) => state.taken));
   const seen = highest(held).set(dot.incarnation, dot.counter);
   return { seen, parts: [...joined.filter((part) => !isReplaced(part)), ...own], taken: [...left, ...taken].slice(0, TAKEN_MAX) };
 }
 
-/** `shown`: what a reader had of it. */
-function takenBy(by: Dot, { dot, ...part }: Part, shown: Named = part): Taken {
+/** `shown`: the part as a reader saw it. */
+function removalOf(by: Dot, { dot, ...part }: Part, shown: Named = part): Taken {
   return { dot, by, hash: hashOfPart(shown) };
 }
 
-/** It was there when the writer read, and somebody has taken it out since. */
-function wasGivenBack(part: Named, taken: readonly Taken[], sight: WriterSeen): boolean {
+/** Whether the part existed when the writer read the value, and another write has removed it since. */
+function wasRemovedSinceRead(part: Named, taken: readonly Taken[], sight: WriterSeen): boolean {
   if (taken.length === 0) return false;
   const hash = hashOfPart(part);
   return taken.some((one) => one.hash === hash && hasSeen(sight, one.dot) && !mayHaveSeen(sight, one.by));
 }
 
 /**
- * No time has so many ticks: so much more mark what was added, and above that stands when a property expires, in tenths of a second since it was written. Nodes
- * of older releases keep such parts as they are. Of a number that is counted with they show the last part, and nothing expires there.
+ * Real ticks are below 0x10000, so the higher bits of the stored tick carry metadata: one bit marks a share, and the bits above it hold the
+ * TTL in tenths of a second since the write. Older versions preserve such parts, but show only the last share of a counter and never expire
+ * a property.
  */
 const SHARE_TICKS = 0x10000;
 const EXPIRY_TICKS = 0x20000;
 const EXPIRY_UNIT_MS = 100;
 
-/** Twenty years, for which there is room in the number. */
+/** Twenty years, which still fits into the stored tick. */
 export const PART_TTL_MS_MAX = 20 * 365 * 86_400_000;
 
 function markOf({ isShare, expiresAtMs, stamp }: Part): number {
@@ -252,7 +256,7 @@ function markOf({ isShare, expiresAtMs, stamp }: Part): number {
   return units * EXPIRY_TICKS + (isShare === true ? SHARE_TICKS : 0);
 }
 
-/** As it can be written down. */
+/** Rounds the expiry to a value that the stored tick can represent. */
 function expiryOf(atMs: number | undefined, { ms }: Stamp): Pick<Part, "expiresAtMs"> {
   if (atMs === undefined || atMs === 0) return {};
   const units = Math.ceil(Math.min(Math.max(atMs - ms, EXPIRY_UNIT_MS), PART_TTL_MS_MAX) / EXPIRY_UNIT_MS);
@@ -268,13 +272,13 @@ function placedAt(dot: Dot, { ms, tick }: Stamp): Omit<Part, "name" | "value"> {
   };
 }
 
-/** Parts of one write together: `{"seen":{"<incarnation>":7},"by":[["<incarnation>",7,<ms>,<tick>,{…}],…]}`. */
+/** Groups the parts by write: `{"seen":{"<incarnation>":7},"by":[["<incarnation>",7,<ms>,<tick>,{…}],…]}`. */
 export function encodeParts({ seen, parts, taken }: Parts, form: PartsForm): string {
   const writes = new Map<string, Part[]>();
   let last: Part | undefined;
   let together: Part[] = [];
   for (const part of parts) {
-    // Parts of one write mostly stand together.
+    // The parts of one write are usually adjacent.
     if (last === undefined || !isOfSameWrite(part, last)) {
       const write = nameOfWrite(part);
       together = writes.get(write) ?? [];
@@ -297,7 +301,7 @@ function nameOfWrite(part: Part): string {
   return `"${formatIncarnation(dot.incarnation)}",${dot.counter},${stamp.ms},${stamp.tick + markOf(part)}`;
 }
 
-/** Undefined for what no writeParts made. */
+/** Returns undefined if the text is not output of encodeParts. */
 export function decodeParts(text: string, form: PartsForm): Parts | undefined {
   const checked = validateJson(text);
   if (!checked.ok) return undefined;
@@ -316,7 +320,7 @@ export function decodeParts(text: string, form: PartsForm): Parts | undefined {
     const write = readWrite(one, form);
     if (write === undefined) return undefined;
     const { named, dot, stamp } = write;
-    // Member by member where that is enough: a spread takes several times as long, and there may be thousands.
+    // Avoid the spread where possible: it is several times slower, and there may be thousands of parts.
     if (stamp.tick < SHARE_TICKS) for (const { name, value } of named) parts.push({ name, value, dot, stamp });
     else for (const part of named) parts.push({ ...part, ...placedAt(dot, stamp) });
     if (named.length > 0) continue;
@@ -334,13 +338,13 @@ function readWrite(text: string, form: PartsForm): { named: readonly Named[]; do
   return { named, dot, stamp: { ms: Number(ms), tick: Number(tick) } };
 }
 
-/** An incarnation and a counter as the texts above hold them. */
+/** Parses a dot from the JSON texts of its incarnation and counter. */
 export function readDot(name: string, counter: string): Dot | undefined {
   if (name !== lastRead?.name) lastRead = INCARNATION.test(name) ? { name, incarnation: incarnationIn(name.slice(1, -1)) } : undefined;
   return lastRead !== undefined && COUNT.test(counter) ? { incarnation: lastRead.incarnation, counter: Number(counter) } : undefined;
 }
 
-/** Most writes of a value are by the same one. */
+/** Caches the last incarnation, because most parts of a value have the same writer. */
 let lastRead: { readonly name: string; readonly incarnation: Incarnation } | undefined;
 
 const INCARNATION = /^"[0-9a-f]{16}"$/;
@@ -358,7 +362,7 @@ function hasSeen({ seen }: Pick<WriterSeen, "seen">, dot: Dot): boolean {
   return (seen.get(dot.incarnation) ?? 0) >= dot.counter;
 }
 
-/** What is not known is taken for seen: then a part counts as put in anew, and nothing is lost. */
+/** In case of doubt the dot counts as seen. The part is then added again, so nothing is lost. */
 function mayHaveSeen(sight: WriterSeen, dot: Dot): boolean {
   return hasSeen(sight, dot) || (!sight.isWhole && !sight.seen.has(dot.incarnation));
 }
@@ -367,7 +371,7 @@ function comparePlaced(a: Part, b: Part): number {
   return compareStamps(a.stamp, b.stamp) || compareDots(a.dot, b.dot);
 }
 
-/** Of each incarnation the latest write that any of them has seen. */
+/** The pointwise maximum of the version vectors. */
 export function highest(states: readonly Pick<WriterSeen, "seen">[]): Map<Incarnation, number> {
   const seen = new Map<Incarnation, number>();
   for (const state of states) {
@@ -377,34 +381,34 @@ export function highest(states: readonly Pick<WriterSeen, "seen">[]): Map<Incarn
 }
 
 /**
- * A part that was lately removed or replaced.
+ * A part that was recently removed or replaced.
  *
- * A client that changes one property sends the whole object back, and with it parts that somebody else has removed since the client read
- * it. Without this memory they would count as added again. The last few are enough; a part that is forgotten counts as new.
+ * A client that changes one property sends the whole object back, including parts that another client has removed since the read. Without
+ * this record they would be added again. Only the last few removals are kept; a forgotten part counts as new.
  *
- * In the stored text they stand among the writes, as writes without parts, which a node of the first release passes over: first the write
- * that removed them, then for each the write that had put it there, with a hash in place of the time.
+ * They are stored among the writes as writes without parts, which version 0.1.0 skips. The removing write comes first, followed by the
+ * original write of each part, with a hash in place of the timestamp.
  */
 export interface Taken {
-  /** The write that had put it there. */
+  /** The write that added the part. */
   readonly dot: Dot;
-  /** The write that took it out. */
+  /** The write that removed it. */
   readonly by: Dot;
-  /** Of its name and value. */
+  /** Hash of its name and value. */
   readonly hash: number;
 }
 
-/** Some 1.5 KB of text at the most. */
+/** At most about 1.5 KB of text. */
 const TAKEN_MAX = 32;
 
-/** Those of several values, each once, the last of each first. */
+/** Concatenates the lists without duplicates. */
 function joinTaken(lists: readonly (readonly Taken[])[]): Taken[] {
   const joined: Taken[] = [];
   for (const one of lists.flat()) if (!joined.some((other) => other.hash === one.hash && sameDot(other.dot, one.dot))) joined.push(one);
   return joined;
 }
 
-/** 48 bits, and never 0: a part that is new passes for one that was taken out once in 2^43 times. */
+/** 48 bits, and never 0. A new part is mistaken for a removed one with a probability of 2^-43. */
 function hashOfPart({ name, value }: Property): number {
   const text = `${name}:${canonicalPart(value)}`;
   let low = 0x811c9dc5;
@@ -419,7 +423,7 @@ function hashOfPart({ name, value }: Property): number {
   return ((high ^ (low >>> 3)) & 0xffff) * 2 ** 32 + (Math.imul(low, 0xc2b2ae35) >>> 0) || 1;
 }
 
-/** As the elements of `by` in a stored text (parts.ts). `none`: how it writes that a write has no parts. */
+/** Encodes removals as elements of `by`. `none` is the text for a write without parts. */
 function encodeTaken(taken: readonly Taken[], none: string): string[] {
   const texts: string[] = [];
   let last: Dot | undefined;

@@ -1,16 +1,16 @@
 /**
- * Merge policies: what a key shows when it holds several siblings, that is, writes that did not know of each other.
+ * Merge policies decide what a key shows when it has several siblings, that is, concurrent writes.
  *
- *   latest    the one with the latest stamp, then of the greater node name
- *   siblings  the same, but a reader is told of all of them
+ *   latest    the value with the latest timestamp; the greater node name breaks ties
+ *   siblings  like latest, but readers also receive the other values
  *   max, min  the greatest or the least number
- *   fields    objects, property by property: of each the latest
- *   union     arrays as sets: what anyone added, less what anyone removed who had seen it
- *   counter   a number to which the increments of all sides add up
+ *   fields    objects, merged by property; the latest write of each property wins
+ *   union     arrays as observed-remove sets
+ *   counter   a number that sums the increments of all nodes
  *
- * A policy decides among CONCURRENT values only: a write that has seen others replaces them under every policy. It is a function of
- * the siblings and of nothing else, so nodes that hold the same siblings show the same, in whatever order they came
- * (test/core/policy/policy.test.ts holds the laws). The last three need more than the values, and store it beside them (policy/stored.ts).
+ * A policy only decides between concurrent values: under every policy, a write replaces the values that it has seen. The result depends
+ * only on the set of siblings, so nodes with the same siblings show the same value (test/core/policy/policy.test.ts checks this). The last
+ * three policies store metadata with the value (stored.ts).
  */
 import { isExpired, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { validateJson } from "../json/json.ts";
@@ -24,22 +24,22 @@ export type { Expiries, Increments, PolicyWrite, Stored } from "./stored.ts";
 export interface Shown extends Stored {
   /** The latest value. Its writer, time and expiry are shown. */
   readonly latest: Sibling;
-  /** The policy that decided; `latest` also if there was nothing to decide. */
+  /** The policy that decided; `latest` if there was nothing to decide. */
   readonly rule: PolicyName;
 }
 
-/** Returns undefined if there is nothing that has not expired. */
+/** Returns undefined if the key has no unexpired value. */
 export function show(policy: PolicyName, siblings: Siblings, nowMs: number): Shown | undefined {
   const latest = latestOf(siblings, nowMs);
   if (latest === undefined) return undefined;
   if (siblings.length === 1 && policy !== "max" && policy !== "min" && !isStored(latest))
     return { latest, contentType: latest.contentType, value: latest.value, rule: policy === "siblings" ? policy : "latest" };
   const live = siblings.length === 1 ? siblings : siblings.filter((sibling) => !isExpired(sibling, nowMs));
-  // If the stored values are of a certain form, that decides; otherwise the policy does.
+  // The stored format of the values takes precedence over the configured policy.
   const rule = live.map(policyOf).find((found) => found !== undefined) ?? policy;
   const merged = live.length > 1 || isStored(latest) ? FORMS[rule]?.show(live, nowMs) : undefined;
   if (merged !== undefined) return { latest, contentType: "", value: Buffer.from(merged, "utf8"), rule };
-  // Values of different forms cannot be merged. Then the latest one is shown.
+  // Values of different formats cannot be merged, so the latest one is shown.
   const alone = isStored(latest) ? FORMS[policyOf(latest)!]?.show([latest], nowMs) : undefined;
   if (alone !== undefined) return { latest, contentType: "", value: Buffer.from(alone, "utf8"), rule: "latest" };
   const extreme = rule === "max" || rule === "min" ? extremeOf(rule, live) : undefined;
@@ -62,14 +62,14 @@ export function stored(policy: PolicyName, write: PolicyWrite): Stored {
   return FORMS[policy]?.write(write) ?? write;
 }
 
-/** The same value in the form in which this policy stores it. */
+/** Converts a value to the stored format of this policy. */
 export function asMergeable(policy: PolicyName, sibling: Sibling): Stored {
   return policyOf(sibling) === undefined ? (FORMS[policy]?.convert(sibling) ?? sibling) : sibling;
 }
 
-/** Why a client may not write this value under this policy; undefined when it may. */
+/** Returns an error message if a client may not write this value under this policy. */
 export function policyProblem(policy: PolicyName, { contentType, value }: Stored): string | undefined {
-  if (contentType.startsWith(CONTENT_TYPE_PREFIX)) return `the media types ${CONTENT_TYPE_PREFIX}* are the store's own`;
+  if (contentType.startsWith(CONTENT_TYPE_PREFIX)) return `the media types ${CONTENT_TYPE_PREFIX}* are reserved for internal use`;
   const needs = policy === "max" || policy === "min" ? "a number" : FORMS[policy]?.needs;
   if (needs === undefined) return undefined;
   const checked = contentType === "" ? validateJson(textOf({ value })) : undefined;
@@ -77,7 +77,7 @@ export function policyProblem(policy: PolicyName, { contentType, value }: Stored
   return isRight ? undefined : `the merge policy of this key is ${policy}, so its value must be ${needs}`;
 }
 
-/** If they are equal, or one of them is no number, the latest is shown. */
+/** The latest of the greatest or least values. Undefined if any value is not a number. */
 function extremeOf(policy: "max" | "min", siblings: Siblings): Sibling | undefined {
   let best: Sibling[] = [];
   for (const sibling of siblings) {

@@ -1,6 +1,6 @@
 /**
- * The parts of a JSON text as texts: an array's elements, an object's properties. A merge policy moves parts between values and must not
- * change them on the way, as parsing and printing would (1.0 becomes 1, 2^53 + 1 rounds); see json.ts.
+ * Splits JSON text into array elements or object properties without parsing them. A merge policy must move parts between values unchanged,
+ * and parsing and printing would alter numbers (1.0 becomes 1, and 2^53 + 1 is rounded).
  */
 import { canonicalJson, validateJson } from "../json/json.ts";
 
@@ -10,7 +10,7 @@ export interface Property {
   readonly value: string;
 }
 
-/** Equal for parts that differ in white space, in escapes and in the order of properties only: they are stored as their writers spaced them. */
+/** A canonical text for comparing parts: it ignores white space, escapes and the order of properties. */
 export function canonicalPart(json: string): string {
   const checked = /\s/.test(json) ? validateJson(json) : undefined;
   return canonicalJson(checked?.ok === true ? checked.text : json);
@@ -32,7 +32,7 @@ export function propertiesOf(json: string): Property[] | undefined {
   });
 }
 
-/** What stands between the commas of the outermost brackets. */
+/** Splits at the commas of the outermost array or object. */
 function split(text: string): string[] {
   const parts: string[] = [];
   let depth = 0;
@@ -51,7 +51,7 @@ function split(text: string): string[] {
   return last === "" ? parts : [...parts, last];
 }
 
-/** The offset behind the string that begins at `start`. */
+/** The offset after the string that begins at `start`. */
 function stringEnd(text: string, start: number): number {
   let at = start + 1;
   while (text[at] !== '"') at += text[at] === "\\" ? 2 : 1;

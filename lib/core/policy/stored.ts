@@ -1,8 +1,8 @@
 /**
- * What is stored for a key whose policy merges values: not only the value, but also what is needed to merge it later, such as who has
- * added how much to a counter.
+ * The stored formats of values that merge. They hold the value plus the metadata for later merges, such as each writer's share of a
+ * counter.
  *
- * Its media type tells the form. So every node shows it in the same way, even one that was started with other policies.
+ * The media type identifies the format, so every node shows such a value in the same way, even if it is configured with other policies.
  */
 import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
@@ -49,33 +49,33 @@ export interface Stored {
 }
 
 export interface PolicyWrite extends Stored {
-  /** What the replica holds of the key, without what has expired. */
+  /** The key's unexpired siblings. */
   readonly held: Siblings;
-  /** What the writer had seen (token.ts); undefined when it goes by what the replica holds. */
+  /** The dots in the writer's token; undefined if the write is based on the replica's current state. */
   readonly read: readonly Dot[] | undefined;
-  /** When properties of the value expire, by their names; 0 for never. */
+  /** Expiry times by property name; 0 means never. */
   readonly expiries?: Expiries | undefined;
   readonly dot: Dot;
   readonly stamp: Stamp;
 }
 
-/** By the name of a property: decimals as their texts. */
+/** Amounts by property name, as decimal text. */
 export type Increments = ReadonlyMap<string, string>;
 
 export type Expiries = ReadonlyMap<string, number>;
 
-/** One way of storing values so that they merge. */
+/** The stored format of one merge policy. */
 export interface StoredForm {
   readonly contentType: string;
-  /** What a client's value must be. */
+  /** Describes a valid value, for error messages. */
   readonly needs: string;
-  /** Whether a client's JSON text is that. */
+  /** Whether a client's JSON text is a valid value. */
   takes(json: string): boolean;
-  /** The JSON text that these siblings show together; undefined when one of them is of another form. */
+  /** The merged JSON text of the siblings; undefined if one of them has a different format. */
   show(siblings: Siblings, nowMs: number): string | undefined;
-  /** A plain value as it is stored in this form; undefined when it cannot be. */
+  /** Converts an ordinary value to this format; undefined if that is impossible. */
   convert(sibling: Sibling): Stored | undefined;
-  /** What is stored for a client's value, which takes up all that is held. */
+  /** Merges a client's value with the held siblings, and returns what to store. */
   write(write: PolicyWrite): Stored;
 }
 
@@ -85,7 +85,7 @@ const FIELDS = storedParts("fields", "a JSON object", {
   write: (parts) => `{${parts.map(({ name, value }) => `${name}:${value}`).join(",")}}`,
 });
 
-/** An array that is a set: equal elements are one, and their order means nothing. */
+/** An array used as a set: duplicates collapse, and order is irrelevant. */
 const UNION = storedParts("union", "a JSON array", {
   read: (json) => elementsOf(json)?.map((element) => ({ name: canonicalPart(element), value: element })),
   write: (parts) => `[${parts.map(({ value }) => value).join(",")}]`,
@@ -93,7 +93,7 @@ const UNION = storedParts("union", "a JSON array", {
 
 export const COUNTER_TYPE = CONTENT_TYPE_PREFIX + "counter";
 
-/** A number to which increments add up (counter.ts). */
+/** A number that sums concurrent increments (counter.ts). */
 const COUNTER: StoredForm = {
   contentType: COUNTER_TYPE,
   needs: "a whole number",
@@ -123,18 +123,18 @@ export function fractionIn(value: Stored): Decimal | undefined {
   return number !== undefined && number.places > 0 && isCountable(number) && textOfDecimal(number) === textOf(value) ? number : undefined;
 }
 
-/** What is stored when a client adds to what is held. `by`: a safe integer, or a decimal as its text. */
+/** The value to store for an increment. `by` is a safe integer, or a decimal as text. */
 export function increment(held: Siblings, dot: Dot, by: number | string): Stored {
   return storeCounter(addToCounter(counterOf(held) ?? EMPTY_COUNTER, dot, decimalOf(String(by))!));
 }
 
-/** Why what is held cannot be incremented by this much; undefined when it can. A whole number is added to whole ones alone. */
+/** Returns an error message if the increment is invalid. An integer increment requires an integer value. */
 export function incrementProblem(held: Siblings, by: number | string): string | undefined {
   const counter = counterOf(held);
   const total = counter && totalOf(counter);
   const isWhole = typeof by === "number";
   if (total === undefined || (isWhole && total.places > 0))
-    return `the key holds something else than ${isWhole ? "a whole number" : "a number"}`;
+    return `the key does not hold ${isWhole ? "a whole number" : "a number"}`;
   return sumProblem(total, by);
 }
 
@@ -144,7 +144,7 @@ function sumProblem(total: Decimal, by: number | string): string | undefined {
   return fits ? undefined : "the sum would be over 2^53 - 1";
 }
 
-/** What is stored when a client adds to properties of the object that is held. */
+/** The value to store for an increment of properties. */
 export function incrementFields({ held, dot, stamp }: Pick<PolicyWrite, "held" | "dot" | "stamp">, by: Increments): Stored {
   const increments = new Map([...by].map(([name, one]) => [propertyNamed(name), decimalOf(one)!]));
   return FIELDS.store(incrementParts({ held: held.flatMap((sibling) => FIELDS.read(sibling) ?? []), increments, dot, stamp }));
@@ -152,19 +152,19 @@ export function incrementFields({ held, dot, stamp }: Pick<PolicyWrite, "held" |
 
 export function incrementFieldsProblem(held: Siblings, by: Increments, nowMs: number): string | undefined {
   const states = held.map((sibling) => FIELDS.read(sibling));
-  if (states.includes(undefined)) return "the key holds something else than an object";
+  if (states.includes(undefined)) return "the key does not hold an object";
   const shown = latestParts(unexpiredParts(joinParts(states as Parts[]), nowMs));
   for (const [name, one] of by) {
     const part = shown.get(propertyNamed(name));
     const number = part === undefined ? ZERO : numberIn(part);
-    if (number === undefined) return `the property ${name} is no number`;
+    if (number === undefined) return `the property ${name} is not a number`;
     const problem = sumProblem(number, one);
     if (problem !== undefined) return problem;
   }
   return undefined;
 }
 
-/** By their names, when properties of what is held expire. */
+/** The expiry times of the siblings' properties, by name. */
 export function expiriesIn(siblings: Siblings, nowMs: number): Expiries {
   const expiries = new Map<string, number>();
   if (!siblings.some(mayExpireInPart)) return expiries;
@@ -174,14 +174,14 @@ export function expiriesIn(siblings: Siblings, nowMs: number): Expiries {
   return expiries;
 }
 
-/** The writes of which properties have expired since. With them a value is another one than before, though nobody has written. */
+/** The dots of properties that have expired. Their expiry changes the visible value without any write. */
 export function endedIn(siblings: Siblings, nowMs: number): readonly Dot[] {
   if (!siblings.some(mayExpireInPart)) return [];
   const parts = siblings.flatMap((sibling) => (mayExpireInPart(sibling) ? (FIELDS.read(sibling)?.parts ?? []) : []));
   return parts.filter(({ expiresAtMs = Infinity }) => expiresAtMs <= nowMs).map(({ dot }) => dot);
 }
 
-/** Told by the text alone, which is quicker than to read it, and never wrong when it says no (parts.ts). */
+/** A quick test on the text that avoids decoding. It has no false negatives (parts.ts describes the encoding). */
 function mayExpireInPart(sibling: Sibling): boolean {
   return sibling.contentType === FIELDS.contentType && /,\{(?<=\d{6},\{)/.test(textOf(sibling));
 }
@@ -212,7 +212,7 @@ function counterOf(siblings: Siblings): Counter | undefined {
 function readCounter(sibling: Sibling): Counter | undefined {
   if (sibling.contentType === COUNTER_TYPE) return decodeCounter(textOf(sibling));
   const number = plainNumberIn(sibling);
-  // Two nodes may have touched it: it is one number all the same.
+  // Use the original dot, so that copies from concurrent touches count as one number.
   return number && counterFrom(sibling.touched?.original ?? sibling.dot, sibling.stamp, number);
 }
 
@@ -230,7 +230,7 @@ interface StoredPartsForm extends StoredForm {
 
 interface Decoded {
   readonly state: Parts | undefined;
-  /** What it shows alone, once that is known and if none of its parts expires. */
+  /** Caches the visible text of this value alone. Not set if any part expires. */
   shown: string | undefined;
 }
 
@@ -238,7 +238,7 @@ function storedParts(name: string, needs: string, form: PartsForm): StoredPartsF
   const contentType = CONTENT_TYPE_PREFIX + name;
   const decode = parsedLately((value): Decoded => ({ state: decodeParts(textOf({ value }), form), shown: undefined }));
 
-  /** A value that was written plainly is one write's parts. */
+  /** An ordinary value is read as parts that all come from one write. */
   const read = (sibling: Sibling): Parts | undefined => {
     if (sibling.contentType === contentType) return decode(sibling.value).state;
     const named = sibling.contentType === "" ? form.read(textOf(sibling)) : undefined;
@@ -278,7 +278,7 @@ function storedParts(name: string, needs: string, form: PartsForm): StoredPartsF
   };
 }
 
-/** Of what still lies here as it was read, what that had seen is known too. */
+/** What the writer had seen: the dots in its token, plus the version vectors of those values that are still held. */
 function seenByWriter(dots: readonly Dot[], held: Siblings, read: (sibling: Sibling) => Parts | undefined): WriterSeen {
   const named = { seen: new Map(dots.toSorted((a, b) => a.counter - b.counter).map(({ incarnation, counter }) => [incarnation, counter])) };
   if (saysMoreThanHeld(dots)) return { ...named, isWhole: true };
@@ -290,7 +290,7 @@ function bytesOf(text: string): Uint8Array {
   return Buffer.from(text, "utf8");
 }
 
-/** The stored forms by the policy that uses them. */
+/** The stored formats by policy. */
 export const FORMS: { readonly [name in PolicyName]?: StoredForm } = { fields: FIELDS, union: UNION, counter: COUNTER };
 
 const STORED_NAMES = ["fields", "union", "counter"] as const satisfies readonly PolicyName[];
@@ -299,14 +299,14 @@ export function isStored(sibling: Pick<Sibling, "contentType">): boolean {
   return policyOf(sibling) !== undefined;
 }
 
-/** Asked several times for each read and each write. */
+/** A map, because it is used several times in each read and write. */
 const NAME_BY_TYPE: ReadonlyMap<string, PolicyName> = new Map(STORED_NAMES.map((name) => [FORMS[name]!.contentType, name]));
 
 export function policyOf({ contentType }: Pick<Sibling, "contentType">): PolicyName | undefined {
   return contentType === "" ? undefined : NAME_BY_TYPE.get(contentType);
 }
 
-/** That of the first value that has one. */
+/** The policy of the first sibling that is in a stored format. */
 export function policyHeld(siblings: Siblings): PolicyName | undefined {
   for (const sibling of siblings) {
     const policy = policyOf(sibling);
@@ -315,10 +315,7 @@ export function policyHeld(siblings: Siblings): PolicyName | undefined {
   return undefined;
 }
 
-/**
- * Which writes a stored value is made of. `<incarnation>:<counter>` for each incarnation up to whose write it holds what was written;
- * undefined for a plain value.
- */
+/** The version vector of a value in a stored format, as `<incarnation>:<counter>` strings; undefined for an ordinary value. */
 export function seenOf(sibling: Sibling): string[] | undefined {
   if (policyOf(sibling) === undefined) return undefined;
   if (sibling.contentType === COUNTER_TYPE) return writesIn(readCounter(sibling) ?? EMPTY_COUNTER).sort();
@@ -328,7 +325,7 @@ export function seenOf(sibling: Sibling): string[] | undefined {
   return [...counters].map(([name, counter]) => `${name}:${counter}`).sort();
 }
 
-/** What a reader of these values has seen (token.ts): of one that was touched also its original, of one that merges by its parts whose parts it holds. */
+/** The dots for a reader's token: the siblings' own, the originals of touched values, and the version vectors of values with parts. */
 export function dotsSeenIn(siblings: Siblings): readonly Dot[] {
   const held = dotsOf(siblings);
   if (siblings.every(({ contentType, touched }) => contentType === "" && touched === undefined)) return held;
@@ -345,7 +342,7 @@ export function mergesByParts(sibling: Sibling): boolean {
   return policy === "fields" || policy === "union";
 }
 
-/** As the text begins: to read all of it would take longer than the rest of a reading. */
+/** Parses only the start of the text. Parsing all of it would take longer than the rest of the read. */
 function dotsSeen(sibling: Sibling): Dot[] {
   const [, names = ""] = /^\{"seen":\{([^}]*)\}/.exec(textOf(sibling)) ?? [];
   return names.split(",").flatMap((pair) => readDot(pair.slice(0, 18), pair.slice(19)) ?? []);

@@ -1,8 +1,8 @@
 /**
- * The quick way to take over a key from a peer, for the most frequent case: the key is new here and has one value.
+ * Fast path for merging the most common entry from a peer: a key that is new here and has one value.
  *
- * There is nothing to compare such a value with. So only its name and its hash are checked, and its bytes are stored as they came.
- * Everything else, and everything that has to be refused, goes the general way (Store.merge).
+ * There is nothing to compare such a value with, so only its dot and hash are checked, and its bytes are stored as received. All other
+ * entries, including those that must be rejected, take the general path (Store.merge).
  */
 import type { MergeOutcome } from "./change.ts";
 import { decodeSiblings, INCARNATIONS_MAX, singleSibling, RANGES_MAX } from "../data/codec.ts";
@@ -44,33 +44,32 @@ export class Arrival implements MergeOutcome {
   }
 }
 
-/** The store, as far as it is needed here. */
+/** The part of the store that the fast path needs. */
 export interface ArrivalStore {
   readonly options: { readonly digestKey: DigestKey };
   readonly context: Context;
-  /** The identity under which this node makes its writes. */
   readonly incarnation: Incarnation | undefined;
 }
 
-/** What is needed only while the entry is taken over. */
+/** An arrival, plus data that is only needed while it is being stored. */
 export interface ArrivalParts {
   readonly arrival: Arrival;
   readonly stamp: Stamp;
-  /** The hash of the content: the first sixteen characters. */
+  /** The content hash is the first 16 characters. */
   readonly digest: Hash128;
 }
 
-/** Returns undefined if the entry is not as simple as that. Throws `malformed`. */
-export function arrivalOf({ key, record, gone }: WireEntry, here: ArrivalStore, nowMs: number): ArrivalParts | undefined {
+/** Returns undefined if the entry does not qualify for the fast path. Throws `malformed`. */
+export function arrivalOf({ key, record, gone }: WireEntry, store: ArrivalStore, nowMs: number): ArrivalParts | undefined {
   if (gone.length > 0 || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
-  const lone = singleSibling(record);
-  if (lone === undefined) return undefined;
-  const { dot, stamp, expiresAtMs, contentType, touched } = lone.head;
+  const single = singleSibling(record);
+  if (single === undefined) return undefined;
+  const { dot, stamp, expiresAtMs, contentType, touched } = single.head;
   if (touched !== undefined || expiresAtMs !== 0 || isFarAhead(stamp, nowMs)) return undefined;
-  const { context, incarnation } = here;
+  const { context, incarnation } = store;
   if (context.has(dot) || dot.incarnation === incarnation) return undefined;
   if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount >= RANGES_MAX) return undefined;
-  const digest = contentHashIn(here.options.digestKey, key, contentType, record, lone.valueAt);
-  for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[lone.digestAt + i]) return undefined;
+  const digest = contentHashIn(store.options.digestKey, key, contentType, record, single.valueAt);
+  for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[single.digestAt + i]) return undefined;
   return { arrival: new Arrival(key, record, dot), stamp, digest };
 }

@@ -1,4 +1,4 @@
-/** How much one key may hold, and how many writers can be remembered. What would be too much is refused before anything changes. */
+/** Limits on the size of a key's values and of the context. They are checked before anything changes. */
 import { INCARNATIONS_MAX, RANGES_MAX, SIBLINGS_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import type { Siblings } from "../data/entry.ts";
@@ -6,46 +6,46 @@ import type { Incarnation } from "../data/dot.ts";
 import { ConcordError } from "../errors.ts";
 import { PeerFault } from "../wire/fault.ts";
 
-/** So many values of one key can be written side by side with old tokens. Then the client has to read the key first. */
+/** Most siblings that clients can create by writing with stale tokens. Beyond this, a client must read the key first. */
 export const SIBLINGS_WRITE_MAX = 100;
 
-/** The values of one key may have so many bytes together when clients write here. */
+/** Limit on the total size of a key's values, for local writes. */
 export const ENTRY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Throws `too-large` if the new value and the old ones are too large to be merged. */
+/** Throws `too-large` if the new value and the existing ones are too large to merge. */
 export function checkMergingRoom(held: Siblings, value: Uint8Array, alongside: readonly Uint8Array[]): void {
   const values = [...held.map((sibling) => sibling.value), ...alongside];
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
   if (bytes <= ENTRY_BYTES_MAX) return;
-  const message = `what the key holds and the value take ${bytes} bytes together; ${ENTRY_BYTES_MAX} are the most (delete the key to begin anew)`;
+  const message = `the key's values and the new value total ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX} (delete the key to start again)`;
   throw new ConcordError("too-large", message);
 }
 
-/** The same for values that were written at several nodes. Such a key still fits into a message. */
+/** Limit on the total size of a key's values, for merges from peers. A key of this size still fits into one message. */
 export const MERGED_BYTES_MAX = 12 * 1024 * 1024;
 
-/** Throws `too-large` if there is no room for the value beside those that stay. `alongside`: values of the same request. */
+/** Throws `too-large` if the value does not fit beside the kept siblings. `alongside`: other values from the same request. */
 export function checkRoom(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): void {
   if (kept.length === 0 && alongside.length === 0 && value.length <= ENTRY_BYTES_MAX) return;
   const values = [...kept.map((sibling) => sibling.value), ...alongside];
   if (values.length >= SIBLINGS_WRITE_MAX) {
     throw new ConcordError(
       "too-large",
-      `the key holds ${values.length} concurrent values; read it and write with the token of that answer`,
+      `the key holds ${values.length} concurrent values; read it and write with the token from that response`,
     );
   }
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
   if (bytes > ENTRY_BYTES_MAX) {
-    throw new ConcordError("too-large", `the key's values would take ${bytes} bytes; ${ENTRY_BYTES_MAX} are the most`);
+    throw new ConcordError("too-large", `the key's values would take ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX}`);
   }
 }
 
-/** Throws `overloaded` if the key would hold too much after a merge, or too many writes are missing in between. */
+/** Throws `overloaded` if the merged entry would be too large, or the context would have too many gaps. */
 export function checkMergeRoom(merged: Siblings, gone: number, context: Context): void {
   if (merged.length > SIBLINGS_MAX) throw new ConcordError("overloaded", `the key holds over ${SIBLINGS_MAX} siblings`);
   const bytes = merged.reduce((sum, { value }) => sum + value.length, 0);
   if (bytes > MERGED_BYTES_MAX) {
-    const message = `the key's concurrent values would take ${bytes} bytes, ${MERGED_BYTES_MAX} are the most: replace or delete some where they are`;
+    const message = `the key's concurrent values would take ${bytes} bytes; the limit is ${MERGED_BYTES_MAX}: replace or delete some on the nodes that hold them`;
     throw new ConcordError("overloaded", message);
   }
   if (context.incarnationCount + context.exceptionCount + merged.length + gone > RANGES_MAX) {
@@ -53,32 +53,32 @@ export function checkMergeRoom(merged: Siblings, gone: number, context: Context)
   }
 }
 
-/** The store, as far as it is needed to tell whether it can write. */
+/** The part of the store that determines whether it can issue a dot. */
 export interface Writer {
   readonly context: Context;
   readonly incarnation: Incarnation | undefined;
   readonly counter: number;
 }
 
-/** Whether there is room for the identity that the next write needs. */
+/** Whether the context can hold the incarnation that the next write will use. */
 export function hasIdentityRoom({ context, incarnation, counter }: Writer): boolean {
   return context.incarnationCount < INCARNATIONS_MAX || (incarnation !== undefined && context.highest(incarnation) <= counter);
 }
 
-/** Throws `overloaded` if there is none. */
+/** Throws `overloaded` if the next write needs a new incarnation and the context is full. */
 export function checkIdentityRoom(writer: Writer): void {
   if (hasIdentityRoom(writer)) return;
-  const message = `${INCARNATIONS_MAX} identities have written here, no more can be remembered, and this node needs a new one to write; write to another node`;
+  const message = `this node needs a new identity to write, but the limit of ${INCARNATIONS_MAX} identities is reached; write to another node`;
   throw new ConcordError("overloaded", message);
 }
 
-/** Throws PeerFault if the peer's context and this node's would be too large together. */
-export function checkJoinRoom(context: Context, news: Context): void {
-  const { incarnationCount: identities, exceptionCount: gaps } = news;
+/** Throws PeerFault if the union of the peer's context and the local one would be too large. */
+export function checkJoinRoom(context: Context, newDots: Context): void {
+  const { incarnationCount: identities, exceptionCount: gaps } = newDots;
   if (fits(context.incarnationCount + identities, context.exceptionCount + gaps)) return;
-  // The new writes may fill gaps, and make the context smaller. Only joining them tells.
+  // The new dots may fill gaps and shrink the context, so compute the actual union.
   const union = context.clone();
-  union.join(news);
+  union.join(newDots);
   if (fits(union.incarnationCount, union.exceptionCount)) return;
   throw new PeerFault("context", "its context holds more identities or gaps than can be remembered");
 }

@@ -1,4 +1,4 @@
-/** The data types of a change: what a client wants to write, and what came of it. */
+/** Data types for changes to the store: a client's write and its result. */
 import type { Dot } from "../data/dot.ts";
 import type { Sibling, Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
@@ -12,27 +12,27 @@ import type { Tally } from "../data/tally.ts";
 export interface LocalWrite {
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** 0 when it never expires. */
+  /** 0 means that the value never expires. */
   readonly expiresAtMs: number;
   /** The expiry that the client read and wants to leave alone. If the key has it, the key's TTL is kept and `expiresAtMs` is ignored. */
   readonly keptExpiryMs?: number | undefined;
   /** For a touch that aligns concurrent values: the version of the TTL that has won (data/ttl-version.ts). */
   readonly ttlVersion?: number | undefined;
-  /** The writes that the client has seen (from its token). Without it: what the key holds now. */
+  /** The dots that the client has seen, from its token. Defaults to the key's current siblings. */
   readonly observed?: readonly Dot[] | undefined;
-  /** Instead of a value: this is added to the number that the key holds. A decimal as its text. */
+  /** Replaces `value`: the amount to add to the key's number. A decimal is given as text. */
   readonly increment?: number | string | undefined;
-  /** Instead of a value: this is added to properties of the object that the key holds. */
+  /** Replaces `value`: the amounts to add to properties of the key's object. */
   readonly increments?: Increments | undefined;
-  /** By this policy the value merges from now on, if the key's own does not merge values. */
+  /** The merge policy to use from now on, unless the key's configured policy already merges values. */
   readonly parts?: PartsPolicy | undefined;
-  /** When properties of the value expire, by their names; 0 for never. Only with `parts`. */
+  /** Expiry times by property name; 0 means never. Requires `parts`. */
   readonly expiries?: Expiries | undefined;
-  /** The value comes from the store itself and is stored as it is, whatever the policy. */
+  /** The value comes from the store itself and is stored unchanged under any policy. */
   readonly isStored?: boolean;
-  /** When it was written, if that was elsewhere and some time ago; 0 or later than now counts as now. */
+  /** The original write time of an imported value. 0 or a future time means now. */
   readonly writtenMs?: number | undefined;
-  /** The value is a copy of these, with a new time (data/touched.ts). */
+  /** The siblings that this value is a copy of, with a new expiry (lib/core/data/touched.ts). */
   readonly touches?: Siblings;
 }
 
@@ -43,9 +43,8 @@ export interface Changed {
   readonly after: Siblings;
 }
 
-/** A change by a client, with what the peers have to know. */
+/** A local change, with the entry to push to peers. */
 export interface Change extends Changed {
-  /** The name of the write or deletion. */
   readonly dot: Dot;
   readonly entry: WireEntry;
 }
@@ -55,28 +54,28 @@ export interface MergeOutcome {
   readonly before: Siblings;
   /** The same array as `before` if nothing has changed. */
   readonly after: Siblings;
-  /** What the peer's entry held. */
+  /** The siblings in the peer's entry. */
   readonly theirs: Siblings;
-  /** How many values have a time so far ahead that it is ignored. */
+  /** Number of values whose timestamp is so far in the future that the local clock ignores it. */
   readonly farAhead: number;
-  /** If the key was new here and has got just this one value: the name of its write. The value is decoded when it is needed (arrival.ts). */
+  /** Set on the fast path (arrival.ts): the dot of the new key's only value. The value is decoded lazily. */
   readonly arrived: Dot | undefined;
 }
 
-/** How to put right what a scrub has found. */
+/** The corrections for the damage that a scrub found. */
 export interface ScrubFix {
-  /** Rows that are written anew, or removed. */
+  /** Rows to rewrite or remove. */
   readonly rows: readonly StorageChange[];
   /** Values that were lost. */
   readonly lost: readonly { readonly dot: Dot; readonly key: EntryKey }[];
   /** Keys that have lost their value. */
   readonly marks: ReadonlyMap<EntryKey, Mark>;
-  /** Totals of everything that is left. */
+  /** Totals of the remaining values. */
   readonly tally: Tally;
 }
 
-/** Told of every value that is added or removed, at once. */
+/** Called synchronously for every value that is added or removed. */
 export type DotListener = (dot: Dot, live: boolean, key: EntryKey) => void;
 
-/** The same with the value itself; undefined if it was lost. This costs more, because many values would not be decoded otherwise. */
+/** Like DotListener, but also receives the sibling (undefined if it was lost). Slower, because it forces values to be decoded. */
 export type SiblingListener = (dot: Dot, live: boolean, key: EntryKey, sibling: Sibling | undefined) => void;

@@ -1,11 +1,11 @@
 /**
- * Checks an entry that a peer sends, before anything of it is believed.
+ * Validates an entry from a peer before it is applied.
  *
  * - The content must match its hash.
- * - A write has one content. The peer may not show another one for a write that is known here, nor a write of this node that it never
- * made.
- * - A value is removed only if the entry shows a write that is new here, and so may have replaced or deleted it. A peer that has lost data
- * to a broken disk has no such write to show.
+ * - A dot identifies exactly one content. The peer must not send different content for a known dot, or a dot that this node never issued
+ *   under its current incarnation.
+ * - A value is removed only if the entry contains a new dot, which may have replaced or deleted it. A peer that lost data to a disk fault
+ *   has no such dot.
  */
 import { INCARNATIONS_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
@@ -19,50 +19,52 @@ import type { WireEntry } from "../wire/message.ts";
 import type { RemovalGuard, RenounceGuard } from "./guards.ts";
 import { checkMergeRoom } from "./capacity.ts";
 
-/** The store, as far as it is needed to check an entry. */
+/** The part of the store that validation needs. */
 export interface ClaimStore {
   readonly options: { readonly digestKey: DigestKey };
   readonly context: Context;
-  /** The identity under which this node makes its writes, and how many it has made. */
+  /** This node's current incarnation. `counter` is the number of dots issued under it. */
   readonly incarnation: Incarnation | undefined;
   readonly counter: number;
-  /** How many values it holds. */
+  /** Number of stored values. */
   readonly count: number;
   readonly removals: RemovalGuard;
   readonly renouncing: RenounceGuard;
-  /** Takes a new identity, because somebody knows more writes of this node than it has made. */
+  /** Rotates the incarnation. Called when a peer shows dots that this node never issued. */
   renounceIncarnation(): void;
 }
 
 /**
- * Returns what the key holds after the merge. That is `merged`, unless values would go although the entry shows no write that removed them. Then
- * nothing changes: keeping too much does no harm, since a later repair finds out what may go. Only if this node has asked for this one key it is
- * believed, within limits (guards.ts). Throws PeerFault, and `overloaded` if there is no room.
+ * Returns the key's siblings after the merge. Throws PeerFault, or `overloaded` if a limit would be exceeded.
+ *
+ * The result is `merged`, unless the entry removes values without containing a write that could have removed them. Then the key is left
+ * unchanged, which is safe because a later repair determines what to remove. The exception is a key that this node requested explicitly
+ * (`why` is "asked"): such removals are accepted within the limits of guards.ts.
  */
 export function checkEntry(
   entry: WireEntry,
   before: Siblings,
   theirs: Siblings,
   merged: Siblings,
-  known: ClaimStore,
+  store: ClaimStore,
   why: "told" | "asked",
 ): Siblings {
-  checkMergeRoom(merged, entry.gone.length, known.context);
-  checkIncarnations(entry, theirs, known.context);
+  checkMergeRoom(merged, entry.gone.length, store.context);
+  checkIncarnations(entry, theirs, store.context);
   checkSameContents(before, theirs);
-  if (known.incarnation !== undefined && claimsMore(entry, theirs, known.incarnation, known.counter)) {
-    if (known.renouncing.allows()) known.renounceIncarnation();
-    throw new PeerFault("dot", "an entry shows a write of this node that it never made");
+  if (store.incarnation !== undefined && hasUnissuedDot(entry, theirs, store.incarnation, store.counter)) {
+    if (store.renouncing.allows()) store.renounceIncarnation();
+    throw new PeerFault("an entry contains a write that this node never made", "an entry shows a write of this node that it never made");
   }
-  checkContent(known.options.digestKey, entry.key, before, merged);
-  const unexplained = removedUnexplained(entry, before, theirs, merged, known.context);
-  if (unexplained === 0 || (why === "asked" && known.removals.allowsWithoutProof(unexplained, known.count))) return merged;
+  checkContent(store.options.digestKey, entry.key, before, merged);
+  const unexplained = removedUnexplained(entry, before, theirs, merged, store.context);
+  if (unexplained === 0 || (why === "asked" && store.removals.allowsWithoutProof(unexplained, store.count))) return merged;
   if (why === "asked") return before;
-  known.removals.countKept(unexplained);
+  store.removals.countKept(unexplained);
   return before;
 }
 
-/** Throws PeerFault if a new content does not match its hash. */
+/** Throws PeerFault if the content of a new sibling does not match its hash. */
 function checkContent(digestKey: DigestKey, key: EntryKey, before: Siblings, merged: Siblings): void {
   for (const sibling of merged) {
     if (before.includes(sibling)) continue;
@@ -72,40 +74,40 @@ function checkContent(digestKey: DigestKey, key: EntryKey, before: Siblings, mer
   }
 }
 
-/** Throws PeerFault if the entry shows another content for a write that is stored here. Both lists are sorted. */
+/** Throws PeerFault if the entry has different content for a dot that is stored here. Both lists must be sorted. */
 function checkSameContents(before: Siblings, theirs: Siblings): void {
   for (let i = 0, j = 0; i < before.length && j < theirs.length;) {
     const order = compareDots(before[i]!.dot, theirs[j]!.dot);
     if (order === 0 && before[i]!.digest !== theirs[j]!.digest) {
-      throw new PeerFault("dot", "an entry shows another content for a write that is known here");
+      throw new PeerFault("an entry has different content for a write that is already stored here", "an entry shows another content for a write that is known here");
     }
     if (order <= 0) i++;
     if (order >= 0) j++;
   }
 }
 
-/** Whether the entry shows a write of this node that it has not made. */
-function claimsMore(entry: WireEntry, theirs: Siblings, incarnation: Incarnation, issued: number): boolean {
-  const isMore = (dot: Dot): boolean => dot.counter > issued && dot.incarnation === incarnation;
-  return theirs.some((sibling) => isMore(sibling.dot)) || entry.gone.some(isMore);
+/** Whether the entry contains a dot of this node's incarnation that it has not issued. */
+function hasUnissuedDot(entry: WireEntry, theirs: Siblings, incarnation: Incarnation, issued: number): boolean {
+  const isUnissued = (dot: Dot): boolean => dot.counter > issued && dot.incarnation === incarnation;
+  return theirs.some((sibling) => isUnissued(sibling.dot)) || entry.gone.some(isUnissued);
 }
 
-/** Throws `overloaded` if there would be more writers than can be remembered. */
+/** Throws `overloaded` if the context would exceed its limit on incarnations. */
 function checkIncarnations(entry: WireEntry, theirs: Siblings, context: Context): void {
   if (context.incarnationCount + theirs.length + entry.gone.length <= INCARNATIONS_MAX) return;
   const unknown = new Set<Incarnation>();
   for (const { incarnation } of [...dotsOf(theirs), ...entry.gone]) if (context.highest(incarnation) === 0) unknown.add(incarnation);
   if (unknown.size > 0 && context.incarnationCount + unknown.size > INCARNATIONS_MAX) {
-    throw new ConcordError("overloaded", `over ${INCARNATIONS_MAX} identities have written here; no more can be remembered`);
+    throw new ConcordError("over ${INCARNATIONS_MAX} identities have written here, which is the limit", `over ${INCARNATIONS_MAX} identities have written here; no more can be remembered`);
   }
 }
 
-/** How many values would go although the entry shows no new write that could have removed them. */
+/** Number of values that the merge would remove although the entry contains no new dot that could have removed them. */
 function removedUnexplained(entry: WireEntry, before: Siblings, theirs: Siblings, merged: Siblings, context: Context): number {
   if (before.length === 0) return 0;
   const left = dotsOf(merged);
   const removed = before.reduce((count, { dot }) => (includesDot(left, dot) ? count : count + 1), 0);
   if (removed === 0) return 0;
-  const isNews = (dot: Dot): boolean => !context.has(dot);
-  return theirs.some((sibling) => isNews(sibling.dot)) || entry.gone.some(isNews) ? 0 : removed;
+  const isNew = (dot: Dot): boolean => !context.has(dot);
+  return theirs.some((sibling) => isNew(sibling.dot)) || entry.gone.some(isNew) ? 0 : removed;
 }

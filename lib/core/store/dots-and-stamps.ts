@@ -1,4 +1,4 @@
-/** What this node gives to each of its writes: a name that no other write has (data/dot.ts), and a time (data/time.ts). */
+/** Issues a unique dot (lib/core/data/dot.ts) and a timestamp (lib/core/data/time.ts) for each local write. */
 import type { Context } from "../data/context.ts";
 import { COUNTER_MAX, incarnationLow32, newIncarnation, type Dot, type Incarnation } from "../data/dot.ts";
 import type { Random } from "../ports.ts";
@@ -19,12 +19,12 @@ export class DotSource {
     return this.#incarnation;
   }
 
-  /** How many writes were made under this identity. */
+  /** Number of dots issued under the current incarnation. */
   get counter(): number {
     return this.#counter;
   }
 
-  /** The name for the next write. `seen`: all writes that are known here; a new identity must differ from all in them. */
+  /** Issues the next dot. `seen` is the store's context: a new incarnation must differ from all incarnations in it. */
   next(seen: Context): Dot {
     const isOurs = this.#incarnation !== undefined && seen.highest(this.#incarnation) <= this.#counter;
     if (this.#incarnation === undefined || !isOurs || this.#counter === COUNTER_MAX) {
@@ -35,13 +35,13 @@ export class DotSource {
     return { incarnation: this.#incarnation, counter: this.#counter };
   }
 
-  /** The next write is made under a new identity. */
+  /** Makes the next write use a new incarnation. */
   renounce(): void {
     this.#incarnation = undefined;
     this.#counter = 0;
   }
 
-  /** Sketches use only half of the identity, so the halves must differ too. */
+  /** Sketches use only the low 32 bits of an incarnation, so those must be unique too. */
   #fresh(seen: Context): Incarnation {
     const taken = new Set<number>();
     for (const known of seen.incarnations()) taken.add(incarnationLow32(known));
@@ -51,12 +51,12 @@ export class DotSource {
   }
 }
 
-/** The time of a write that was made elsewhere, perhaps long ago. `latest`: the time that it would have as a new one. */
+/** The timestamp for an imported write that was originally made at `ms`. It is capped at `latest`, the timestamp of a new write. */
 export function writtenAt(ms: number | undefined, latest: Stamp): Stamp {
   return ms === undefined || ms <= 0 || ms >= latest.ms ? latest : { ms: Math.floor(ms), tick: 0 };
 }
 
-/** The time of the last write. It never runs backwards. */
+/** A hybrid logical clock for write timestamps. It never runs backwards. */
 export class Stamps {
   #latest: Stamp;
 
@@ -68,18 +68,17 @@ export class Stamps {
     return this.#latest;
   }
 
-  /** The time for a new write. */
   next(nowMs: number): Stamp {
     this.#latest = nextStamp(this.#latest, nowMs);
     return this.#latest;
   }
 
-  /** A value with this time has come. Later writes get a later one. */
+  /** Advances the clock past a received timestamp, so that later writes sort after it. */
   follow(stamp: Stamp, nowMs: number): void {
     this.#latest = followStamp(this.#latest, stamp, nowMs);
   }
 
-  /** To be told what a key holds after a merge. Returns how many new values have a time so far ahead that it is ignored. */
+  /** Advances the clock past the siblings of a merged key. Returns the number of new ones ignored for being too far in the future. */
   hear(before: Siblings, after: Siblings, nowMs: number): number {
     let farAhead = 0;
     for (const sibling of after) {

@@ -1,36 +1,37 @@
 /**
- * Two limits to what a peer can cause here: how much it can make this node delete, and how often it can make it change its identity.
+ * Two limits on the damage that a faulty peer can cause: how many values it can make this node delete, and how often it can make this node
+ * rotate its incarnation.
  *
- * The first is about values that the peer has seen and no longer holds. If it deleted them, they should be deleted here too. If its disk
- * lost them, they must stay. Usually the peer shows the write that replaced or deleted a value, and then all is clear (claims.ts). But
- * nobody remembers old deletions for ever. At the end of a repair the peer's own counts help:
+ * The first limit concerns values that the peer has seen but no longer holds. If the peer deleted them, they must be deleted here too. If
+ * its disk lost them, they must be kept. Usually the peer sends the write that replaced or deleted a value, which settles the question
+ * (claims.ts). But old deletions are eventually forgotten, so at the end of a repair the peer's removal accounting decides:
  *
- *   all writes that it has seen are either there or counted as deleted    it has lost nothing: everything may go, however much it is
- *   some are neither there nor counted                                    it has lost data: nothing is deleted
+ *   every dot it has seen is either live or counted as removed    it lost nothing: any number of values may be removed
+ *   some dots are neither                                         it lost data: nothing is removed
  *
- * Nodes of the first release do not count. Of them it is accepted if they have seen at least as many new deletions as values are to go.
- * Otherwise only a small share of the store may go in one day.
+ * Version 0.1.0 has no removal accounting. Its removals are accepted if it has seen at least as many new deletions as there are values to
+ * remove. Otherwise only a small share of the store may be removed per day.
  *
- * What is held back stays until the peer is repaired, or until a person decides to delete it all the same. This protects against broken
- * disks, not against attackers: whoever has the key of a node can simply delete.
+ * Values that were held back stay until the peer is repaired or an operator forces the removal. This protects against disk faults, not
+ * against attackers: anyone with a node's key can delete data directly.
  */
 
 export interface RemovalLimits {
   /** The largest share of all values that may be removed in one day without proof that they were deleted. */
   readonly dropShareMax: number;
-  /** So many may always be removed, so that a small store is not held up. */
+  /** Number of removals that are always allowed, so that a small store is not blocked. */
   readonly dropsAllowed: number;
 }
 
-/** What the peer can show for values that it has seen and no longer holds. */
+/** The peer's evidence that it deleted, rather than lost, the values that it no longer holds. */
 export interface Evidence {
-  /** Writes that it neither holds nor has counted as deleted. Undefined for nodes of the first release, which do not count. */
+  /** Number of dots that the peer neither holds nor counts as removed. Undefined for version 0.1.0, which does not count. */
   readonly unaccounted: number | undefined;
   /** Deleted writes that the peer has seen and this node has not. */
   readonly goneNews: number;
 }
 
-/** A day: long enough for a person to look, and for two outages not to add up. */
+/** One day: long enough for an operator to notice, and for two outages not to add up. */
 export const REMOVALS_WINDOW_MS = 86_400_000;
 
 export class RemovalGuard {
@@ -38,22 +39,22 @@ export class RemovalGuard {
   #nowMs = 0;
   #windowMs = -Infinity;
   #removed = 0;
-  /** How many values there were when the day began. */
+  /** Number of values at the start of the window. */
   #heldAtFirst = 0;
   #refused = 0;
 
-  /** Sets the limits. Before that everything may be removed. */
+  /** Sets the limits. Until this is called, all removals are allowed. */
   limit(limits: RemovalLimits): void {
     this.#limits = limits;
     this.#windowMs = -Infinity;
   }
 
-  /** The time now, by a clock that never runs backwards. To be called before the others. */
+  /** Sets the current monotonic time. Call this before the other methods. */
   setTime(monotonicMs: number): void {
     this.#nowMs = monotonicMs;
   }
 
-  /** Whether so many of the `held` values may be removed: all or none. */
+  /** Whether `removals` of the `held` values may be removed. The decision is all or nothing. */
   allows(removals: number, held: number, { unaccounted, goneNews }: Evidence): boolean {
     if (removals === 0) return true;
     if (unaccounted === undefined) return goneNews >= removals || this.allowsWithoutProof(removals, held);
@@ -62,7 +63,7 @@ export class RemovalGuard {
     return false;
   }
 
-  /** The same without proof. What is allowed is counted for the day. */
+  /** Like `allows`, but without evidence. Allowed removals count against the daily limit. */
   allowsWithoutProof(removals: number, held: number): boolean {
     if (removals === 0) return true;
     if (this.#nowMs - this.#windowMs >= REMOVALS_WINDOW_MS) {
@@ -70,7 +71,7 @@ export class RemovalGuard {
       this.#removed = 0;
       this.#heldAtFirst = held;
     }
-    // If the store has grown since the day began, the share is of what it holds now; otherwise of what it held then.
+    // The share refers to the size of the store at the start of the window, or to its current size if it has grown.
     const whole = Math.max(this.#heldAtFirst, held + this.#removed);
     if (this.#removed + removals > Math.max(this.#limits.dropsAllowed, this.#limits.dropShareMax * whole)) {
       this.#refused += removals;
@@ -80,41 +81,41 @@ export class RemovalGuard {
     return true;
   }
 
-  /** So many values were kept without asking. */
+  /** Counts values that were kept without a call to `allows`. */
   countKept(siblings: number): void {
     this.#refused += siblings;
   }
 
-  /** How many values were kept, each as often as it was tried to remove it. */
+  /** Number of rejected removals. A value is counted once for each attempt to remove it. */
   get refused(): number {
     return this.#refused;
   }
 }
 
-/** So many new identities are possible at once. */
+/** Burst size for incarnation rotations. */
 export const RENOUNCE_MAX = 16;
 
-/** One more each hour. At that pace it takes seven years to fill the memory of writers. */
+/** Refill interval. At one rotation per hour, it takes seven years to reach the limit on incarnations. */
 export const RENOUNCE_EVERY_MS = 3_600_000;
 
 /**
- * Limits how often this node takes a new identity because a peer claims to know more of its writes than there are.
+ * A token bucket that limits how often this node rotates its incarnation because a peer shows dots that it never issued.
  *
- * Every identity is remembered for ever by all nodes. A lying peer could fill that memory by making such a claim after each write. So
- * there are a few new identities at once, and then one an hour.
+ * All nodes remember every incarnation forever. Without this limit, a faulty peer could fill their contexts by making such a claim after
+ * each write.
  */
 export class RenounceGuard {
   #nowMs = 0;
-  /** When all of them are possible at once again. */
+  /** When the bucket will be full again. */
   #fullMs = -Infinity;
   #count = 0;
 
-  /** The time now, by a clock that never runs backwards. To be called before the others. */
+  /** Sets the current monotonic time. Call this before the other methods. */
   setTime(monotonicMs: number): void {
     this.#nowMs = monotonicMs;
   }
 
-  /** Whether this node may take a new identity now. If so, it is counted. */
+  /** Whether a rotation is allowed now. An allowed rotation is counted. */
   allows(): boolean {
     const fullMs = Math.max(this.#fullMs, this.#nowMs) + RENOUNCE_EVERY_MS;
     if (fullMs - this.#nowMs > RENOUNCE_MAX * RENOUNCE_EVERY_MS) return false;
@@ -123,10 +124,10 @@ export class RenounceGuard {
     return true;
   }
 
-  /** How many new identities were taken since the last call. */
+  /** Number of rotations since the last call. */
   takeCount(): number {
-    const untold = this.#count;
+    const count = this.#count;
     this.#count = 0;
-    return untold;
+    return count;
   }
 }

@@ -1,6 +1,4 @@
-/**
- * The values that a store holds now: their records, the indexes over them, and their totals. They are changed together, and only here.
- */
+/** The live values of a store: their records, indexes and totals. All three are updated together, and only by this class. */
 import type { Arrival } from "./arrival.ts";
 import type { DotListener, SiblingListener } from "./change.ts";
 import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
@@ -21,14 +19,13 @@ export class LiveSet {
   readonly #overlay: Overlay;
   readonly #tally: Tally;
   readonly #ownName: string;
-  /** Only if the store was empty when it was opened. */
+  /** Only present if the store was empty when it was opened. */
   readonly #newKeys: NewKeys | undefined;
-  /** The last key that was read held something. Then the next probably does, too, and the filter would be asked in vain. */
+  /** Whether the last key that was read existed. If so, the next one probably exists too, and the Bloom filter is skipped. */
   #wasHeld = false;
   #dotListeners: readonly DotListener[] = [];
   #siblingListeners: readonly SiblingListener[] = [];
 
-  /** `isEmpty`: there is nothing in the storage. */
   constructor(overlay: Overlay, tally: Tally, ownName: string, isEmpty: boolean) {
     this.due = new DueSiblings(overlay);
     this.#overlay = overlay;
@@ -55,7 +52,8 @@ export class LiveSet {
   }
 
   /**
-   * Replaces what a key holds. `by`: the writes that did it. Returns the new record; `received`: the record if a peer has sent it in the same form.
+   * Replaces the siblings of a key and returns its new record. `by`: the dots of the writes that caused the change. `received`: the record
+   * as a peer sent it, if it can be stored without encoding it again.
    */
   replace(key: EntryKey, before: Siblings, siblings: Siblings, by: readonly Dot[], received?: Uint8Array): Uint8Array {
     const reasons = before.length === 0 ? by : reasonsIn(by, before, siblings);
@@ -74,7 +72,7 @@ export class LiveSet {
     return record;
   }
 
-  /** The same for a new key. */
+  /** Fast path of `replace` for a new key from a peer (arrival.ts). */
   add(arrival: Arrival, digest: Hash128): void {
     const { key, record, arrived } = arrival;
     this.#overlay.set(entryAt(key), record);
@@ -85,7 +83,7 @@ export class LiveSet {
     this.#countNew(key);
   }
 
-  /** The same for a plain write (plain-write.ts). */
+  /** Fast path of `replace` for a local write (plain-write.ts). */
   replacePlain(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
     this.#overlay.setFrom(entryAt(key), written.memory, written.length);
     if (old !== undefined) {
@@ -96,7 +94,7 @@ export class LiveSet {
     if (old === undefined) this.#countNew(key);
   }
 
-  /** To be called when the listeners have been told: a scrub goes by how the count changes after that. */
+  /** Call this after notifying the listeners: a running scrub tracks how the key count changes after the notification. */
   #countNew(key: EntryKey): void {
     this.#newKeys?.note(key);
     this.#tally.keyCount++;
@@ -113,7 +111,7 @@ export class LiveSet {
     for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
   }
 
-  /** The disk has lost this value. */
+  /** Notifies the listeners that the disk has lost a value. */
   lose(dot: Dot, key: EntryKey): void {
     for (const listener of this.#dotListeners) listener(dot, false, key);
     for (const listener of this.#siblingListeners) listener(dot, false, key, undefined);
@@ -131,9 +129,9 @@ export class LiveSet {
   }
 }
 
-/** A peer names what it has replaced beside what it has written: that is no reason. Alone it is all that there is to tell. */
+/** The dots to record as the cause of a removal. A peer's entry also lists the replaced dots; they are used only if it has no others. */
 function reasonsIn(by: readonly Dot[], before: Siblings, after: Siblings): readonly Dot[] {
-  // A write of this node names itself alone, and replaces others.
+  // A local write lists only its own dot.
   if (by.length === 1) return by;
   const gone = before.filter((sibling) => !holds(after, sibling)).map(({ dot }) => dot);
   const reasons = by.filter((dot) => !includesDot(gone, dot));

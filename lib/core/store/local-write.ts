@@ -1,8 +1,9 @@
 /**
- * What becomes of a client's write: which values it replaces, and what is stored.
+ * Decides which values a client's write replaces, and what is stored.
  *
- * Usually the value is stored as it is and replaces what the client had seen. Under a policy that merges values (policy/policy.ts) it is
- * merged with everything that this node holds. Nothing is lost by that, since what the client had not seen is part of the result.
+ * Usually the value is stored unchanged and replaces the values that the client had seen. Under a policy that merges values
+ * (lib/core/policy/policy.ts), it is merged with all of the key's siblings. This loses nothing, because the result includes the values that
+ * the client had not seen.
  */
 import type { LocalWrite } from "./change.ts";
 import { asCopy, asTouched, laterExpiry, withCopies } from "./touches.ts";
@@ -38,7 +39,7 @@ export interface PlannedWrite {
   readonly nowMs: number;
 }
 
-/** The writes whose values it replaces. */
+/** The dots of the values that the write replaces. */
 export function replacedBy(planned: PlannedWrite): readonly Dot[] {
   const { before, input } = planned;
   if (input.observed === undefined) return dotsOf(before);
@@ -50,7 +51,7 @@ export function replacedBy(planned: PlannedWrite): readonly Dot[] {
   return [...observed, ...dotsOf(others)];
 }
 
-/** When the new value expires. If somebody has made the old one live longer and the client has not seen that, the longer time counts. */
+/** The expiry of the new value. If the old value's TTL was extended and the client has not seen that, the later expiry wins. */
 function expiryOf({ before, input }: PlannedWrite, replaced: readonly Dot[]): number {
   const { observed, expiresAtMs } = input;
   if (observed === undefined || expiresAtMs === 0 || input.isStored === true) return expiresAtMs;
@@ -60,7 +61,7 @@ function expiryOf({ before, input }: PlannedWrite, replaced: readonly Dot[]): nu
   return holding.reduce((latest, sibling) => laterExpiry(latest, sibling.expiresAtMs), expiresAtMs);
 }
 
-/** The new value with its expiry and the version of that (data/ttl-version.ts). */
+/** The new value with its expiry and TTL version (lib/core/data/ttl-version.ts). */
 export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], written: Sibling): Sibling {
   const { input } = planned;
   const held = unexpired(planned.before, planned.nowMs);
@@ -112,7 +113,7 @@ export function contentOf(planned: PlannedWrite, dot: Dot, stamp: Stamp): Stored
   return stored(policy, { contentType, value, held, read: observed, expiries, dot, stamp });
 }
 
-/** Throws `invalid` or `too-large` if the key cannot take this write. `alongside`: what earlier operations of the same request add to the key. */
+/** Throws `invalid` or `too-large` if the write must be rejected. `alongside`: values that the same request already adds to the key. */
 export function checkWrite(planned: PlannedWrite, alongside: readonly Uint8Array[] = []): void {
   const { before, input, nowMs } = planned;
   const held = unexpired(before, nowMs);
@@ -123,30 +124,30 @@ export function checkWrite(planned: PlannedWrite, alongside: readonly Uint8Array
   else checkRoom(input.observed === undefined ? NO_SIBLINGS : remove(before, input.observed), input.value, alongside);
 }
 
-/** Whether it adds to what is held, and so can only be judged by that. */
+/** Whether the write is an increment, which can only be validated against the current value. */
 export function isIncrement({ increment: by, increments }: LocalWrite): boolean {
   return by !== undefined || increments !== undefined;
 }
 
-/** Whether the write adds to what the key holds, so that several of one request need room together. */
+/** Whether the write can grow the key, so that the writes of one request must be size-checked together. */
 export function addsToKey(planned: PlannedWrite): boolean {
   return planned.input.observed !== undefined || mergingPolicy(planned) !== undefined;
 }
 
-/** The policy that merges the new value with the old ones; undefined if it is stored as it is. */
+/** The policy that merges the new value with the old ones; undefined if the value is stored unchanged. */
 function mergingPolicy({ policies, key, before, input, nowMs }: PlannedWrite): PolicyName | undefined {
   if (input.increment !== undefined) return "counter";
   if (input.increments !== undefined) return "fields";
   if (input.isStored === true) return undefined;
   const configured = policies.of(key);
   const held = unexpired(before, nowMs);
-  // A counter stays one, whatever policies this node was started with, and so do values that merge by their parts.
+  // A counter, or a value that merges by parts, keeps its policy regardless of this node's configuration.
   const policy = takesUpAll(configured) ? configured : (input.parts ?? policyHeld(held));
   if (policy === "counter" && fractionIn(input) !== undefined) return policy;
   return policy === undefined || policyProblem(policy, input) !== undefined ? undefined : policy;
 }
 
-/** The same list when none has expired, as nearly always. */
+/** Returns the same array if nothing has expired, which is the common case. */
 function unexpired(siblings: Siblings, nowMs: number): Siblings {
   for (const sibling of siblings) if (isExpired(sibling, nowMs)) return siblings.filter((one) => !isExpired(one, nowMs));
   return siblings;

@@ -1,13 +1,12 @@
 /**
- * Tells quickly of most keys that the store has never held them, without reading from the disk.
+ * A Bloom filter that recognises most new keys without a disk read.
  *
- * Before a key is written, the store needs to know what it holds. In a store that is being filled the answer is nearly always "nothing",
- * and finding nothing on a disk takes as long as finding something. A Bloom filter, a table of bits in memory, answers either "certainly
- * not" or "perhaps". Only "perhaps" needs the disk.
+ * Before a write, the store must read the key's current value. While a store is being filled there usually is none, and a miss on disk
+ * costs as much as a hit. The filter answers "certainly new" or "possibly known"; only the second answer needs the disk.
  *
- * - The bits of a key lie close together, because each further place in memory costs more than all the rest (Putze and others, 2007).
- * - A filter cannot grow. When one is full, a larger one is added (Almeida and others, 2007). After the last one, every key is looked up
- * on the disk.
+ * - The filter is blocked: the bits of a key are close together, because cache misses dominate the cost (Putze et al., 2007).
+ * - The filter is scalable: when one is full, a larger one is added (Almeida et al., 2007). When the last one is full, every key is looked
+ *   up on disk.
  */
 import type { EntryKey } from "../data/layout.ts";
 
@@ -21,8 +20,8 @@ type Filter = Uint32Array;
 export class NewKeys {
   readonly #words: readonly number[];
   #filters: Filter[] = [];
-  /** How many keys the last filter has room for; 0 when all are full. */
-  #room = 0;
+  /** Remaining capacity of the last filter, in keys; 0 when all filters are full. */
+  #capacity = 0;
 
   /** `words`: the sizes of the filters, each a power of two. */
   constructor(words: readonly number[] = WORDS) {
@@ -32,27 +31,27 @@ export class NewKeys {
 
   /** Returns true if the store has certainly never held the key. */
   isNew(key: EntryKey): boolean {
-    if (this.#room === 0) return false;
+    if (this.#capacity === 0) return false;
     const block = hashOf(key);
     const bits = mixed(block);
     for (const filter of this.#filters) if (hasBits(filter, block, bits)) return false;
     return true;
   }
 
-  /** Notes that the store holds the key, or has held it. */
+  /** Adds a key to the filter. */
   note(key: EntryKey): void {
     if (!this.isNew(key)) return;
     const filter = this.#filters.at(-1)!;
     const block = hashOf(key);
     const at = blockAt(filter, block);
     for (let bits = mixed(block), i = 0; i < 4; i++, bits >>>= 8) filter[at + ((bits >>> 5) & 7)]! |= 1 << (bits & 31);
-    if (--this.#room === 0) this.#grow(this.#words[this.#filters.length]);
+    if (--this.#capacity === 0) this.#grow(this.#words[this.#filters.length]);
   }
 
   #grow(words: number | undefined): void {
     if (words === undefined) return void (this.#filters = []);
     this.#filters.push(new Uint32Array(words));
-    this.#room = words;
+    this.#capacity = words;
   }
 }
 
@@ -66,10 +65,7 @@ function blockAt(filter: Filter, block: number): number {
   return BLOCK_WORDS * (block & (filter.length / BLOCK_WORDS - 1));
 }
 
-/**
- * A hash of the key: FNV-1a, and the last steps of MurmurHash3, which spread it evenly. The last one is kept, since the same key is soon asked for
- * again.
- */
+/** FNV-1a, followed by the MurmurHash3 finaliser. The last result is cached, because the same key is usually hashed again soon. */
 function hashOf(key: EntryKey): number {
   if (key === lastKey) return lastHash;
   let hash = 0x811c9dc5;

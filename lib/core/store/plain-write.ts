@@ -1,8 +1,8 @@
 /**
- * The quick way for the most frequent write: a small value that does not expire takes the place of one like it, or of nothing.
+ * Fast path for the most common write: a small value without a TTL that creates a key or replaces a similar value.
  *
- * Nothing has to be merged or compared then. So the old record is not decoded, and the new one is put together from bytes that are the same for most writes.
- * The rows are those of the general way (Store.put) to the byte, which test/core/store/plain-write.test.ts holds.
+ * Nothing has to be merged or compared, so the old record is not decoded, and the new one reuses bytes that are the same for most writes.
+ * The rows are byte for byte those of the general path (Store.put); test/core/store/plain-write.test.ts checks this.
  */
 import { Memory } from "../data/byte-views.ts";
 import { ByteWriter, putChars } from "../data/bytes.ts";
@@ -14,38 +14,38 @@ import type { Stamp } from "../data/time.ts";
 import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
 import type { Changed, LocalWrite } from "./change.ts";
 
-/** Beside a larger value the general way costs next to nothing. */
+/** For larger values, the overhead of the general path is negligible. */
 const VALUE_BYTES_MAX = 2_048;
 
-/** Whether the write says nothing but its value. */
+/** Whether the write has a small value and no options. */
 export function isPlain(input: LocalWrite): boolean {
   const more =
     input.observed ?? input.increment ?? input.increments ?? input.parts ?? input.writtenMs ?? input.touches ?? input.keptExpiryMs;
   return more === undefined && input.expiresAtMs === 0 && input.value.length <= VALUE_BYTES_MAX;
 }
 
-/** Whether the media type at this place of a record says how its value merges. */
+/** Whether the media type at `typeAt` belongs to a merge policy. */
 export function isMergingType(record: Uint8Array, typeAt: number): boolean {
   if (record[typeAt]! < CONTENT_TYPE_PREFIX.length) return false;
   for (let i = 0; i < CONTENT_TYPE_PREFIX.length; i++) if (record[typeAt + 1 + i] !== CONTENT_TYPE_PREFIX.charCodeAt(i)) return false;
   return true;
 }
 
-/** One value as it is stored. */
+/** A value in its encoded form. */
 export interface StoredValue {
   readonly dot: Dot;
   readonly record: Uint8Array;
-  /** Where in the record the hash of its content is. */
+  /** Offset of the content hash in the record. */
   readonly digestAt: number;
 }
 
-/** One that has just been encoded. Its record is the beginning of a memory that the next one is written into. */
+/** A newly encoded value. Its record is the first `length` bytes of a buffer that the next write overwrites. */
 export interface EncodedValue extends StoredValue {
   readonly memory: Memory;
   readonly length: number;
 }
 
-/** What a plain write has changed. The values are put together for whoever watches. */
+/** The result of a fast-path write. The siblings are built lazily, for watchers. */
 export class PlainChange implements Changed {
   readonly key: EntryKey;
   readonly dots: Dot;
@@ -75,29 +75,29 @@ export class PlainChange implements Changed {
     return [{ dot: this.dots, stamp: this.#stamp, expiresAtMs: 0, writer: this.#writer, contentType, digest, value: Buffer.from(value) }];
   }
 
-  /** The write that it has replaced. */
+  /** The dot of the replaced value, if any. */
   get gone(): readonly Dot[] {
     return this.#old === undefined ? [] : [this.#old.dot];
   }
 }
 
-/** Writes the records of one node's plain writes, as `encodeSiblings` would. */
+/** Encodes the records of fast-path writes. The output equals that of `encodeSiblings`. */
 export class PlainRecords {
   readonly #writer: string;
-  /** The last record. Its beginning stays for as long as the incarnation does. */
+  /** The last record. Its prefix is reused until the incarnation changes. */
   #memory = new Memory(Buffer.alloc(0));
   #incarnation: Incarnation | undefined;
   #contentType: string | undefined;
-  /** What stands between the stamp and the hash: no expiry, the writer, the media type. */
+  /** The bytes between the stamp and the hash: no expiry, the writer, the media type. */
   #middle: Uint8Array = new Uint8Array(0);
-  /** Where it stands in the last record; 0 when it does not. */
+  /** Offset of `#middle` in the last record; 0 if it has not been written yet. */
   #middleAt = 0;
 
   constructor(writer: string) {
     this.#writer = writer;
   }
 
-  /** Of `digest` the first sixteen characters count. */
+  /** Uses only the first 16 characters of `digest`. */
   encode(dot: Dot, { ms, tick }: Stamp, { contentType, value }: LocalWrite, digest: string): EncodedValue {
     if (contentType !== this.#contentType || dot.incarnation !== this.#incarnation) this.#prepare(dot.incarnation, contentType);
     const { bytes, words } = this.#memory;
@@ -122,7 +122,7 @@ export class PlainRecords {
     this.#middleAt = 0;
     this.#contentType = contentType;
     this.#incarnation = incarnation;
-    // The tick and the length of the value take three bytes each at the most.
+    // The tick and the length of the value take at most three bytes each.
     const bytesMax = TICK_AT + 3 + middle.length + DIGEST_BYTES + 3 + VALUE_BYTES_MAX;
     if (this.#memory.bytes.length < bytesMax) this.#memory = new Memory(Buffer.allocUnsafe(bytesMax));
     this.#memory.bytes[0] = 1;
@@ -130,7 +130,7 @@ export class PlainRecords {
   }
 }
 
-/** Returns where it ends. */
+/** Returns the offset after the varint. */
 function putVarint(bytes: Buffer, at: number, number: number): number {
   for (; number >= 0x80; number >>>= 7) bytes[at++] = number | 0x80;
   bytes[at] = number;

@@ -1,16 +1,16 @@
 /**
- * Keys whose value the disk has damaged, until the value is here again.
+ * Tracks keys whose value was damaged on disk, until the value is restored.
  *
- * The damaged record is removed, and the node forgets that it has ever seen the lost writes. Then the next repair brings them back from a
- * peer, like anything that is new. If the node remembered them, they would look deleted, and the peers would delete their own copies.
+ * The damaged record is removed, and the lost dots are removed from the context. The next repair then fetches them from a peer like any new
+ * write. If the dots stayed in the context, they would look deleted, and the peers would delete their own copies.
  *
- * Until then the key must not look empty. A mark in the storage says that its value is missing, and clients who ask for it are refused.
- * The mark goes when the key holds something again, or when the peers tell that the value was deleted meanwhile.
+ * Until then the key must not look empty. A mark in the storage records that its value is missing, and reads of the key are rejected. The
+ * mark is removed when the key has a value again, or when a peer shows that the value has been deleted.
  *
- * A client may write such a key. The new value then stands beside the lost one, which the client cannot have seen. A deletion, in
- * contrast, is meant for the lost value, and names it.
+ * A client may write such a key. The new value becomes a sibling of the lost one, which the client cannot have seen. A delete, in contrast,
+ * applies to the lost value.
  *
- * The node also takes a new identity, so that it never uses the name of a lost write again.
+ * The node also rotates its incarnation, so that it never reuses a lost dot.
  */
 import type { ScrubFix } from "./change.ts";
 import type { Context } from "../data/context.ts";
@@ -22,10 +22,10 @@ import type { Overlay } from "../rows/overlay.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 
-/** So many marks are checked at a time, which takes less than a millisecond. */
-const SOME = 128;
+/** Marks to check per call, which takes less than a millisecond. */
+const REVIEW_BATCH = 128;
 
-/** So many keys are named in the status. */
+/** Most keys to list in the status. */
 const NAMED_MAX = 20;
 
 const PAGE_ROWS = 1024;
@@ -34,18 +34,18 @@ export class Quarantine {
   readonly #overlay: Overlay;
   readonly #context: Context;
   readonly #onMarksGone: () => void;
-  /** How many keys wait for their value. */
+  /** Number of quarantined keys. */
   #size: number;
-  /** How many have got it back, or turned out to be deleted, since the store was opened. */
+  /** Number of keys that left quarantine since the store was opened. */
   #healed = 0;
-  /** There are marks, or there were some since the store was opened. */
+  /** Whether any key has been in quarantine since the store was opened. */
   #isUsed: boolean;
   /** Keys whose lost value turned out to be deleted. */
   #deleted: EntryKey[] = [];
-  /** Where the next check goes on. */
+  /** Where the next review continues. */
   #next: StorageKey = MARK;
 
-  /** `onMarksGone`: called when marks were removed without a write, so that this is stored too. */
+  /** `onMarksGone` is called when marks were removed without a write, so that the removal is persisted. */
   constructor(overlay: Overlay, context: Context, onMarksGone: () => void) {
     this.#overlay = overlay;
     this.#context = context;
@@ -66,30 +66,30 @@ export class Quarantine {
     return this.#isUsed;
   }
 
-  /** The writes that the key has lost. Empty if there are none, or if nobody can tell which. */
+  /** The dots that the key has lost. Empty if there are none, or if they are unknown. */
   lostDots(key: EntryKey): readonly Dot[] {
     const mark = this.#size === 0 ? undefined : readMark(this.#overlay, markAt(key));
     return mark?.isCertain === true ? mark.dots : [];
   }
 
-  /** Whether the key waits for its lost value. */
+  /** Whether the key is in quarantine and has no value. */
   isWaiting(key: EntryKey): boolean {
     return this.#size > 0 && valueAt(this.#overlay, markAt(key)) !== undefined && this.#overlay.get(entryAt(key)) === undefined;
   }
 
-  /** Throws `damaged` if the key waits: its value has to be known for this. */
+  /** Throws `damaged` if the key is in quarantine. For operations that depend on the current value. */
   checkKnown(key: EntryKey): void {
     if (!this.isWaiting(key)) return;
-    throw new ConcordError("damaged", `${waiting(key)}; ask another node, or write it anew without a condition`);
+    throw new ConcordError("damaged", `${damageMessage(key)}; use another node, or write it again without a condition`);
   }
 
-  /** Throws `damaged` for a deletion if nobody can tell which value was lost. */
+  /** Throws `damaged` for a delete if the lost dots are unknown. */
   checkRemove(key: EntryKey): void {
     if (!this.isWaiting(key) || this.lostDots(key).length > 0) return;
-    throw new ConcordError("damaged", `${waiting(key)}; nobody can tell which value to delete: write it anew, then delete it`);
+    throw new ConcordError("damaged", `${damageMessage(key)}; it is unknown which value to delete: write the key again, then delete it`);
   }
 
-  /** Puts right what a scrub has found. Returns the writers of lost writes, whose part of the context has changed. */
+  /** Applies a scrub's corrections. Returns the incarnations whose part of the context has changed. */
   applyFix({ rows, lost, marks }: ScrubFix): ReadonlySet<Incarnation> {
     for (const { key, value } of rows) this.#overlay.set(key, value);
     const changed = new Set<Incarnation>();
@@ -105,22 +105,22 @@ export class Quarantine {
     this.#isUsed = true;
   }
 
-  /** The key was written, merged or deleted. */
-  onChange(key: EntryKey, holdsSomething: boolean): void {
+  /** Call this after the key was written, merged or deleted. */
+  onChange(key: EntryKey, hasValue: boolean): void {
     if (this.#size === 0) return;
     const mark = readMark(this.#overlay, markAt(key));
-    if (mark !== undefined && (holdsSomething || this.#areSeen(mark))) this.#remove(key, holdsSomething);
+    if (mark !== undefined && (hasValue || this.#areSeen(mark))) this.#remove(key, hasValue);
   }
 
-  /** Checks some of the marks. A key does not wait any more if it holds something, or if its lost writes count as seen again. */
+  /** Checks the next batch of marks. A key leaves quarantine if it has a value, or if its lost dots are in the context again. */
   reviewSome(): void {
     if (this.#size === 0) return;
     const before = this.#size;
-    const { rows, next } = readPastDamage(this.#overlay, this.#next, prefixEnd(MARK), SOME);
+    const { rows, next } = readPastDamage(this.#overlay, this.#next, prefixEnd(MARK), REVIEW_BATCH);
     for (const { key, value } of rows) {
-      const of = key.slice(MARK.length);
-      const holdsSomething = valueAt(this.#overlay, entryAt(of)) !== undefined;
-      if (holdsSomething || this.#areSeen(decodeMark(value))) this.#remove(of, holdsSomething);
+      const entryKey = key.slice(MARK.length);
+      const hasValue = valueAt(this.#overlay, entryAt(entryKey)) !== undefined;
+      if (hasValue || this.#areSeen(decodeMark(value))) this.#remove(entryKey, hasValue);
     }
     this.#next = next ?? MARK;
     if (this.#size < before) this.#onMarksGone();
@@ -133,7 +133,7 @@ export class Quarantine {
     return deleted.filter((key) => valueAt(this.#overlay, entryAt(key)) === undefined);
   }
 
-  /** Some of the keys that wait, for the status. */
+  /** A sample of the quarantined keys, for the status. */
   someKeys(): string[] {
     if (this.#size === 0) return [];
     const { rows } = readPastDamage(this.#overlay, MARK, prefixEnd(MARK), NAMED_MAX);
@@ -144,22 +144,22 @@ export class Quarantine {
     return dots.length > 0 && dots.every((dot) => this.#context.has(dot));
   }
 
-  #remove(key: EntryKey, holdsSomething: boolean): void {
+  #remove(key: EntryKey, hasValue: boolean): void {
     this.#overlay.set(markAt(key), undefined);
-    if (!holdsSomething) this.#deleted.push(key);
+    if (!hasValue) this.#deleted.push(key);
     this.#size--;
     this.#healed++;
   }
 }
 
-/** Throws `damaged` if the key waits. Looks at what is safely stored, as all readers do. */
+/** Throws `damaged` if the key is in quarantine. Like all reads, it uses only durable data. */
 export function refuseIfWaiting(storage: StorageReader, key: EntryKey): void {
   if (valueAt(storage, markAt(key)) !== undefined) {
-    throw new ConcordError("damaged", `${waiting(key)}; ask another node, or write it anew`);
+    throw new ConcordError("damaged", `${damageMessage(key)}; use another node, or write it again`);
   }
 }
 
-function waiting(key: EntryKey): string {
+function damageMessage(key: EntryKey): string {
   return `the value of ${JSON.stringify(keyFromBytes(key))} was damaged on this node's disk and waits for a peer that has it`;
 }
 

@@ -1,17 +1,17 @@
 /**
- * The last deleted keys. A peer that was away for a while is simply told their names.
+ * The most recently deleted keys, so that a repair can list them for a peer that was briefly offline.
  *
- * The list is limited and lost at a restart, and only saves time: what it does not know, a repair finds out in a slower way.
+ * The list is bounded and is lost on restart. It is only an optimisation: a repair finds the other deletions with a slower strategy.
  */
 import type { Context } from "../data/context.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { Ring } from "../data/ring-buffer.ts";
 
-/** Some 2 MB of keys. */
+/** About 2 MB of keys. */
 export const RECENT_DELETIONS_MAX = 16_384;
 
-/** If the memory of forgotten deletions has more gaps than this (a megabyte), everything so far counts as forgotten. */
+/** If the set of forgotten deletions has more gaps than this (about 1 MB), all dots seen so far are treated as forgotten. */
 const FORGOTTEN_EXCEPTIONS_MAX = 65_536;
 
 export interface RecentDeletion {
@@ -23,10 +23,10 @@ export class RecentDeletions {
   readonly #deletions: Ring<RecentDeletion>;
   readonly #seen: Context;
   #forgotten: Context;
-  /** The same by writer, in the order of their numbers. Made when it is needed. */
+  /** The deletions by incarnation, sorted by counter. Built lazily. */
   #ordered: Map<Incarnation, RecentDeletion[]> | undefined;
 
-  /** `seen`: the context of the store. Nothing is known of the deletions in it so far. */
+  /** `seen` is the store's context. Any deletions that it already contains are treated as forgotten. */
   constructor(max: number, seen: Context) {
     this.#deletions = new Ring(max);
     this.#seen = seen;
@@ -50,7 +50,7 @@ export class RecentDeletions {
     if (this.#forgotten.exceptionCount > FORGOTTEN_EXCEPTIONS_MAX) this.#forgotten = this.#seen.clone();
   }
 
-  /** The deletions of one writer with the numbers from..to. */
+  /** The deletions of one incarnation with counters in from..to, inclusive. */
   within(incarnation: Incarnation, from: number, to: number): readonly RecentDeletion[] {
     this.#ordered ??= inOrder(this.#deletions);
     const deletions = this.#ordered.get(incarnation) ?? NONE;
@@ -58,12 +58,12 @@ export class RecentDeletions {
     return deletions.slice(firstFrom(deletions, from), firstFrom(deletions, to + 1));
   }
 
-  /** These writes count as seen now. Which of them were deletions is not known here. */
+  /** Records dots that joined the context without the information which of them were deletions. */
   forget(dots: Context): void {
     this.#forgotten.join(dots);
   }
 
-  /** Whether all deletions among these writes are in the list. */
+  /** Whether the list contains every deletion among these dots. */
   namesAll(dots: Context): boolean {
     return !dots.overlaps(this.#forgotten);
   }
@@ -82,7 +82,7 @@ function inOrder(deletions: Iterable<RecentDeletion>): Map<Incarnation, RecentDe
   return ordered;
 }
 
-/** The position of the first with this number or a higher one. */
+/** Index of the first deletion whose counter is at least `counter`. */
 function firstFrom(deletions: readonly RecentDeletion[], counter: number): number {
   let low = 0;
   let high = deletions.length;

@@ -1,9 +1,9 @@
 /**
- * The last writes that were replaced or deleted here, and by which write. The list is limited and lost at a restart, and only saves time: what it does not
- * know, a repair finds out in a slower way.
+ * The most recently replaced or deleted values, each with the writes that removed it. The list is bounded and is lost on restart. It is
+ * only an optimisation: without it, a repair uses a slower strategy.
  *
- * A peer that has not heard of a removal yet still holds the write. When this node compares itself with such a peer, it has to allow for that. Otherwise two
- * nodes could never be found equal while clients go on writing.
+ * A peer that has not yet received a removal still holds the value, and a comparison of digests must allow for that. Otherwise two nodes
+ * could never be found equal while clients keep writing.
  */
 import { Memory } from "../data/byte-views.ts";
 import { charsOfBytes, knownChars, putChars } from "../data/bytes.ts";
@@ -15,19 +15,19 @@ import { Ring } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
 import type { StoredValue } from "./plain-write.ts";
 
-/** Some 6 MB at the most. If more is replaced while a peer is away, the peer has to repair itself first. */
+/** At most about 6 MB. If more values are replaced while a peer is offline, that peer must repair itself first. */
 export const RECENT_REMOVALS_MAX = 16_384;
 
-/** Who had written what was removed, when, and what it was, for people who ask why. */
+/** The author, time and content of a removed value, for diagnostics. */
 export interface Written {
   readonly writer: string;
   readonly stamp: Stamp;
   readonly contentType: string;
-  /** Missing in the list for a value that is too large to be remembered. */
+  /** Undefined if the value was too large to keep. */
   readonly value?: Uint8Array | undefined;
 }
 
-/** A word or a number, as in a lesson or a flag. */
+/** Enough for a word or a number. */
 const REMEMBERED_BYTES_MAX = 64;
 
 export interface Removal {
@@ -40,7 +40,7 @@ export interface Removal {
 
 export class RecentRemovals {
   readonly #max: number;
-  /** A number is a place in `#packed`. */
+  /** A number is the offset of a slot in `#packed`. */
   #removals: Ring<Removal | number>;
   readonly #packed: PackedRemovals;
 
@@ -58,59 +58,59 @@ export class RecentRemovals {
     this.#removals.add({ dot, key, by, written: written && rememberedOf(written) });
   }
 
-  /** The same for a value that was not decoded. */
+  /** Like `add`, for a value that was not decoded. */
   addStored(old: StoredValue, key: EntryKey, by: Dot): void {
-    const place = this.#packed.add(old, key, by);
-    if (place !== undefined) this.#removals.add(place);
+    const slot = this.#packed.add(old, key, by);
+    if (slot !== undefined) this.#removals.add(slot);
     else this.add(old.dot, key, [by], writtenIn(old.record, valueAfter(old.record, old.digestAt)));
   }
 
-  /** The disk has lost these writes, so they must not be given as a reason any more. */
+  /** Stops citing these dots as the cause of a removal, because the disk has lost them. */
   forget(lost: readonly Dot[]): void {
     if (lost.length === 0) return;
-    const removals = Array.from(this.#removals, (one) => this.#whole(one));
+    const removals = Array.from(this.#removals, (item) => this.#unpack(item));
     this.#removals = new Ring(this.#max);
     for (const { dot, key, by, written } of removals)
       this.#removals.add({ dot, key, written, by: by.filter((write) => !includesDot(lost, write)) });
   }
 
-  /** What is remembered of one key, oldest first. It looks at all of them. */
+  /** The removals of one key, oldest first. Scans the whole list. */
   of(wanted: EntryKey): Removal[] {
-    const isWanted = (one: Removal | number): boolean => (typeof one === "number" ? this.#packed.isOf(one, wanted) : one.key === wanted);
-    return [...this.#removals].filter(isWanted).map((one) => this.#whole(one));
+    const isWanted = (item: Removal | number): boolean => (typeof item === "number" ? this.#packed.isOf(item, wanted) : item.key === wanted);
+    return [...this.#removals].filter(isWanted).map((item) => this.#unpack(item));
   }
 
   /** All keys in the list. */
   keys(): Set<EntryKey> {
     const keys = new Set<EntryKey>();
-    for (const one of this.#removals) keys.add(this.#keyOf(one));
+    for (const item of this.#removals) keys.add(this.#keyOf(item));
     return keys;
   }
 
-  /** Writes that a peer with this context still holds, because it has not heard of their removal. Without those of some keys. */
+  /** The removed dots that a peer with this context still holds, because it has not seen their removal. Skips the keys in `except`. */
   unheardBy(theirs: Context, except: ReadonlySet<EntryKey>): Dot[] {
-    const unheard: Dot[] = [];
-    for (const one of this.#removals) {
-      const by = typeof one === "number" ? [this.#packed.byOf(one)] : one.by;
+    const stillHeld: Dot[] = [];
+    for (const item of this.#removals) {
+      const by = typeof item === "number" ? [this.#packed.byOf(item)] : item.by;
       if (by.every((write) => theirs.has(write))) continue;
-      const dot = typeof one === "number" ? this.#packed.dotOf(one) : one.dot;
-      if (theirs.has(dot) && !except.has(this.#keyOf(one))) unheard.push(dot);
+      const dot = typeof item === "number" ? this.#packed.dotOf(item) : item.dot;
+      if (theirs.has(dot) && !except.has(this.#keyOf(item))) stillHeld.push(dot);
     }
-    return unheard;
+    return stillHeld;
   }
 
-  #keyOf(one: Removal | number): EntryKey {
-    return typeof one === "number" ? this.#packed.keyOf(one) : one.key;
+  #keyOf(item: Removal | number): EntryKey {
+    return typeof item === "number" ? this.#packed.keyOf(item) : item.key;
   }
 
-  #whole(one: Removal | number): Removal {
-    if (typeof one !== "number") return one;
+  #unpack(item: Removal | number): Removal {
+    if (typeof item !== "number") return item;
     const packed = this.#packed;
-    return { dot: packed.dotOf(one), key: packed.keyOf(one), by: [packed.byOf(one)], written: rememberedOf(packed.writtenOf(one)) };
+    return { dot: packed.dotOf(item), key: packed.keyOf(item), by: [packed.byOf(item)], written: rememberedOf(packed.writtenOf(item)) };
   }
 }
 
-/** A copy, or all that the value was stored with would stay in memory. */
+/** Copies the value, so that it does not keep a larger buffer alive. */
 function rememberedOf({ writer, stamp, contentType, value }: Written): Written {
   const isSmall = value !== undefined && value.length <= REMEMBERED_BYTES_MAX;
   return { writer, stamp, contentType, value: isSmall ? Buffer.from(value) : undefined };
@@ -122,80 +122,80 @@ function writtenIn(record: Uint8Array, valueAt: number): Written {
   return { writer, stamp, contentType, value: record.length < valueAt ? undefined : record.subarray(valueAt) };
 }
 
-/** A place holds the write that replaced it, three lengths, the key, and the record; that ends before its hash when the value is too large to be remembered. */
-const PLACE_BYTES = 192;
+/** A slot holds the replacing dot, three lengths, the key and the record. The record is cut before its hash if the value is large. */
+const SLOT_BYTES = 192;
 const [COUNTER_AT, KEY_BYTES_AT, RECORD_BYTES_AT, VALUE_START_AT, KEY_AT] = [8, 12, 13, 14, 15];
 
-/** One is made with every write and hardly ever read. As objects they would be most of what the garbage collector has to move. */
+/** A ring buffer of removals. Every write adds one and few are read; as objects they would dominate garbage collection. */
 class PackedRemovals {
   readonly #bytesMax: number;
   #memory = new Memory(Buffer.alloc(0));
   #next = 0;
 
-  /** The last so many stay as they are. */
+  /** The last `max` removals are retained. */
   constructor(max: number) {
-    this.#bytesMax = max * PLACE_BYTES;
+    this.#bytesMax = max * SLOT_BYTES;
   }
 
-  /** Returns its place; undefined when it does not fit into one. */
+  /** Returns the offset of the slot; undefined if the removal does not fit into one. */
   add({ record, digestAt }: StoredValue, key: EntryKey, by: Dot): number | undefined {
     const valueAt = valueAfter(record, digestAt);
     const isWhole = record.length - valueAt <= REMEMBERED_BYTES_MAX;
     const recordBytes = isWhole ? record.length : digestAt;
-    if (KEY_AT + key.length + recordBytes > PLACE_BYTES || this.#bytesMax === 0) return undefined;
-    const place = this.#take();
+    if (KEY_AT + key.length + recordBytes > SLOT_BYTES || this.#bytesMax === 0) return undefined;
+    const slot = this.#nextSlot();
     const { bytes, words } = this.#memory;
-    putChars(bytes, by.incarnation, place);
-    words.setUint32(place + COUNTER_AT, by.counter, true);
-    bytes[place + KEY_BYTES_AT] = key.length;
-    bytes[place + RECORD_BYTES_AT] = recordBytes;
-    bytes[place + VALUE_START_AT] = valueAt;
-    const recordAt = putChars(bytes, key, place + KEY_AT);
-    if (recordAt + record.length <= place + PLACE_BYTES) bytes.set(record, recordAt);
+    putChars(bytes, by.incarnation, slot);
+    words.setUint32(slot + COUNTER_AT, by.counter, true);
+    bytes[slot + KEY_BYTES_AT] = key.length;
+    bytes[slot + RECORD_BYTES_AT] = recordBytes;
+    bytes[slot + VALUE_START_AT] = valueAt;
+    const recordAt = putChars(bytes, key, slot + KEY_AT);
+    if (recordAt + record.length <= slot + SLOT_BYTES) bytes.set(record, recordAt);
     else for (let i = 0; i < recordBytes; i++) bytes[recordAt + i] = record[i]!;
-    return place;
+    return slot;
   }
 
-  byOf(place: number): Dot {
-    return { incarnation: knownChars(this.#memory.bytes, place, 8), counter: this.#memory.words.getUint32(place + COUNTER_AT, true) };
+  byOf(slot: number): Dot {
+    return { incarnation: knownChars(this.#memory.bytes, slot, 8), counter: this.#memory.words.getUint32(slot + COUNTER_AT, true) };
   }
 
-  isOf(place: number, key: EntryKey): boolean {
+  isOf(slot: number, key: EntryKey): boolean {
     const { bytes } = this.#memory;
-    if (bytes[place + KEY_BYTES_AT] !== key.length) return false;
-    for (let i = key.length - 1; i >= 0; i--) if (bytes[place + KEY_AT + i] !== key.charCodeAt(i)) return false;
+    if (bytes[slot + KEY_BYTES_AT] !== key.length) return false;
+    for (let i = key.length - 1; i >= 0; i--) if (bytes[slot + KEY_AT + i] !== key.charCodeAt(i)) return false;
     return true;
   }
 
-  keyOf(place: number): EntryKey {
-    return charsOfBytes(this.#memory.bytes, place + KEY_AT, this.#recordAt(place));
+  keyOf(slot: number): EntryKey {
+    return charsOfBytes(this.#memory.bytes, slot + KEY_AT, this.#recordAt(slot));
   }
 
-  dotOf(place: number): Dot {
-    return firstDotIn(this.#recordOf(place));
+  dotOf(slot: number): Dot {
+    return firstDotIn(this.#recordOf(slot));
   }
 
-  /** Its value is written over with the place. */
-  writtenOf(place: number): Written {
-    return writtenIn(this.#recordOf(place), this.#memory.bytes[place + VALUE_START_AT]!);
+  /** The returned value is a view that is overwritten when the slot is reused. */
+  writtenOf(slot: number): Written {
+    return writtenIn(this.#recordOf(slot), this.#memory.bytes[slot + VALUE_START_AT]!);
   }
 
-  #recordAt(place: number): number {
-    return place + KEY_AT + this.#memory.bytes[place + KEY_BYTES_AT]!;
+  #recordAt(slot: number): number {
+    return slot + KEY_AT + this.#memory.bytes[slot + KEY_BYTES_AT]!;
   }
 
-  #recordOf(place: number): Buffer {
-    return this.#memory.view(this.#recordAt(place), this.#memory.bytes[place + RECORD_BYTES_AT]!);
+  #recordOf(slot: number): Buffer {
+    return this.#memory.view(this.#recordAt(slot), this.#memory.bytes[slot + RECORD_BYTES_AT]!);
   }
 
-  #take(): number {
-    const place = this.#next === this.#bytesMax ? 0 : this.#next;
-    this.#next = place + PLACE_BYTES;
+  #nextSlot(): number {
+    const slot = this.#next === this.#bytesMax ? 0 : this.#next;
+    this.#next = slot + SLOT_BYTES;
     if (this.#next > this.#memory.bytes.length) {
       const larger = new Memory(Buffer.allocUnsafe(Math.min(this.#bytesMax, 4 * this.#next)));
-      larger.put(0, this.#memory, 0, place);
+      larger.put(0, this.#memory, 0, slot);
       this.#memory = larger;
     }
-    return place;
+    return slot;
   }
 }

@@ -1,15 +1,15 @@
 /**
- * What a scrub has found, and how to put it right.
+ * Turns the evidence that a scrub collected into a finding and its corrections.
  *
- * A damaged row of an index is simply made again from the entries. A damaged entry is lost here, and has to come back from a peer. For
- * that this node must forget that it has ever seen the lost writes. Otherwise they would look deleted, and the peers would delete them
- * too. So everything depends on knowing exactly WHICH writes were lost.
+ * A damaged index row is rebuilt from the entries. A damaged entry is lost and must be fetched from a peer. For that, the lost dots must be
+ * removed from the context; otherwise they would look deleted, and the peers would delete them too. So it is essential to know exactly
+ * which dots were lost.
  *
- * The index names them: its rows without a readable entry. The digest of the store (data/digest.ts) proves that these are all: without the
- * lost writes the sum must be that of the readable ones. If it is not, nothing is certain, and the store is built again from its entries.
+ * They are the index rows that have no readable entry. The store's digest (lib/core/data/digest.ts) proves that this list is complete: the
+ * recorded sum minus the lost dots must equal the sum of the readable ones. If it does not, the store is rebuilt from its entries.
  *
- * A record may get damaged while the scrub runs, after it was counted as sound. Then the numbers contradict each other. Such a finding is
- * doubtful, and a second scrub decides.
+ * A record may be damaged during the scrub, after it was counted as intact. The totals then contradict each other. Such a finding is marked
+ * as doubtful, and a second scrub decides.
  */
 import type { ScrubFix } from "./change.ts";
 import { dotHash, type Digest } from "../data/digest.ts";
@@ -32,35 +32,35 @@ export interface DotOfKey {
 /** What a scrub has collected. */
 export interface ScrubEvidence {
   readonly store: Store;
-  /** Of the entries that can be read. */
+  /** Totals of the readable entries. */
   readonly tally: Tally;
-  /** Of the index rows that can be read. */
+  /** Digest of the readable index rows. */
   readonly indexRoot: Digest;
   indexCount: number;
-  /** Records that cannot be read, or are not what their hash says. */
+  /** Number of records that are unreadable or do not match their hash. */
   damaged: number;
   readonly damagedEntries: Set<EntryKey>;
   /** Values whose row in an index is missing or damaged. */
   readonly unindexed: Map<DotKey, DotOfKey>;
   readonly unswept: Map<DotKey, { readonly at: StorageKey; readonly key: EntryKey }>;
-  /** Writes named by damaged rows of the index, of which it is not known whether they are stored. */
+  /** Dots of damaged index rows. It is not known whether their values are stored. */
   readonly damagedIndex: Map<DotKey, Dot>;
   /** Rows of the index whose value is missing. */
   readonly orphans: Map<DotKey, DotOfKey>;
-  /** Writers whose part of the context is damaged. */
+  /** Incarnations whose context record is damaged. */
   readonly damagedContexts: Set<Incarnation>;
   readonly damagedMarks: Set<EntryKey>;
   /** Keys whose row in the list of conflicts is wrong. */
   readonly several: Set<EntryKey>;
   /** Other rows that have to be written again or removed. */
   readonly rows: Map<StorageKey, Uint8Array | undefined>;
-  /** Something is so wrong that the store has to be built again. */
+  /** Set if the damage requires a rebuild of the store. */
   problem: string | undefined;
 }
 
 export type ScrubFinding =
   | { readonly kind: "sound" }
-  /** `problem`: for people. */
+  /** `problem` is a human-readable description. */
   | {
       readonly kind: "damaged";
       readonly problem: string;
@@ -71,13 +71,13 @@ export type ScrubFinding =
   /** The store is to be rebuilt from its entries. */
   | { readonly kind: "broken"; readonly problem: string; readonly isDoubtful: boolean };
 
-/** With so many uncertain writes all combinations are tried. Each one more doubles the work. */
+/** Up to this many uncertain dots, all combinations are tried. Each additional dot doubles the work. */
 const CHOICES_MAX = 10;
 
-/** The length of a write's name at the end of a key. */
+/** Length of the dot at the end of a storage key. */
 const DOT_CHARS = 12;
 
-/** So many rows can be put right while the store is in use. With more it is built again. */
+/** Most rows that are fixed while the store is in use. With more, the store is rebuilt. */
 const FIXED_MAX = 100_000;
 
 export function concludeScrub(evidence: ScrubEvidence): ScrubFinding {
@@ -114,7 +114,7 @@ function mayBeLive({ store, damagedIndex, rows, unswept }: ScrubEvidence, lost: 
   return dots.some((dot) => store.context.has(dot) && !includesDot(gone, dot));
 }
 
-/** The writes that are missing, proved by the digest. Undefined if that cannot be told. */
+/** The lost dots, verified against the digest. Undefined if they cannot be determined. */
 function lostDots({ store, tally, orphans, damagedIndex, damagedEntries }: ScrubEvidence): DotOfKey[] | undefined {
   const { digestKey } = store.options;
   const hashOf = ({ incarnation, counter }: Dot) => dotHash(digestKey, incarnation, counter);
@@ -124,7 +124,7 @@ function lostDots({ store, tally, orphans, damagedIndex, damagedEntries }: Scrub
   rest.subtract(tally.dotRoot.toHash());
   const missing = store.count - tally.count - certain.length;
   const unsure = [...damagedIndex.values()];
-  // Their key cannot be read. It must be one of those whose entry is damaged.
+  // The key in a damaged index row is unreadable, but it must be one of the keys whose entry is damaged.
   const placed = (dot: Dot): DotOfKey => ({ dot, key: [...damagedEntries][0] ?? "" });
   for (const choice of choices(unsure.length, missing)) {
     const sum = rest.clone();
@@ -135,7 +135,7 @@ function lostDots({ store, tally, orphans, damagedIndex, damagedEntries }: Scrub
   return undefined;
 }
 
-/** All of them, none, and every choice of that size when they are few. */
+/** Yields the subsets of `size` out of `count` items, as predicates. Above CHOICES_MAX items, only the empty and the full set. */
 function* choices(count: number, size: number): Generator<(i: number) => boolean> {
   if (size === 0) yield () => false;
   else if (size === count) yield () => true;
@@ -169,7 +169,7 @@ export function holdsSeveral(reader: StorageReader, key: EntryKey): boolean {
   return record !== undefined && record !== "damaged" && decodeSiblings(record).length > 1;
 }
 
-/** The keys that have lost their value. If no row tells the key of a lost write, it may be any of them. */
+/** Quarantine marks for the keys that lost a value. A lost dot whose key is unknown is added to all of them. */
 function marksOf(evidence: ScrubEvidence, lost: readonly DotOfKey[]): Map<EntryKey, Mark> {
   const { store, orphans, damagedEntries, damagedMarks } = evidence;
   const marks = new Map<EntryKey, Mark>();
@@ -190,9 +190,9 @@ function problemOf({ damaged, unindexed, unswept, several }: ScrubEvidence, lost
   const parts = [
     damaged > 0 ? `${damaged} records are damaged` : undefined,
     lost > 0 ? `${lost} values are lost` : undefined,
-    damagedEntries > 0 && lost === 0 ? "records lie under keys that nobody wrote" : undefined,
+    damagedEntries > 0 && lost === 0 ? "damaged records exist for keys that were never written" : undefined,
     unindexed.size + unswept.size > 0 ? `${unindexed.size + unswept.size} rows of the index are missing` : undefined,
-    several.size > 0 && lost === 0 ? "the list of keys with several siblings is not that of the entries" : undefined,
+    several.size > 0 && lost === 0 ? "the index of keys with several siblings does not match the entries" : undefined,
   ];
   return parts.filter((part) => part !== undefined).join(", ") || "the keys were miscounted";
 }

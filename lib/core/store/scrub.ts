@@ -1,12 +1,11 @@
 /**
- * A scrub reads everything that is stored, computes again what the store believes of itself, and finds what the disk has damaged or lost.
+ * A scrub reads all stored data, recomputes the store's totals, and finds records that the disk has damaged or lost.
  *
- * It works in slices while clients go on writing. Keys are read in order. If a key changes that was already read, the result is corrected
- * at once; if it lies ahead, the change is seen when the scrub gets there. So in the end the sums are right for one moment, without a copy
- * of the data.
+ * It runs in slices while clients keep writing, and reads keys in order. A change to a key that was already read corrects the totals
+ * immediately; a change to a later key is seen when the scrub reaches it. The final totals are therefore consistent without a snapshot.
  *
- * Then the index is read, which has one row for each stored write. If it does not fit the entries, each row is looked up once more: a row
- * without its entry names a write that was lost. scrub-findings.ts says what follows from that.
+ * The scrub then reads the index, which has one row for each live dot. If the index does not match the entries, each row is looked up: a
+ * row without an entry identifies a lost write. scrub-findings.ts evaluates the result.
  */
 import { decodeSiblings } from "../data/codec.ts";
 import { contentHash, Digest, DotHasher } from "../data/digest.ts";
@@ -36,19 +35,19 @@ import type { Store } from "./store.ts";
 import { Tally } from "../data/tally.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 
-/** Rows of one slice. The first slice is short, because code runs slowly the first time. */
+/** Rows per slice. The first slice is short, because the code is not yet JIT-compiled. */
 const [FIRST_ROWS, SLICE_ROWS] = [32, 512];
 
-/** Bytes of one slice. To hash them takes a few milliseconds. */
+/** Bytes per slice. Hashing them takes a few milliseconds. */
 const SLICE_BYTES = 1024 * 1024;
 
-/** About how many bytes are read at once. */
+/** Approximate number of bytes to read at once. */
 const PAGE_BYTES = 256 * 1024;
 const PAGE_ROWS_MAX = 128;
 
 export type ScrubStep = { readonly done: false } | { readonly done: true; readonly finding: ScrubFinding };
 
-/** A part of the storage, and what to do with its rows. */
+/** A key range of the storage, with handlers for its rows. */
 interface Segment {
   readonly from: StorageKey;
   readonly to: StorageKey;
@@ -67,10 +66,10 @@ export class Scrub {
   readonly #entries: Segment;
   readonly #index: Segment;
   #at = 0;
-  /** Where to go on in the current part. */
+  /** Where to continue in the current segment. */
   #next: StorageKey = ENTRY;
   #pageRows = 16;
-  /** How many keys there were before a change to a key that was already read. The store counts the change a moment later. */
+  /** The key count before a change to a key that was already read. The store updates its count just after notifying listeners. */
   #keysBefore: number | undefined;
   readonly #stopListening: () => void;
 
@@ -99,7 +98,7 @@ export class Scrub {
     this.#stopListening = store.listenToSiblings((dot, live, key, sibling) => this.#onChange(dot, live, key, sibling));
   }
 
-  /** Everything at once, while nobody writes. */
+  /** Runs the whole scrub synchronously. */
   runToEnd(): ScrubFinding {
     for (;;) {
       const step = this.step();
@@ -206,7 +205,7 @@ export class Scrub {
     return !expected.equals(indexRoot);
   }
 
-  /** Reads the index once more, and looks for the entry of each row. */
+  /** A second pass over the index, which looks up the entry of each row. */
   #locate(): Segment {
     const { damagedEntries, orphans, store } = this.#evidence;
     return this.#segment(
@@ -222,7 +221,7 @@ export class Scrub {
     );
   }
 
-  /** The other parts of the storage. */
+  /** The segments other than the entries and the index. */
   #others(): Segment[] {
     const { rows, damagedMarks, damagedContexts, orphans, damagedIndex } = this.#evidence;
     const ignore = (): void => undefined;
@@ -238,7 +237,7 @@ export class Scrub {
       this.#segment(CONTEXT, ignore, (key) => void damagedContexts.add(key.slice(CONTEXT.length))),
       this.#segment(MARK, ignore, (key) => void damagedMarks.add(key.slice(MARK.length))),
       this.#segment(META, ignore, ignore, META + "\0"),
-      // A row whose key is damaged may lie anywhere.
+      // A row whose key is damaged can be in any range.
       ...GAPS.map(([from, to]) => this.#segment(from, ignore, remove, to)),
     ];
   }
@@ -270,7 +269,7 @@ export class Scrub {
     return at < this.#at || (at === this.#at && key < this.#next);
   }
 
-  /** The store counts keys after it has told of their siblings. */
+  /** The store updates its key count after notifying listeners, so the difference is applied afterwards. */
   #countKeys(): void {
     if (this.#keysBefore !== undefined) this.#evidence.tally.keyCount += this.#store.keyCount - this.#keysBefore;
     this.#keysBefore = undefined;
@@ -282,7 +281,7 @@ function isRow(reader: StorageReader, at: StorageKey): boolean {
   return value !== undefined && value !== "damaged";
 }
 
-/** The gaps between the known parts. */
+/** The ranges between the known prefixes. */
 const GAPS = [
   ["\0", CONTEXT],
   [prefixEnd(CONTEXT), ENTRY],

@@ -1,13 +1,11 @@
 /**
- * Opens a store: reads its totals, checks that they agree with the entries, and computes everything again from the entries if they do not.
+ * Opens a store: reads its totals, checks them against the entries, and rebuilds them from the entries if they disagree.
  *
- * This check matters. A store that remembers a write and does not hold its value takes it for deleted, and would tell its peers so. If
- * entries were lost, the store therefore has to forget those writes. Where it is known exactly which ones were lost, only they are
- * forgotten (quarantine.ts). Otherwise the store remembers nothing but the entries it has; the price is that deletions are forgotten that
- * no other node knows of yet.
+ * The check is essential. A dot that is in the context but has no value counts as deleted, and the deletion would spread to the peers. Lost
+ * dots must therefore be removed from the context. If it is known exactly which dots were lost, only those are removed (quarantine.ts).
+ * Otherwise the context is reduced to the dots of the remaining entries, which loses any deletions that no other node has received yet.
  *
- * A small store is checked completely before it is used. A large one would take too long; it is opened at once and checked while it works
- * (scrub.ts).
+ * A small store is checked completely before use. A large one is opened immediately and scrubbed in the background (scrub.ts).
  */
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
@@ -42,23 +40,23 @@ import { Tally } from "../data/tally.ts";
 import { compareStamps, STAMP_ZERO, type Stamp } from "../data/time.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 
-/** A store with up to so many values is checked while it is opened, which takes some 100 ms. */
+/** A store with up to this many values is scrubbed while it is opened, which takes about 100 ms. */
 export const SCRUB_AT_OPEN_MAX = 20_000;
 
-/** Changes of one batch while rebuilding: a few MB. */
+/** Changes per batch during a rebuild: a few MB. */
 const REBUILD_BATCH = 10_000;
 
 const PAGE_ROWS = 1024;
 
 export interface Opened {
   readonly store: Store;
-  /** Why the store was computed again from its entries; undefined if it was not. */
+  /** Why the store was rebuilt from its entries; undefined if it was not. */
   readonly rebuilt: string | undefined;
-  /** What was damaged, if it could be put right without that. */
+  /** The damage that was fixed without a rebuild, if any. */
   readonly healed: string | undefined;
 }
 
-/** Throws ConcordError: `malformed` for an entry that no store has written, and what the storage refuses with. */
+/** Throws ConcordError: `malformed` for an entry that cannot be decoded, or an error from the storage. */
 export async function openStore(storage: Storage, options: StoreOptions): Promise<Opened> {
   const loaded = await load(storage, options);
   if (loaded.problem === undefined) return { store: loaded.store, rebuilt: undefined, healed: loaded.healed };
@@ -77,19 +75,19 @@ async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
     const record = storage.get(META);
     if (record === undefined) {
       const { rows, damaged } = readPastDamage(storage, "", "\xff", 1);
-      if (rows.length > 0 || damaged !== undefined) return { problem: "its own record is missing" };
+      if (rows.length > 0 || damaged !== undefined) return { problem: "its metadata record is missing" };
       return { store: new Store(storage, options, undefined, new Context()), problem: undefined, healed: undefined };
     }
     const meta = decodeMeta(record);
     if (meta.keyFingerprint !== shortHash(options.digestKey, EMPTY)) return { problem: "its digests were made with another cluster key" };
     const store = new Store(storage, options, meta, loadContext(storage));
-    // The first release did not count deleted writes. The count begins with what it has left.
+    // Version 0.1.0 did not count removed dots, so initialise the count from the context.
     if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
     const finding = meta.count > SCRUB_AT_OPEN_MAX ? undefined : new Scrub(store).runToEnd();
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);
-    const apart = store.tally.unaccounted(store.context);
-    if (apart !== 0) return { problem: `what became of ${Math.abs(apart)} of the writes that it has seen is not known` };
+    const unaccounted = store.tally.unaccounted(store.context);
+    if (unaccounted !== 0) return { problem: `${Math.abs(unaccounted)} of the writes that it has seen are unaccounted for` };
     if (finding?.kind !== "damaged") return { store, problem: undefined, healed: undefined };
     await storage.write(store.takeChanges());
     store.markDurable();
@@ -101,7 +99,7 @@ async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
   }
 }
 
-/** Computes everything again from the entries. The store's own record comes last, so that after a crash this begins again. */
+/** Recomputes everything from the entries. The metadata record is written last, so that a crash restarts the rebuild. */
 async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
   const known = recordedMeta(storage);
   await storage.write([{ key: META, value: undefined }]);
@@ -113,7 +111,7 @@ async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
   for (let from: StorageKey | undefined = ENTRY; from !== undefined;) {
     const { rows, damaged, next } = readPastDamage(storage, from, prefixEnd(ENTRY), PAGE_ROWS);
     for (const row of rows) {
-      const siblings = sound(options, row.key, decodeSiblings(row.value), sameKey);
+      const siblings = intactSiblings(options, row.key, decodeSiblings(row.value), sameKey);
       batch.push(...(siblings.length === 0 ? lostEntry(storage, row.key) : recount(options, row.key, siblings, sums)));
     }
     if (damaged !== undefined) batch.push(...lostEntry(storage, damaged));
@@ -129,7 +127,7 @@ async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
   await storage.write([...batch, { key: META, value: encodeMeta(metaOf(sums.tally, sums.stamp, options.digestKey)) }]);
 }
 
-/** Marks keys whose entry is missing or damaged, so that clients are not told that they do not exist. */
+/** Quarantines keys whose entry is missing or damaged, so that they are not reported as nonexistent. */
 async function markLost(storage: Storage): Promise<void> {
   const isWhole = !hasDamage(storage, INDEX);
   for (let from: StorageKey | undefined = INDEX; from !== undefined;) {
@@ -139,7 +137,7 @@ async function markLost(storage: Storage): Promise<void> {
       const key = keyOfRow(row.value);
       const record = valueAt(storage, entryAt(key));
       if (record !== undefined && record !== "damaged") continue;
-      // If a row of the index cannot be read, the key may have lost more than the others name.
+      // If any index row is unreadable, the key may have lost more dots than the readable rows list.
       lost.set(markAt(key), isWhole ? [...(lost.get(markAt(key)) ?? []), dotOfKey(dotAtEnd(row.key))] : []);
     }
     const marks = Array.from(lost, ([at, dots]) => {
@@ -170,7 +168,7 @@ function hasDamage(storage: Storage, prefix: string): boolean {
   return false;
 }
 
-/** All writes that are stored. Read in the order of the index, which is fast to collect. */
+/** The context of all live dots. The index yields them in counter order, which makes insertion fast. */
 function contextOfIndex(storage: Storage): Context {
   const context = new Context();
   for (let from: StorageKey | undefined = INDEX; from !== undefined;) {
@@ -183,7 +181,7 @@ function contextOfIndex(storage: Storage): Context {
 
 interface Sums {
   readonly tally: Tally;
-  /** The latest time of this node's own writes. The clocks of others may be far ahead. */
+  /** The latest timestamp of this node's own writes. The clocks of other nodes may be far ahead. */
   stamp: Stamp;
 }
 
@@ -202,8 +200,8 @@ function recount(options: StoreOptions, at: StorageKey, siblings: Siblings, sums
   return rows;
 }
 
-/** The values that match their hash. The others are lost here, and come back from peers. If the cluster key has changed, all get new hashes. */
-function sound(options: StoreOptions, at: StorageKey, siblings: Siblings, sameKey: boolean): Siblings {
+/** The siblings that match their hash; the others are fetched from peers later. After a change of cluster key, all are rehashed. */
+function intactSiblings(options: StoreOptions, at: StorageKey, siblings: Siblings, sameKey: boolean): Siblings {
   const key = at.slice(ENTRY.length);
   const hashed = siblings.map((sibling): Sibling => ({
     ...sibling,

@@ -1,12 +1,12 @@
 /**
- * The store of a node, and the only thing that changes it.
+ * A node's store: a delta-state CRDT with dotted version vectors. All changes to the data go through this class.
  *
- * Four things belong together: the values, the memory of all writes ever seen (context), the digests over them, and the indexes. Each
- * change updates all four in one step, and they go to the disk in one batch. If one of them were changed alone, the store would take
- * existing values for deleted, or the other way round, and the next repair would spread that to all nodes.
+ * Each change updates the values, the context (all dots ever seen), the digests and the indexes in one step, and they are written in one
+ * batch. If they diverged, the store would treat live values as deleted or the reverse, and the next repair would spread the error to all
+ * nodes.
  *
- * In memory are only the context, the digests, and short lists of recent deletions. The values stay on the disk and are read when they are
- * needed, so a store may be larger than the memory.
+ * Only the context, the digests and short lists of recent removals are kept in memory. Values are read from disk on demand, so a store may
+ * be larger than memory.
  */
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { digestAfter, firstDotIn, lastingTypeAt, NO_RECORD, siblingsIn } from "../data/codec.ts";
@@ -42,9 +42,9 @@ export class Store {
   readonly context: Context;
   /** Digests and counts of all values. Expired ones count until they are removed. */
   readonly tally: Tally;
-  /** The same for what is safely stored, without the changes that are still being made. */
+  /** The totals of the durable data, without pending changes. */
   durable: Totals;
-  /** The same for what will be stored when the batch is written that is on its way. */
+  /** The totals that will be durable once the batch in flight is written. */
   #written: Totals;
   /** Keys whose value the disk has damaged. */
   readonly quarantine: Quarantine;
@@ -66,7 +66,7 @@ export class Store {
   listen = (listener: DotListener): (() => void) => this.#live.listen(listener);
   listenToSiblings = (listener: SiblingListener): (() => void) => this.#live.listenToSiblings(listener);
 
-  /** To be called by openStore (store-open.ts), which checks that the parts agree. */
+  /** Use openStore (store-open.ts), which checks that the stored data is consistent. */
   constructor(storage: StorageReader, options: StoreOptions, meta: Meta | undefined, context: Context) {
     this.options = options;
     this.policies = options.policies ?? new Policies();
@@ -84,17 +84,17 @@ export class Store {
     this.touches = new TouchState(this.#overlay);
   }
 
-  /** The identity under which this node makes its writes (data/dot.ts); undefined before the first one. */
+  /** This node's current incarnation (lib/core/data/dot.ts); undefined before its first write. */
   get incarnation(): Incarnation | undefined {
     return this.#dots.incarnation;
   }
 
-  /** How many writes it has made under it. */
+  /** Number of dots issued under the current incarnation. */
   get counter(): number {
     return this.#dots.counter;
   }
 
-  /** Reads the storage with all changes that are not written yet. */
+  /** A view of the storage that includes pending changes. */
   get reader(): StorageReader {
     return this.#overlay;
   }
@@ -107,7 +107,7 @@ export class Store {
     return this.tally.dotRoot;
   }
 
-  /** Rows of the next batch, with the store's own record if anything has changed. */
+  /** Number of rows in the next batch, including the metadata record if anything has changed. */
   get pendingRows(): number {
     return this.#overlay.pendingRows + (this.#changed ? 1 : 0);
   }
@@ -116,7 +116,7 @@ export class Store {
     return this.tally.count;
   }
 
-  /** Keys that hold something. */
+  /** Number of keys that have a value. */
   get keyCount(): number {
     return this.tally.keyCount;
   }
@@ -131,17 +131,17 @@ export class Store {
     return siblingsIn(this.#live.recordOf(key));
   }
 
-  /** What the key holds, in the form in which it is sent to peers. */
+  /** The key's entry in the format that is sent to peers. */
   wireEntry(key: EntryKey, gone: readonly Dot[]): WireEntry {
     return { key, record: this.#overlay.get(entryAt(key)) ?? NO_RECORD, gone };
   }
 
-  /** A write together with what the key holds, so that it can be checked before it is carried out (local-write.ts). */
+  /** Pairs a write with the key's siblings, so that it can be validated before it is applied (local-write.ts). */
   planWrite(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): PlannedWrite {
     return { policies: this.policies, key, before, input, nowMs };
   }
 
-  /** A client writes a key. `before`: what the key holds, if that was read already. */
+  /** Applies a client's write. `before`: the key's siblings, if the caller has already read them. */
   put(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): Change {
     const planned = this.planWrite(key, input, nowMs, before);
     const observed = replacedBy(planned);
@@ -156,7 +156,7 @@ export class Store {
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
   }
 
-  /** The same by the quick way (plain-write.ts). Returns undefined if the write or what the key holds is not as simple as that; then nothing has changed. */
+  /** Fast path of `put` (plain-write.ts). Returns undefined, and changes nothing, if the write or the key does not qualify. */
   putPlain(key: EntryKey, input: LocalWrite, nowMs: number): PlainChange | undefined {
     if (!isPlain(input) || takesUpAll(this.policies.of(key))) return undefined;
     const record = this.#live.recordOf(key);
@@ -174,7 +174,7 @@ export class Store {
     return change;
   }
 
-  /** A client deletes a key. Returns undefined if there was nothing to delete; then nothing has changed. */
+  /** Applies a client's delete. Returns undefined, and changes nothing, if there is nothing to delete. */
   remove(key: EntryKey, observedByCaller: readonly Dot[] | undefined, nowMs: number): Change | undefined {
     const before = this.read(key);
     const observed = observedByCaller ?? [...dotsOf(before), ...this.quarantine.lostDots(key)];
@@ -189,17 +189,18 @@ export class Store {
   }
 
   /**
-   * Merges what a peer holds of one key. Only the writes that the entry names count as seen afterwards, not all that the peer has seen: entries that have
-   * not come yet would look deleted. Throws PeerFault if the entry contradicts itself or what is known here, and `overloaded` if there is no room; then
-   * nothing has changed. `asked`: this node has asked for just this key.
+   * Merges one entry from a peer. Only the dots in the entry are added to the context: with the peer's whole context, entries that have not
+   * arrived yet would look deleted. `why` is "asked" if this node requested this particular key.
+   *
+   * Throws PeerFault if the entry contradicts itself or local state, and `overloaded` if a limit would be exceeded. Nothing changes then.
    */
-  merge(told: WireEntry, theirContext: Context, nowMs: number, why: "told" | "asked" = "told"): MergeOutcome {
-    const held = this.#live.recordOf(told.key);
-    const arrived = held === undefined ? arrivalOf(told, this, nowMs) : undefined;
-    if (arrived !== undefined) return this.#take(arrived, nowMs);
+  merge(incoming: WireEntry, theirContext: Context, nowMs: number, why: "told" | "asked" = "told"): MergeOutcome {
+    const held = this.#live.recordOf(incoming.key);
+    const arrived = held === undefined ? arrivalOf(incoming, this, nowMs) : undefined;
+    if (arrived !== undefined) return this.#addArrival(arrived, nowMs);
     const before = siblingsIn(held);
-    const theirs = siblingsIn(told.record);
-    const entry = withOriginals(told, theirs);
+    const theirs = siblingsIn(incoming.record);
+    const entry = withOriginals(incoming, theirs);
     const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);
     const after = checkEntry(entry, before, theirs, merged, this, why);
     const touches = touchesIn(entry.key, before, after, this);
@@ -207,13 +208,13 @@ export class Store {
     for (const sibling of theirs) this.#see(sibling.dot);
     for (const dot of entry.gone) if (this.#see(dot)) this.recentDeletions.add(dot, entry.key);
     if (sameSiblings(before, after)) return { key: entry.key, before, after: before, theirs, farAhead, arrived: undefined };
-    // Most that a repair brings is new, and lies in its frame as it is to lie here.
+    // Most entries in a repair are new keys, whose received record can be stored without encoding it again.
     const isNew = before.length === 0 && after.length === theirs.length;
     this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
     return resolveTouches({ key: entry.key, before, after, theirs, farAhead, arrived: undefined }, touches, this, nowMs);
   }
 
-  #take({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
+  #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
     this.#stamps.follow(stamp, nowMs);
     this.#see(arrival.arrived);
     this.#live.add(arrival, digest);
@@ -222,8 +223,9 @@ export class Store {
   }
 
   /**
-   * All writes that the peer has seen count as seen here from now on. What is seen and not held counts as deleted, so this may be called only when a repair
-   * has shown that nothing is missing here. `deletionsNamed`: the peer has named all deletions that were new here. Throws PeerFault if they are too many.
+   * Joins the peer's context into the local one. A dot that is seen but not held counts as deleted, so call this only after a repair has
+   * verified that nothing is missing. `deletionsNamed`: the peer has listed all deletions that were new here. Throws PeerFault if the
+   * context would become too large.
    */
   joinContext(theirs: Context, deletionsNamed = false): void {
     const news = theirs.minus(this.context);
@@ -248,7 +250,7 @@ export class Store {
     return { key, before, after: siblings, theirs: NO_SIBLINGS, farAhead: 0, arrived: undefined };
   }
 
-  /** Deletes up to `limit` expired values. These are ordinary deletions, so the peers learn of them like of any other. */
+  /** Deletes up to `limit` expired values. These are ordinary deletions and replicate like any other. */
   sweep(expiredBeforeMs: number, limit: number, nowMs: number): Change[] {
     const changes: Change[] = [];
     try {
@@ -258,24 +260,25 @@ export class Store {
         this.#touch();
       });
     } catch (error) {
-      // Peers and watchers must hear of what was deleted before a damaged record. A later sweep begins with that record, and throws.
+      // Return the deletions made before the damaged record, so that peers and watchers receive them. The next sweep starts at that record
+      // and throws.
       if (!(error instanceof DamagedRecordError) || changes.length === 0) throw error;
     }
     return changes;
   }
 
-  /** The next write is made under a new identity, because somebody else seems to write under the old one. */
+  /** Makes the next write use a new incarnation, because the current one may no longer be unique. */
   renounceIncarnation(): void {
     this.#dots.renounce();
   }
 
-  /** The store contradicts its entries. Its own record is removed, so that everything is computed again from the entries when it is next opened. */
+  /** Marks the store as inconsistent. Its metadata record is removed, which forces a rebuild when it is next opened. */
   invalidate(): void {
     this.#invalid = true;
     this.#touch();
   }
 
-  /** Puts right what a scrub has found. Lost writes count as never seen from now on; quarantine.ts says why. */
+  /** Applies a scrub's corrections. Lost dots are removed from the context; quarantine.ts explains why. */
   applyFix(fix: ScrubFix): void {
     if (fix.lost.length > 0) this.renounceIncarnation();
     for (const incarnation of this.quarantine.applyFix(fix)) this.#changedIncarnations.add(incarnation);
@@ -284,7 +287,7 @@ export class Store {
     this.#touch();
   }
 
-  /** Hands out all changes since the last call as one batch for the storage. */
+  /** Returns all changes since the last call as one storage batch. */
   takeChanges(): StorageBatch {
     if (!this.#changed) return [];
     for (const changed of this.#changedIncarnations) this.#overlay.set(contextAt(changed), contextRecord(this.context, changed));
@@ -295,13 +298,13 @@ export class Store {
     return this.#overlay.take();
   }
 
-  /** The batch is safely stored, and the storage shows it. */
+  /** Call this when the batch is durable and visible in the storage. */
   markDurable(): void {
     this.#overlay.markDurable();
     this.durable = this.#written;
   }
 
-  /** The name for a new write. It counts as seen, together with the writes that it replaces. */
+  /** Issues a dot, and adds it and the dots that it replaces to the context. */
   #issueDot(observed: readonly Dot[], nowMs: number): Dot {
     const dot = this.#dots.next(this.context);
     this.#stamps.next(nowMs);
@@ -332,14 +335,13 @@ export class Store {
   }
 }
 
-/** What a store is told when it is opened. */
 export interface StoreOptions {
-  /** The name of this node. It is stored with each value, and decides between two of the same time. */
+  /** This node's name. It is stored with each value and breaks ties between equal timestamps. */
   readonly name: string;
   readonly digestKey: DigestKey;
   readonly random: Random;
-  /** How many deleted keys are remembered. A peer that was away for a short time is told their names. */
+  /** Capacity of the list of recent deletions (recent.ts). */
   readonly recentDeletionsMax: number;
-  /** What a key shows that holds several values. By default the latest one. */
+  /** The merge policies. By default, a key with several values shows the latest. */
   readonly policies?: Policies | undefined;
 }

@@ -1,19 +1,18 @@
 /**
- * Touches that met another change on their way. A touch makes a value live longer; it must not bring back what was deleted.
+ * Resolves conflicts between a touch and a concurrent change. A touch extends a value's TTL; it must not resurrect a deleted value.
  *
- * A touched value is a copy of the original write (data/touched.ts). When it arrives here and the original is gone, somebody replaced or
- * deleted it without knowing of the touch. What happens then:
+ * A touched value is a copy of the original write (lib/core/data/touched.ts). If the copy arrives and the original is gone, the outcome
+ * depends on what happened to the original:
  *
- *   it was deleted     the copy is deleted too
- *   it was replaced    the new value stays, and gets the longer of the two times; the copy goes
- *   it has expired     the copy stays: it was touched in time, at another node
+ *   deleted     the copy is deleted too
+ *   replaced    the new value stays and gets the later of the two expiries; the copy is removed
+ *   expired     the copy stays, because another node touched it in time
  *
  * Concurrent values that are shown merged, or whose writes left the TTL alone, must expire together. When a merge leaves them with
- * different deadlines, each is touched to the one that wins (data/ttl-version.ts).
+ * different deadlines, each is touched to the one that wins (lib/core/data/ttl-version.ts).
  *
- * These changes are made as ordinary writes and deletions, so that all nodes end with the same, also those of the first release. If the
- * key holds something newer, only the node that made the newer write or the deletion does this; otherwise each node would make a copy of
- * its own.
+ * These changes are ordinary writes and deletes, so all nodes converge, including those of version 0.1.0. If the key holds a newer value,
+ * only the node that made the newer write or the delete resolves the conflict; otherwise every node would add its own copy.
  */
 import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
 import type { Context } from "../data/context.ts";
@@ -34,10 +33,10 @@ import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { WireEntry } from "../wire/message.ts";
 import { nameWithTouch, type Touched } from "../data/touched.ts";
 
-/** What a store remembers of touches. */
+/** The store's state for resolving touches. */
 export class TouchState {
   readonly earlyDeletions: EarlyDeletions;
-  /** Changes that followed from touches, and are still to be sent to the peers. */
+  /** Changes that resolved touches and have not been pushed to peers yet. */
   readonly unsent: Change[] = [];
 
   constructor(overlay: Overlay) {
@@ -45,7 +44,7 @@ export class TouchState {
   }
 }
 
-/** The store, as far as it is needed here. */
+/** The part of the store that this file needs. */
 export interface TouchedStore {
   readonly options: { readonly name: string };
   readonly policies: Policies;
@@ -57,13 +56,13 @@ export interface TouchedStore {
   remove(key: EntryKey, observed: readonly Dot[], nowMs: number): Change | undefined;
 }
 
-/** Copies that are new here, and those among them whose original is gone. */
+/** Newly received copies. `outlived` are those whose original was deleted or replaced. */
 export interface ArrivedTouches {
   readonly copies: Siblings;
   readonly outlived: Siblings;
 }
 
-/** Looks for touched values that are new here. Undefined if there are none, as nearly always. To be called before the entry counts as seen. */
+/** Finds newly received copies; usually there are none. Call this before the entry's dots are added to the context. */
 export function touchesIn(key: EntryKey, before: Siblings, after: Siblings, here: TouchedStore): ArrivedTouches | undefined {
   if (after.every(({ touched }) => touched === undefined)) return undefined;
   const copies = after.filter((sibling) => sibling.touched !== undefined && !here.context.has(sibling.dot));
@@ -80,7 +79,7 @@ function mayHaveExpired(key: EntryKey, copy: Sibling, here: TouchedStore): boole
   return expiringSince !== undefined && here.context.has(expiringSince) && !here.touches.earlyDeletions.has(key, copy.stamp);
 }
 
-/** Whether another value took the place of the original. `together`: the values that were touched along with it, and so are concurrent. */
+/** Whether another value replaced the original. `together`: the values touched along with it, which are therefore concurrent. */
 function wasReplaced(key: EntryKey, copy: Sibling, together: Siblings, before: Siblings, here: TouchedStore): boolean {
   // A value that merges with the copy, such as an increment, does not replace it.
   const isRival = (written: Written | undefined): boolean => {
@@ -92,19 +91,19 @@ function wasReplaced(key: EntryKey, copy: Sibling, together: Siblings, before: S
     ...removals.slice(at).filter(({ written }) => isRival(written) && !together.some((one) => isSameWrite(written, one))),
     ...before.filter(isRival).map((written) => ({ dot: written.dot, written })),
   ];
-  // Something newer has replaced the original, and may be gone as well.
+  // A newer value has replaced the original, and may itself be gone.
   if (rivalsFrom(0).some(({ written }) => written !== undefined && compareStamps(written.stamp, copy.stamp) > 0)) return true;
-  // If a clock was wrong, the newer value need not look newer. Then it is among the writes that removed the last copy of the original.
+  // With clock skew, the replacement may have an older timestamp. It is then among the writes that removed the original's last copy.
   const at = removals.findLastIndex(({ written }) => isSameWrite(written, copy));
   return at >= 0 && rivalsFrom(at).some(({ dot }) => includesDot(removals[at]!.by, dot));
 }
 
-/** A copy keeps the time and the writer of its write. */
+/** A copy keeps the timestamp and the writer of its original. */
 function isSameWrite(written: Written | undefined, { writer, stamp }: Sibling): boolean {
   return written?.writer === writer && compareStamps(written.stamp, stamp) === 0;
 }
 
-/** After the merge: what follows from the touches, if there were any. */
+/** Resolves any conflicts with touches after a merge. */
 export function resolveTouches(
   outcome: MergeOutcome,
   touches: ArrivedTouches | undefined,
@@ -153,10 +152,10 @@ function sharesTtl(sibling: Sibling, live: Siblings): boolean {
   return sibling.ttlVersion !== undefined || policyOf(sibling) !== undefined || (policy !== undefined && canMerge(policy, sibling));
 }
 
-/** Whether another node is to do it: the one that wrote what the key holds besides. */
+/** Whether the conflict is left to another node: the one that wrote the key's other values. */
 function isLeftToWriter(key: EntryKey, others: Siblings, outlived: Siblings, here: TouchedStore): boolean {
   if (others.length === 0 || others.some(({ writer }) => writer === here.options.name)) return false;
-  // Older values have not replaced the original, so their writers may never learn that it is gone; and the copy would be shown.
+  // Older values did not replace the original, so their writers may never learn that it is gone, and readers would see the copy.
   const isLatest = (copy: Sibling): boolean => others.every(({ stamp }) => compareStamps(stamp, copy.stamp) < 0);
   return !outlived.some(isLatest) && !wasEndedHere(key, outlived, here);
 }
@@ -168,39 +167,38 @@ function wasEndedHere(key: EntryKey, outlived: Siblings, { recentRemovals, incar
   return outlived.some((copy) => own.some(({ written }) => isSameWrite(written, copy)));
 }
 
-/** With values that are merged part by part, the copy may hold parts that the others have not seen. Then it stays. */
+/** Whether the copies contain parts that the other values lack. Such copies are kept. */
 function addsParts(key: EntryKey, others: Siblings, outlived: Siblings, policies: Policies): boolean {
   const configured = policies.of(key);
-  // On a key without such a policy a write may have said that its value is merged part by part.
-  const said = [...others, ...outlived].find(mergesByParts);
-  const policy = takesUpAll(configured) || said === undefined ? configured : policyOf(said)!;
+  // A write can request merging by parts on a key that has no such policy.
+  const withParts = [...others, ...outlived].find(mergesByParts);
+  const policy = takesUpAll(configured) || withParts === undefined ? configured : policyOf(withParts)!;
   if (!takesUpAll(policy)) return false;
   const [without, together] = [show(policy, others, 0), show(policy, [...others, ...outlived], 0)];
   return Buffer.compare(without!.value, together!.value) !== 0;
 }
 
-/** Some 2 MB of keys. */
+/** About 2 MB of keys. */
 export const EARLY_DELETIONS_MAX = 16_384;
 
 interface Deletion {
   readonly key: EntryKey;
-  /** The time of the latest deleted value. */
+  /** The timestamp of the latest deleted value. */
   readonly stamp: Stamp;
 }
 
 /**
- * Remembers keys of which a value was deleted before it expired.
+ * Records keys whose value was deleted before it expired.
  *
- * When a touched copy of such a value arrives later, it has to be known whether the original was deleted or has only expired: both look
- * the same, the value is gone. So deletions of values that were to expire are written down. For values that never expire this is not
- * needed.
+ * When a touched copy arrives late, the store must know whether the original was deleted or merely expired, but in both cases the value is
+ * gone. So deletions of values with a TTL are recorded here.
  *
- * The list is limited and survives a restart. If a deletion is forgotten, a late touch brings the value back.
+ * The list is bounded and survives a restart. If a deletion has been evicted, a late touch resurrects the value.
  */
 export class EarlyDeletions {
   readonly #overlay: Overlay;
   readonly #max: number;
-  /** The oldest first. Read from the storage when it is first needed. */
+  /** Oldest first. Loaded from the storage on first use. */
   #order: Ring<Deletion> | undefined;
 
   constructor(overlay: Overlay, max = EARLY_DELETIONS_MAX) {
@@ -208,18 +206,17 @@ export class EarlyDeletions {
     this.#max = max;
   }
 
-  /** These values of a key were deleted. */
   onDeleted(key: EntryKey, deleted: Siblings, nowMs: number): void {
     let latest: Stamp | undefined;
     for (const sibling of deleted) {
       if (sibling.expiresAtMs === 0 || isExpired(sibling, nowMs)) continue;
       if (latest === undefined || compareStamps(sibling.stamp, latest) > 0) latest = sibling.stamp;
     }
-    // A late copy of an older value may go after a newer value was deleted, which stays written down.
+    // A late copy of an older value may be deleted after a newer value. Keep the newer timestamp.
     if (latest !== undefined && !this.has(key, latest)) this.#add({ key, stamp: latest });
   }
 
-  /** Whether a value of this time, or a later one, was deleted. */
+  /** Whether a value with this timestamp or a later one was deleted. */
   has(key: EntryKey, stamp: Stamp): boolean {
     const deleted = this.#stampOf(key);
     return deleted !== undefined && compareStamps(stamp, deleted) <= 0;
@@ -232,7 +229,7 @@ export class EarlyDeletions {
     this.#overlay.set(deletedAt(deletion.key), encode(deletion.stamp));
   }
 
-  /** The key may have been written and deleted once more since. */
+  /** The key may have been written and deleted again since. */
   #isLast({ key, stamp }: Deletion): boolean {
     const last = this.#stampOf(key);
     return last !== undefined && compareStamps(last, stamp) === 0;
@@ -270,15 +267,12 @@ function decode(value: Uint8Array): Stamp {
   return { ms: reader.uint48(), tick: reader.varint(0xffff) };
 }
 
-/**
- * Touches make copies of a write. Who has seen one of them has seen the write, and so all its copies. The dot of the write that this value
- * came by, whoever has touched it since.
- */
+/** The dot of the write that created this value, before any touches. */
 function originalOf({ dot, touched }: Sibling): Dot {
   return touched?.original ?? dot;
 }
 
-/** Adds copies of these writes: who has seen one of them replaces them all. */
+/** Extends `observed` with all copies of the observed writes: a client that has seen one copy replaces them all. */
 export function withCopies(siblings: Siblings, observed: readonly Dot[]): readonly Dot[] {
   if (siblings.every(({ touched }) => touched === undefined)) return observed;
   const writes = [...observed, ...siblings.filter(({ dot }) => includesDot(observed, dot)).map(originalOf)];
@@ -286,7 +280,7 @@ export function withCopies(siblings: Siblings, observed: readonly Dot[]): readon
   return copies.length === 0 ? observed : [...observed, ...dotsOf(copies)];
 }
 
-/** Puts copies of the same write together. */
+/** Groups the copies of each write. */
 export function byOriginal(siblings: Siblings): readonly Siblings[] {
   const groups: Sibling[][] = [];
   for (const sibling of siblings) {
@@ -297,13 +291,13 @@ export function byOriginal(siblings: Siblings): readonly Siblings[] {
   return groups;
 }
 
-/** Makes a new value count as touched, because it lives longer than its writer has said. */
+/** Marks a new value as touched, because its expiry is later than its writer requested. */
 export function asTouched(written: Sibling): Sibling {
   const { dot, writer } = written;
   return withinName(written, written, { original: dot, by: writer, expiringSince: dot });
 }
 
-/** Makes a new value the next copy of these. */
+/** Turns a new value into the next copy of `copies`. */
 export function asCopy(written: Sibling, copies: Siblings): Sibling {
   const by = written.writer;
   const [first] = copies as readonly [Sibling, ...Sibling[]];
@@ -311,12 +305,12 @@ export function asCopy(written: Sibling, copies: Siblings): Sibling {
   return withinName(written, first, { original, by, expiringSince: copies.length === 1 ? expirySetBy(first) : original });
 }
 
-/** If the names are too long for the record, the copy counts as a write of its own. */
+/** If the node names are too long for the record, the copy is stored as an independent write. */
 function withinName(written: Sibling, { writer, stamp }: Sibling, touched: Touched): Sibling {
   return Buffer.byteLength(nameWithTouch(writer, touched)) > NAME_BYTES_MAX ? written : { ...written, writer, stamp, touched };
 }
 
-/** Adds the originals to the removed writes of an entry: who shows a copy has seen its original. */
+/** Adds the originals of touched values to the entry's removed dots: a peer that holds a copy has seen its original. */
 export function withOriginals(entry: WireEntry, theirs: Siblings): WireEntry {
   if (theirs.every(({ touched }) => touched === undefined)) return entry;
   const live = dotsOf(theirs);
