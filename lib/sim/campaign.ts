@@ -1,4 +1,4 @@
-/** Many seeds one after the other, until one fails: what was covered, and how soon the nodes were equal. */
+/** Runs seeds in sequence until one fails, and collects coverage and convergence times. */
 import { Coverage } from "./coverage.ts";
 import { generatePlan, type PlanLimits } from "./generate/generate.ts";
 import type { Plan } from "./plan.ts";
@@ -8,7 +8,7 @@ import { simulate, type Outcome } from "./simulate.ts";
 export interface Campaign {
   readonly seeds: number;
   readonly coverage: Coverage;
-  /** How many seeds took how many rounds of pings until all nodes were equal. */
+  /** Histogram: the number of seeds, by the ping rounds that they needed to converge. */
   readonly rounds: ReadonlyMap<number, number>;
   readonly failed: { readonly plan: Plan; readonly outcome: Outcome } | undefined;
 }
@@ -17,7 +17,7 @@ export interface CampaignOptions {
   readonly from: number;
   readonly count: number;
   readonly limits?: PlanLimits;
-  /** After each seed. */
+  /** Called after each seed. */
   readonly onSeed?: (done: number) => void;
 }
 

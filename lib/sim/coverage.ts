@@ -1,9 +1,9 @@
 /**
- * What has happened at least once. A simulation that never partitions, or never uses the full push, proves nothing about them and looks
- * just as green; so a long run fails when one of the names below was never counted.
+ * Counts which faults, operations and code paths occurred. A simulation that never partitions the network passes without proving anything
+ * about partitions, so a long run fails if any name below was never counted.
  */
 
-/** Faults, in the words of the plan; each counts when it took effect, not when it was planned. */
+/** A fault is counted when it takes effect, not when it is planned. */
 const FAULTS = [
   ...["loss", "duplicate", "reorder", "delay", "stale-sketch", "cut-one-way", "cut-asymmetric", "split", "unreachable"],
   ...["crash-lost", "crash-kept", "fast-restart", "restart-empty", "restart-copy", "restart-lost-entries"],

@@ -1,11 +1,11 @@
 /**
- * Virtual time: a queue of things to happen, ordered by their time and, within one millisecond, by the order in which they were
- * planned. Nothing waits for anything: an hour passes as fast as its events can be worked off.
+ * Virtual time: a priority queue of events, ordered by time and then by insertion. Nothing really waits, so an hour passes as fast as its
+ * events can be processed.
  */
 interface Planned {
   readonly atMs: number;
   readonly order: number;
-  readonly happen: () => void;
+  readonly callback: () => void;
 }
 
 const AT_ONCE_MAX = 100_000;
@@ -14,28 +14,28 @@ export class Events {
   readonly #heap: Planned[] = [];
   #order = 0;
   #nowMs = 0;
-  /** How many things have happened at `#nowMs`. */
+  /** Number of events that have run at `#nowMs`. */
   #atOnce = 0;
 
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /** Something plans itself again and again without any delay: a real node would spin. */
+  /** True if an event keeps rescheduling itself without delay. A real node would be in a busy loop. */
   get standsStill(): boolean {
     return this.#atOnce > AT_ONCE_MAX;
   }
 
-  at(atMs: number, happen: () => void): void {
-    this.#heap.push({ atMs: Math.max(atMs, this.#nowMs), order: this.#order++, happen });
-    this.#rise(this.#heap.length - 1);
+  at(atMs: number, callback: () => void): void {
+    this.#heap.push({ atMs: Math.max(atMs, this.#nowMs), order: this.#order++, callback });
+    this.#siftUp(this.#heap.length - 1);
   }
 
-  after(delayMs: number, happen: () => void): void {
-    this.at(this.#nowMs + delayMs, happen);
+  after(delayMs: number, callback: () => void): void {
+    this.at(this.#nowMs + delayMs, callback);
   }
 
-  /** Lets the next thing happen when it is due before `endMs`; else moves the time to there and returns false. */
+  /** Runs the next event if it is due before `endMs`. Otherwise advances the time to `endMs` and returns false. */
   next(endMs: number): boolean {
     const first = this.#heap[0];
     if (first === undefined || first.atMs >= endMs) {
@@ -45,15 +45,15 @@ export class Events {
     const last = this.#heap.pop()!;
     if (this.#heap.length > 0) {
       this.#heap[0] = last;
-      this.#sink();
+      this.#siftDown();
     }
     this.#atOnce = first.atMs === this.#nowMs ? this.#atOnce + 1 : 1;
     this.#nowMs = first.atMs;
-    first.happen();
+    first.callback();
     return true;
   }
 
-  #rise(from: number): void {
+  #siftUp(from: number): void {
     let at = from;
     while (at > 0) {
       const parent = (at - 1) >>> 1;
@@ -63,7 +63,7 @@ export class Events {
     }
   }
 
-  #sink(): void {
+  #siftDown(): void {
     let at = 0;
     for (;;) {
       let least = at;

@@ -1,4 +1,4 @@
-/** Checked every few seconds: whatever is bounded is within its bound. */
+/** Checks every few seconds that each queue and list is within its limit. */
 import { INBOX_MAX } from "../cluster/node/node.ts";
 import { REPLICA_DEFAULTS } from "../cluster/config.ts";
 import type { Machine } from "./world/machine.ts";
@@ -20,11 +20,11 @@ export function checkLimits(world: World, machine: Machine): void {
     ["recent deletions", replica.store.recentDeletions.size, settings.recentDeletionsMax],
   ];
   for (const [what, size, max] of bounded) {
-    if (size > max) world.fail("limit-exceeded", `${machine.name} has ${size} ${what}, ${max} at most`);
+    if (size > max) world.fail("limit-exceeded", `${machine.name} has ${size} ${what}; the limit is ${max}`);
   }
 }
 
-/** Nobody but the planned nodes ever pings. Each address of theirs that somebody knows may be a node of its own until something has answered there. */
+/** Only planned nodes send pings, but each known address may count as a separate member until it has responded. */
 function membersMax({ plan: { nodes, faults } }: World): number {
   const addresses = new Set(nodes.flatMap(({ name, peers }) => [name, ...peers]));
   const atBroker = new Set(faults.map((fault) => (fault.kind === "sighted" ? fault.other : "")));

@@ -1,29 +1,30 @@
 /**
- * A plan is a whole simulated history as data, made from a seed before anything happens: who is there, what clients do, what breaks.
+ * A plan describes a whole simulated run as data: the nodes, the client operations and the faults. It is generated from a seed before the
+ * run starts.
  *
- * Because it is data, the shrinker can take elements out and run the rest again, and a person can read what happened.
+ * Because it is data, the shrinker can remove elements and run the rest again, and a person can read it.
  */
 export interface Plan {
   readonly seed: number;
   readonly nodes: readonly PlannedNode[];
   readonly settings: Settings;
-  /** In order of time. */
+  /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
-  /** In order of time. */
+  /** Sorted by time. */
   readonly faults: readonly PlannedFault[];
-  /** When clients and faults stop, and the rounds are counted within which all nodes must be equal. */
+  /** When operations and faults stop. The rounds to convergence are counted from here. */
   readonly endMs: number;
 }
 
 export interface PlannedNode {
   readonly name: string;
-  /** Whom it is told of, by one address or several (spelling.ts). */
+  /** Its configured peers. A peer may be listed under several addresses (lib/sim/world/spelling.ts). */
   readonly peers: readonly string[];
   /** When it starts for the first time. */
   readonly startMs: number;
 }
 
-/** Limits that are small in many plans, so that a few dozen keys reach what takes millions in life. */
+/** Many plans set these limits low, so that a few dozen keys reach code that needs millions in production. */
 export interface Settings {
   readonly recentDeletionsMax: number;
   readonly answerBytesMax: number;
@@ -33,11 +34,11 @@ export interface Settings {
   readonly dropShareMax: number;
   readonly entryBytes: number;
   readonly firstCells: number;
-  /** The longest usual delay of a frame. */
+  /** Maximum network delay without faults. */
   readonly linkMs: number;
-  /** The longest usual delay of a batch on its way to the disk. */
+  /** Maximum disk write latency without faults. */
   readonly diskMs: number;
-  /** How long inputs gather before a turn takes them, as they do in production; -1 when each begins a turn at once. */
+  /** The group commit delay; -1 means that each input starts a batch immediately. */
   readonly gatherMs: number;
 }
 
@@ -52,22 +53,22 @@ export interface PlannedOperation {
 
 export interface PlannedPart {
   readonly key: string;
-  /** A touch, a read of several nodes, and what merges (`increment`; `add`: an element to a set) is an operation's only part. */
+  /** `add` adds an element to a set. Only `put` and `delete` can be combined with other parts. */
   readonly kind: "put" | "delete" | "touch" | "read" | "increment" | "add";
-  /** What the client demands of the key: that it is free, that it is as just read here, or as read some time ago. */
+  /** The write's condition: the key is absent (`free`), or unchanged since a fresh read (`here`) or a stale one (`old`). */
   readonly demand: "none" | "free" | "here" | "old";
-  /** Which token the client gives: none, one just read here, one just read elsewhere, or the last that it read anywhere. */
+  /** The client's token: none, from a fresh read on this node or another, or the last token that any client received. */
   readonly token: "none" | "here" | "elsewhere" | "old";
-  /** Where the client reads for "elsewhere". */
+  /** The node to read from for "elsewhere". */
   readonly tokenNode: string;
-  /** Writes the key's last value once more instead of a new one. */
+  /** Writes the key's previous value again instead of a new one. */
   readonly rewrite: boolean;
   /** 0 when the value does not expire. */
   readonly ttlMs: number;
   readonly valueBytes: number;
 }
 
-/** What becomes of the folder while a node is down. `twin`: a copy of that of another node, which goes on running. */
+/** What happens to the data directory while a node is down. `twin`: it is replaced by a copy from another running node. */
 export type DiskFate = "kept" | "empty" | "copy" | "lost-entries" | "flipped-bits" | "twin";
 
 export type PlannedFault =
@@ -75,7 +76,7 @@ export type PlannedFault =
       readonly kind: "loss" | "duplicate" | "reorder" | "delay" | "stale-sketch";
       readonly atMs: number;
       readonly untilMs: number;
-      /** The share of frames that it hits. */
+      /** The share of frames affected. */
       readonly share: number;
     }
   | {
@@ -86,10 +87,10 @@ export type PlannedFault =
       /** Directed: from, to. */
       readonly links: readonly (readonly [string, string])[];
     }
-  /** For good: the first of each two cannot connect to the second. What it answers to the requests of the second arrives. */
+  /** Permanent: the first node of each pair cannot connect to the second, but can respond to its requests. */
   | { readonly kind: "one-side"; readonly atMs: number; readonly links: readonly (readonly [string, string])[] }
   | { readonly kind: "restart"; readonly atMs: number; readonly node: string; readonly downMs: number; readonly disk: DiskFate }
-  /** Bits flip in some records of a disk that is in use; sooner or later somebody looks over it. */
+  /** Bits flip in some records of a running node's disk, and a scrub follows later. */
   | {
       readonly kind: "flip-bits";
       readonly atMs: number;
@@ -97,9 +98,9 @@ export type PlannedFault =
       readonly records: number;
       readonly scrubAfterMs: number;
     }
-  /** Somebody copies the folder, to be put back later. */
+  /** The data directory is copied, to be restored later. */
   | { readonly kind: "copy"; readonly atMs: number; readonly node: string }
-  /** `applied`: whether the batch that fails is there when the folder is opened again. */
+  /** `applied`: whether the failed batch is nevertheless on disk after a restart. */
   | {
       readonly kind: "disk";
       readonly how: "failed" | "full";
@@ -110,9 +111,9 @@ export type PlannedFault =
     }
   | { readonly kind: "slow-disk"; readonly atMs: number; readonly untilMs: number; readonly node: string; readonly delayMs: number }
   | { readonly kind: "pause"; readonly atMs: number; readonly node: string; readonly forMs: number }
-  /** The wall clock is off by this much from now on; less than before means a step backwards. */
+  /** Sets the offset of the wall clock. A smaller offset than before makes the clock jump backwards. */
   | { readonly kind: "clock"; readonly atMs: number; readonly node: string; readonly offsetMs: number }
-  /** The node ends and comes back with another clock; `reboots`: because its machine was off. */
+  /** The node restarts with a different clock offset. `reboots`: the whole machine restarts too. */
   | {
       readonly kind: "restart-clock";
       readonly atMs: number;
@@ -121,20 +122,20 @@ export type PlannedFault =
       readonly offsetMs: number;
       readonly reboots: boolean;
     }
-  /** Both are at a broker, which tells the first where the other can be reached: at one more address. */
+  /** `node` discovers an additional address of `other` through a broker. */
   | { readonly kind: "sighted"; readonly atMs: number; readonly node: string; readonly other: string }
-  /** It leaves if it gets a receipt within `timeoutMs`. Without `returnsAfterMs` it is then gone for good, and so is its disk. */
+  /** The node leaves if it gets a receipt within `timeoutMs`. Without `returnsAfterMs`, it and its disk are then gone permanently. */
   | { readonly kind: "leave"; readonly atMs: number; readonly node: string; readonly timeoutMs: number; readonly returnsAfterMs?: number }
-  /** It says goodbye without waiting for a receipt, and is started again after a while. */
+  /** The node leaves without waiting for a receipt, and is restarted later. */
   | { readonly kind: "left"; readonly atMs: number; readonly node: string; readonly downMs: number }
-  /** It comes back at another address, and at the old one nobody listens any more. */
+  /** The node restarts at a new address, and the old address stops responding. */
   | { readonly kind: "moved"; readonly atMs: number; readonly node: string; readonly downMs: number }
   /**
-   * Somebody who looks after the first takes the second for gone for good, if it is down there. It is not. Of two nodes it is always the same: had they
-   * forgotten each other, nobody would be left to begin.
+   * An operator makes `node` forget `other` if `other` is down, although it will return. Within a pair the direction is fixed: two nodes
+   * that forgot each other would never reconnect.
    */
   | { readonly kind: "forgotten"; readonly atMs: number; readonly node: string; readonly other: string }
-  /** Somebody claims to have seen more of this node's writes than it made, as another life of its data would. */
+  /** A peer claims to have seen dots that this node never issued, as a running copy of its data would. */
   | { readonly kind: "forged"; readonly atMs: number; readonly node: string };
 
 /** The names by which faults are chosen (`--faults`). */

@@ -1,9 +1,8 @@
 /**
- * The only source of chance in a simulation: sfc32, seeded by a number and a label.
+ * The simulation's only source of randomness: sfc32, seeded by a label.
  *
- * Everything that rolls dice has a stream of its own, named by a label (each link, each disk, each life of a node). So an element
- * that is removed from a plan, by a person or by the shrinker, leaves the chances of all the others as they were: what remains
- * is nearly the same run, and fails again.
+ * Each link, disk and process lifetime has its own labelled stream. Removing an element from a plan, by hand or by the shrinker, therefore
+ * leaves the other streams unchanged, and the remaining run usually fails in the same way.
  */
 import type { Random } from "../core/ports.ts";
 
@@ -22,7 +21,7 @@ export class Prng implements Random {
     for (let i = 0; i < 12; i++) this.uint32();
   }
 
-  /** A stream of its own, the same for the same label however much was drawn from this one. */
+  /** An independent stream. It depends only on the label, not on how many numbers were drawn from this one. */
   fork(label: string): Prng {
     return new Prng(`${this.#name}/${label}`);
   }
@@ -55,7 +54,7 @@ export class Prng implements Random {
     return items[this.below(items.length)]!;
   }
 
-  /** A small number mostly, a large one seldom: delays look like that. */
+  /** Mostly small numbers with a long tail, like real delays. */
   skewed(from: number, to: number): number {
     const share = this.uint32() / 2 ** 32;
     return from + Math.floor((to - from) * share ** 4);

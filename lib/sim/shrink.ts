@@ -1,11 +1,11 @@
 /**
- * Makes a failing plan small: takes out halves, then quarters, down to single faults and operations, and whole nodes, and keeps whatever
- * still fails the same check (delta debugging, Zeller and Hildebrandt, 2002). What is left is usually a handful of lines.
+ * Shrinks a failing plan by delta debugging (Zeller and Hildebrandt, 2002). It removes whole nodes, and halves, quarters and finally single
+ * faults and operations, as long as the same check still fails. The result is usually a few lines.
  */
 import type { Plan, PlannedFault, PlannedOperation } from "./plan.ts";
 
 export interface ShrinkOptions {
-  /** Runs that it may take. */
+  /** Limit on the number of simulation runs. */
   readonly runsMax: number;
 }
 
@@ -41,7 +41,7 @@ export function sizeOf({ nodes, faults, operations }: Plan): number {
   return nodes.length + faults.length + operations.reduce((parts, operation) => parts + operation.parts.length, 0);
 }
 
-/** Takes out ever smaller pieces of a list for as long as the rest is accepted. */
+/** Removes ever smaller chunks from a list, keeping each removal that `accept` approves. */
 export async function reduce<Item>(list: () => readonly Item[], accept: (rest: readonly Item[]) => Promise<boolean>): Promise<void> {
   for (let size = list().length; size >= 1; size = Math.floor(size / 2)) {
     for (let at = 0; at < list().length;) {
@@ -87,7 +87,7 @@ function withoutNode(plan: Plan, name: string): Plan {
   };
 }
 
-/** Ends right after the last thing that happens. */
+/** Ends the plan just after its last event. */
 function withoutLateEnd(plan: Plan): Plan {
   const last = Math.max(0, ...plan.operations.map(({ atMs }) => atMs), ...plan.faults.map(({ atMs }) => atMs));
   return { ...plan, endMs: Math.min(plan.endMs, last + 1_000) };

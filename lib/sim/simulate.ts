@@ -1,9 +1,8 @@
 /**
- * Runs one plan from its first to its last virtual millisecond. Nothing here reads a clock or rolls dice but through the world, so the
- * same plan gives the same run, to the last byte of its transcript.
+ * Runs one plan in virtual time. All time and randomness come from the world, so the same plan always produces the same transcript.
  *
- * The product uses promises in two places only, around a batch on its way to the disk and around a client's write. After each event
- * that resolves one, what awaits it runs to its end before the next event begins.
+ * The product uses promises in only two places: disk writes and client writes. After each event that resolves one, its continuations run to
+ * completion before the next event starts.
  */
 import { Clients } from "./world/clients.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
@@ -17,18 +16,16 @@ import { machineAt } from "./world/spelling.ts";
 import type { Plan } from "./plan.ts";
 import { World, type Failure } from "./world/world.ts";
 
-/**
- * The stated number: after the last fault and the last write all nodes are equal within this many rounds of pings.
- */
+/** The convergence guarantee: all nodes are equal within this many ping rounds after the last fault and the last write. */
 export const ROUNDS_MAX = 12;
 
-/** How often a round of pings comes: the product's default. */
+/** The product's default ping interval. */
 const ROUND_MS = 10_000;
 
-/** Within these every node knows every other one, whomever it was told of. */
+/** Within this many rounds every node must know all others, whatever its configured peers. */
 const ROUNDS_TO_KNOW_ALL = 2;
 
-/** Rounds after which a cluster that still writes (sweeps, after clocks were wrong) is given up. */
+/** Hard limit on rounds, for a cluster that keeps writing (sweeps after clock faults). */
 const ROUNDS_END = 40;
 
 /** A repair may deliver a value that expired long ago. Its receiver needs another tick and a disk write to remove it. */
@@ -37,7 +34,7 @@ const NEXT_SWEEP_MS = 2_000;
 const CHECK_EVERY_TICKS = 20;
 const LIMITS_EVERY_TICKS = 4;
 
-/** Promise jobs that one event may need: a batch's promise, the node's, the Kv's and the client's are four, doubled twice. */
+/** Microtasks to run after an event. The promise chain (batch, node, Kv, client) has four links; the rest is margin. */
 const HOPS = 16;
 
 const RESOLVED = Promise.resolve();
@@ -78,19 +75,19 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
 async function run(world: World, untilMs: number): Promise<void> {
   if (world.hasPromisesToRun) await drain();
   while (world.failure === undefined && world.events.next(untilMs)) {
-    if (world.events.standsStill) world.fail("spins", "something happens again and again, and no time passes");
+    if (world.events.standsStill) world.fail("spins", "an event keeps repeating while no time passes");
     if (!world.hasPromisesToRun) continue;
     world.hasPromisesToRun = false;
     await drain();
   }
 }
 
-/** Returns the rounds it took. */
+/** Returns the number of rounds until convergence. */
 async function converge(world: World, machines: readonly Machine[]): Promise<number> {
   const healedMs = world.events.nowMs;
   let rounds = 0;
   for (let round = 1; round <= ROUNDS_END && world.failure === undefined; round++) {
-    // What was damaged while a scrub was under way is for the next one.
+    // Damage that occurred during a scrub needs another scrub.
     for (const machine of machines) if (machine.disk.damage.size > 0) machine.scrub();
     await run(world, healedMs + round * ROUND_MS);
     const sinceMs = Math.max(healedMs, world.lastChangeMs);
@@ -111,7 +108,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
   return rounds;
 }
 
-/** Once a second, each machine at its own moment. */
+/** Ticks once a second, with a random phase for each machine. */
 function keepTicking(world: World, machine: Machine): void {
   let ticks = 0;
   const tick = () => {

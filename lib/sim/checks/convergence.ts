@@ -1,4 +1,4 @@
-/** What must be true once faults have stopped: all nodes hold the same bytes, and these are what the ledger says must be there. */
+/** Convergence checks. After the faults stop, all nodes must hold the same bytes, and those must agree with the ledger. */
 import { ConcordError } from "../../core/errors.ts";
 import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow } from "../../core/data/layout.ts";
 import { sameSummary } from "../../core/wire/message.ts";
@@ -10,7 +10,7 @@ import { read } from "./reading.ts";
 import { checkTouches } from "./touches.ts";
 import type { World } from "../world/world.ts";
 
-/** All nodes run, nothing is on its way to a disk, or about to be, and all say that they hold the same. */
+/** Whether all nodes are running, have no pending writes, and report the same summary. */
 export function areEqual(machines: readonly Pick<Machine, "disk" | "store">[]): boolean {
   const [first, ...others] = machines.map(({ disk, store }) => (disk.isIdle && store?.pendingRows === 0 ? store.summary() : undefined));
   return first !== undefined && others.every((other) => other !== undefined && sameSummary(first, other));
@@ -25,7 +25,7 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
     if (differing !== undefined) {
       world.fail(
         "not-byte-equal",
-        `${first.name} and ${other.name} say that they hold the same, and differ in ${JSON.stringify(differing)}`,
+        `${first.name} and ${other.name} report the same summary but differ in ${JSON.stringify(differing)}`,
       );
     }
   }
@@ -40,24 +40,24 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
   }
 }
 
-/** What has expired goes as fast as it came: unless a short queue holds it up, or nobody is sure what time it is. */
+/** Checks that expired values were removed promptly. Skipped if a short push queue or an uncertain clock may delay the sweep. */
 export function checkSwept(world: World, machine: Machine): void {
   const { settings, faults } = world.plan;
   if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
   const due = machine.store?.reader.range(EXPIRY, expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS), 1).rows[0];
   if (due !== undefined)
-    world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which has expired long ago`);
+    world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
 }
 
 const SWEPT_WITHIN_MS = 5_000;
 
-/** With a node's folder goes what it has kept of the time. */
+/** A node that loses its data directory also loses its saved cluster time. */
 function mayLoseTime(fault: PlannedFault): boolean {
   if (fault.kind === "restart") return fault.disk === "empty" || fault.disk === "twin";
   return fault.kind === "clock" || fault.kind === "restart-clock";
 }
 
-/** One node speaks for all: they are equal. */
+/** Checks only one node, because all are equal. */
 function checkLedger(world: World, { disk }: Machine): void {
   const { ledger } = world;
   const fail = (check: string, detail: string) => world.fail(check, detail);
@@ -65,15 +65,15 @@ function checkLedger(world: World, { disk }: Machine): void {
     const { dot, key, fate, uncertain, state, node } = record;
     const name = `${ledger.label(dot)} of ${key}, written at ${node}`;
     const live = disk.isLive(dot);
-    if (state !== "durable" && (live || disk.knows(dot))) fail("left-before-durable", `${name}, was never durable and is known to all`);
+    if (state !== "durable" && (live || disk.knows(dot))) fail("left-before-durable", `${name}, was never durable but has reached all nodes`);
     if (uncertain || state !== "durable") continue;
-    if (fate === "live" && !live) fail("write-lost", `${name}, is not there, and nobody who had seen it replaced or deleted it`);
-    if (fate === "gone" && live) fail("deleted-returned", `${name}, was replaced or deleted and is there`);
-    if (fate !== "unknown" && !disk.knows(dot)) fail("write-forgotten", `${name}, is not known any more`);
+    if (fate === "live" && !live) fail("write-lost", `${name}, is missing, but no write replaced or deleted it`);
+    if (fate === "gone" && live) fail("deleted-returned", `${name}, was replaced or deleted but is still live`);
+    if (fate !== "unknown" && !disk.knows(dot)) fail("write-forgotten", `${name}, is missing from the context`);
   }
 }
 
-/** Nothing, too, where a value that nobody holds any more is refused (reading.ts judges that). */
+/** Also returns undefined if the read is rejected as damaged; reading.ts checks that case. */
 function textAt({ life }: Machine, key: string): string | undefined {
   try {
     const value = life?.kv.get(key);

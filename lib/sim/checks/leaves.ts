@@ -11,8 +11,21 @@
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Context } from "../../core/data/context.ts";
 import type { Message } from "../../core/wire/message.ts";
-import type { World } from "../world/world.ts";
-import { fateOf } from "./ledger.ts";
+import type { Coverage } from "../coverage.ts";
+import type { Events } from "../events.ts";
+import type { Disk } from "../world/disk.ts";
+import { fateOf, type Ledger } from "./ledger.ts";
+
+/** The part of the world that these checks need. */
+interface WorldView {
+  readonly events: Events;
+  readonly coverage: Coverage;
+  readonly ledger: Ledger;
+  readonly disks: ReadonlyMap<string, Disk>;
+  readonly lastLossMs: number;
+  fail(check: string, detail: string): void;
+  recomputeFates(): void;
+}
 
 interface Frozen {
   readonly node: string;
@@ -22,17 +35,17 @@ interface Frozen {
 }
 
 export class Leaves {
-  readonly #world: World;
+  readonly #world: WorldView;
   readonly #byMark = new Map<string, Frozen>();
   /** The nodes that are frozen, or have left and not been started again. */
   readonly #byNode = new Map<string, Frozen>();
   readonly #left = new Set<string>();
 
-  constructor(world: World) {
+  constructor(world: WorldView) {
     this.#world = world;
   }
 
-  /** To be called at each start of a node. */
+  /** Call this each time a node starts. */
   watch(node: string, replica: Replica): void {
     this.#left.delete(node);
     this.#byNode.delete(node);

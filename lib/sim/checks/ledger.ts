@@ -1,11 +1,11 @@
 /**
- * What really happened, as nobody inside the cluster knows it: every write and deletion that any node ever issued, what it had seen, and
- * whether it must be visible once all nodes have met.
+ * The simulation's ground truth: every write and delete that any node issued, what it had seen, and whether it must be visible after
+ * convergence.
  *
- * While no disk loses anything the rule is simple: a durable write is live until one that had seen it is durable. A lost disk is the
- * hard part. What only that disk knew is gone, be it a write or a deletion; so what must be visible is computed anew from
- * what all remaining disks hold together, by the rule of merging. Frames that are still on their way may bring back what was lost, or not:
- * what a loss has changed is uncertain, and both outcomes are right. Nothing else is forgiven.
+ * Without data loss the rule is simple: a durable write is live until a write that had seen it is durable. When a disk loses data, the
+ * writes and deletes that only this disk knew are gone, so the expected state is recomputed by merging all remaining disks. Frames in
+ * flight may or may not restore what was lost. Records that a loss changed are therefore marked as uncertain, and both outcomes are
+ * accepted. There are no other exceptions.
  */
 import { dotKey, type Dot, type DotKey, type Incarnation } from "../../core/data/dot.ts";
 import type { Sibling } from "../../core/data/entry.ts";
@@ -16,18 +16,18 @@ export interface WriteRecord {
   readonly dot: Dot;
   readonly key: EntryKey;
   readonly node: string;
-  /** The life of the node that issued it. */
+  /** Identifies the process lifetime that issued the write. */
   readonly life: object;
   /** Undefined for a deletion. */
   readonly sibling: Sibling | undefined;
   readonly observed: readonly Dot[];
-  /** A client wrote or deleted; otherwise a value was touched, or a node did what follows from others' changes and from time. */
+  /** True for a client's write or delete; false for touches, sweeps and conflict resolution. */
   readonly isClients: boolean;
-  /** Void: the batch was lost in a crash, and nobody may ever hear of it. */
+  /** `void`: the batch was lost in a crash, so no node may ever see the write. */
   state: "volatile" | "durable" | "void";
-  /** What a cluster whose nodes have all met must say of it. */
+  /** The expected state after convergence. */
   fate: "unknown" | "live" | "gone";
-  /** A lost disk changed its fate, and frames on their way may change it back. */
+  /** Data loss changed the fate, and frames in flight may change it back. */
   uncertain: boolean;
   acknowledged: boolean;
 }
@@ -49,7 +49,7 @@ export class Ledger {
     return this.#byId.get(dotKey(dot.incarnation, dot.counter));
   }
 
-  /** A node issued a dot. Returns undefined when that dot was issued before. */
+  /** Records a newly issued dot. Returns undefined if the dot was issued before. */
   issue(input: Pick<WriteRecord, "dot" | "key" | "node" | "life" | "sibling" | "observed" | "isClients">): WriteRecord | undefined {
     const id = dotKey(input.dot.incarnation, input.dot.counter);
     if (this.#byId.has(id)) return undefined;
@@ -65,7 +65,7 @@ export class Ledger {
     return record;
   }
 
-  /** Somebody wrote or deleted having seen it, and that is durable, or happens in this very life. */
+  /** Whether a write or delete that had seen the dot is durable, or is pending in the given process lifetime. */
   isSuperseded(dot: Dot, life: object | undefined): boolean {
     const superseders = this.#superseders.get(dotKey(dot.incarnation, dot.counter));
     return superseders?.some(({ state, life: other }) => state === "durable" || (state === "volatile" && other === life)) === true;
@@ -83,7 +83,9 @@ export class Ledger {
     }
   }
 
-  /** A disk lost something: what must be visible is now what all disks together say. Returns the acknowledged records that changed. */
+  /**
+   * Recomputes the fates from all disks after data loss. Returns the acknowledged writes that were lost and the deleted ones that returned.
+   */
   recompute(holdings: readonly Holding[]): { lost: WriteRecord[]; returned: WriteRecord[] } {
     const lost: WriteRecord[] = [];
     const returned: WriteRecord[] = [];
@@ -104,7 +106,7 @@ export class Ledger {
     return `${this.#labels.get(dot.incarnation) ?? "?"}:${dot.counter}`;
   }
 
-  /** Returns true when the incarnation is a new one. */
+  /** Assigns a label to an incarnation. Returns true if the incarnation is new. */
   name(incarnation: Incarnation, node: string): boolean {
     if (this.#labels.has(incarnation)) return false;
     const number = (this.#labelsOfNode.get(node) ?? 0) + 1;

@@ -1,8 +1,8 @@
 /**
- * Whether values live as long as their writers gave them, by the world's own time, which no node ever sees.
+ * Checks that values live as long as their TTL, measured in the simulation's true time, which no node can see.
  *
- * A node that comes back with a wrong clock and nothing else to go by cannot know better before it has met one that does. Until then nothing is held
- * against it: neither what it shows and hides, nor how long what it takes is to live. That it removes nothing is held against it all the same.
+ * A node that restarts with a wrong clock and no other time source cannot know the time until it meets a peer that does. Until then, its
+ * reads and the TTLs that it assigns are not checked. It must still not remove values early.
  */
 import type { Sibling } from "../../core/data/entry.ts";
 import type { Coverage } from "../coverage.ts";
@@ -10,8 +10,8 @@ import type { Events } from "../events.ts";
 import type { Ledger } from "./ledger.ts";
 import type { Plan } from "../plan.ts";
 
-/** What is needed of the world. */
-interface Surroundings {
+/** The part of the world that these checks need. */
+interface WorldView {
   readonly plan: Plan;
   readonly events: Events;
   readonly coverage: Coverage;
@@ -19,10 +19,10 @@ interface Surroundings {
   fail(check: string, detail: string): void;
 }
 
-/** How far apart nodes may be that agree, and a value's share by which the time of all may be slow or fast. */
+/** Tolerances: the skew between synchronised nodes, and the drift of cluster time as a share of the TTL. */
 const [ERROR_MS, ERROR_SHARE] = [1_500, 0.02];
 
-/** Faults that make a message late, or its reader: nobody can tell by it what time it is, to more than half of that. */
+/** Faults that delay a message or its receiver. Clock synchronisation can then be wrong by half the delay. */
 const SLOW = new Set(["delay", "reorder", "pause", "slow-disk"]);
 const SLOW_ERROR_MS = 16_000;
 
@@ -32,24 +32,24 @@ interface Lifetime {
 }
 
 export class Lifetimes {
-  readonly #world: Surroundings;
+  readonly #world: WorldView;
   readonly #errorMs: number;
-  /** By the time at which a value is to expire, as nodes have it: a merge keeps one of those that were given. */
+  /** Keyed by expiry in cluster time. A merge always keeps one of the assigned expiries. */
   readonly #lives = new Map<number, Lifetime>();
-  /** Nodes that cannot know what time it is. */
+  /** Nodes that cannot know the time. */
   readonly #lost = new Set<string>();
-  /** Nodes that do not merely guess by their own clock. */
+  /** Nodes whose time is more than a guess from their own clock. */
   readonly #sure = new Set<string>();
-  /** Such nodes have met nobody who was sure, and may agree on what is wrong: nobody can know better from then on. */
+  /** Set when nodes without a reliable time may have agreed on a wrong one. TTLs cannot be checked after that. */
   #isUnknowable = false;
 
-  constructor(world: Surroundings) {
+  constructor(world: WorldView) {
     this.#world = world;
     const { faults, settings } = world.plan;
     this.#errorMs = ERROR_MS + settings.linkMs + settings.diskMs + (faults.some(({ kind }) => SLOW.has(kind)) ? SLOW_ERROR_MS : 0);
   }
 
-  /** A life of the node begins. `isLost`: it has only its clock to go by, which is wrong. */
+  /** Called when a node starts. `isLost`: its only time source is its own clock, which is wrong. */
   start(node: string, isLost: boolean): void {
     this.#sure.delete(node);
     if (!isLost) return;
@@ -57,24 +57,24 @@ export class Lifetimes {
     this.#world.coverage.count("time-lost");
   }
 
-  /** It has heard those that are up since it started. */
+  /** Records that the node has been in contact with the members that are up. */
   meet(node: string, isGuessing: boolean, members: readonly { readonly name: string; readonly isUp: boolean }[]): void {
     const peers = members.filter(({ isUp }) => isUp).map(({ name }) => name);
     const isNewlySure = !isGuessing && !this.#sure.has(node);
     if (isNewlySure) this.#sure.add(node);
-    // The first to be sure have agreed on the guess of one of them.
+    // The first nodes to become sure have adopted the guess of one of them.
     const isFirst = isNewlySure && !peers.some((peer) => this.#sure.has(peer));
     if (isFirst && [node, ...peers].some((one) => this.#lost.has(one))) this.#isUnknowable = true;
-    // Who still guesses may have taken over a wrong guess.
+    // A node that is still guessing may have adopted a wrong guess.
     if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);
-    // Who still guesses has learned nothing, whomever it has met.
+    // A node that is still guessing has learned nothing from its peers.
     if (!this.#lost.has(node) || peers.length === 0 || isGuessing) return;
     if (peers.every((peer) => this.#lost.has(peer))) return void (this.#isUnknowable = true);
     this.#lost.delete(node);
     this.#world.coverage.count("time-learned");
   }
 
-  /** A node has written a value, or given it another time. `nowMs`: by its own time. */
+  /** Records a value that a node wrote or touched. `nowMs` is the node's own time. */
   issue(node: string, { expiresAtMs }: Sibling, nowMs: number): void {
     if (expiresAtMs === 0 || this.#lost.has(node)) return;
     const ttlMs = expiresAtMs - nowMs;
@@ -85,7 +85,7 @@ export class Lifetimes {
     this.#check(node, sibling, "removed-too-soon");
   }
 
-  /** A reader was shown the value, or was not because it had expired. */
+  /** Checks a read that showed the value, or hid it as expired. */
   checkRead(node: string, sibling: Sibling, isShown: boolean): void {
     if (!this.#lost.has(node)) this.#check(node, sibling, isShown ? "shown-too-long" : "hidden-too-soon");
   }

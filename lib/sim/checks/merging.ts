@@ -1,14 +1,14 @@
 /**
- * Keys whose policy merges, and what clients were promised of them: nothing that was added is lost, and nothing counts twice.
+ * Checks for keys with a merge policy: no addition is lost, and none is counted twice.
  *
- *   a counter   what was acknowledged ≤ what it shows ≤ what was attempted
- *   an object   the same of a property that is counted with
- *   a set       each element that was acknowledged is there: nobody here takes one out that they had read
+ *   a counter   acknowledged ≤ shown ≤ attempted
+ *   an object   the same, for a property that is incremented
+ *   a set       every acknowledged element is present (simulated clients never remove elements)
  *   a reset     the counter shows a value that was set and not overwritten, plus the increments which that write had not seen
- *   a TTL       once a counter was given one, no increment takes it away
+ *   a TTL       no increment removes a counter's TTL
  *
- * How shares add up is written here once more, on purpose. When a disk was lost only the first and the last of these promises hold of what
- * remains, and neither is judged.
+ * The summing of shares is deliberately implemented again here, independently of the code under test. The final checks are skipped if a
+ * disk lost data.
  */
 import type { Dot } from "../../core/data/dot.ts";
 import type { Sibling } from "../../core/data/entry.ts";
@@ -23,35 +23,35 @@ export const SIM_POLICIES = new Policies([
   { prefix: "set/a", policy: "union" },
 ]);
 
-/** The other sets have no policy: each write says itself that the key is one. */
+/** The other sets have no configured policy; each write requests `union` itself. */
 export function partsOf(key: string): PartsPolicy | undefined {
   return key.startsWith("set/") && key !== "set/a" ? "union" : undefined;
 }
 
 export const MERGING_KEYS = ["count/a", "count/a", "count/b", "set/a", "set/a", "set/b", "count/expiring", "set/expiring"] as const;
 
-/** Takes the place of a counter in some seeds: it is an object, of which one property is counted with. */
+/** Replaces a counter in some seeds: an object with one property that is incremented. */
 export const COUNTED_OBJECT = "object/a";
 const COUNTED = "n";
 
-/** Is set as well as incremented. */
+/** A counter that is both set and incremented. */
 export const RESET_COUNTER = "count/reset";
 
-/** Is given a TTL while it is incremented. */
+/** A counter that is given a TTL while it is incremented. */
 export const LIMITED_COUNTER = "count/limited";
 
 export function isMerging(key: string): boolean {
   return key.startsWith("count/") || key.startsWith("set/") || key === COUNTED_OBJECT;
 }
 
-/** What a reading of a key is good for. */
+/** The token of a read, and the dots in it. */
 interface Reading {
   readonly token: string;
   readonly dots: readonly Dot[];
 }
 
-/** Who is told what was found. */
-interface Judge {
+/** The part of the world that these checks need. */
+interface WorldView {
   readonly coverage: Coverage;
   readonly lastLossMs: number;
   readonly ledger: Ledger;
@@ -59,7 +59,7 @@ interface Judge {
   fail(check: string, detail: string): void;
 }
 
-/** What a client puts into a set, and the token that it gives. */
+/** The new value for a set, and the read that it is based on. */
 export interface Addition {
   readonly value: Uint8Array;
   readonly reading: Reading | undefined;
@@ -74,9 +74,9 @@ export class Merging {
   readonly #attempted = new Map<string, number>();
   readonly #acknowledged = new Map<string, number>();
   readonly #elements = new Map<string, number[]>();
-  /** What some client last read of a set. */
+  /** The last read of each set, by any client. */
   readonly #seen = new Map<string, Seen>();
-  /** The operations on the reset counter, with the writes that came of them. */
+  /** The operations on the reset counter, with their resulting writes. */
   readonly #counting: { readonly isReset: boolean; readonly amount: number; readonly records: readonly WriteRecord[] }[] = [];
 
   /** What an operation does to a number; undefined if nothing. `records` is filled when the node executes the operation. */
@@ -87,14 +87,14 @@ export class Merging {
     return kind === "increment" ? this.#attempt(key, id) : undefined;
   }
 
-  /** How much the operation adds: told by its number, so that what is missing shows whose it is. */
+  /** The amount is derived from the operation's id, which helps to identify a missing increment. */
   #attempt(key: string, id: number): Pick<KvOperation, "increment" | "increments"> {
     const by = 1 + (id % 7);
     this.#attempted.set(key, (this.#attempted.get(key) ?? 0) + by);
     return key === COUNTED_OBJECT ? { increments: new Map([[COUNTED, by]]) } : { increment: by };
   }
 
-  /** The element beside all that the client has read, now or some time ago; so it removes nothing. */
+  /** Adds an element to the result of a fresh or stale read, so that the write removes nothing. */
   addTo({ key, token }: PlannedPart, id: number, read: () => Seen | undefined): Addition {
     const old = this.#seen.get(key);
     const seen = token === "old" && old !== undefined ? old : read();
@@ -107,15 +107,15 @@ export class Merging {
     if (kind === "add") this.#elements.set(key, [...(this.#elements.get(key) ?? []), id]);
   }
 
-  /** What one node shows of siblings that have not expired. */
-  checkShown(world: Judge, node: string, key: string, alive: readonly Sibling[], shown: Uint8Array | undefined): void {
+  /** Checks the value that one node shows for its unexpired siblings. */
+  checkShown(world: WorldView, node: string, key: string, alive: readonly Sibling[], shown: Uint8Array | undefined): void {
     const text = shown === undefined ? undefined : Buffer.from(shown).toString("utf8");
     const isRight = key.startsWith("count/") ? text === countOf(alive) : (text === undefined) === (alive.length === 0);
     if (!isRight) world.fail("wrong-value-shown", `${node} shows ${text} for ${key}, not ${countOf(alive)}`);
   }
 
-  /** All nodes are equal. */
-  checkEnd(world: Judge, textsOf: (key: string) => readonly (string | undefined)[]): void {
+  /** The final checks, after convergence. */
+  checkEnd(world: WorldView, textsOf: (key: string) => readonly (string | undefined)[]): void {
     for (const key of new Set([...MERGING_KEYS, COUNTED_OBJECT])) {
       if (key.endsWith("expiring")) continue;
       const texts = textsOf(key);
@@ -130,7 +130,7 @@ export class Merging {
     checkLimited(world);
   }
 
-  #checkReset(world: Judge, total: number): void {
+  #checkReset(world: WorldView, total: number): void {
     const done = this.#counting.flatMap(({ records, ...operation }) =>
       records.filter(({ state }) => state === "durable").map((record) => ({ ...operation, record, past: pastOf(world.ledger, record) })),
     );
@@ -142,16 +142,16 @@ export class Merging {
     if (!allowed.includes(total)) world.fail("miscounted", `${RESET_COUNTER} shows ${total}, not ${allowed.join(" or ")}`);
   }
 
-  #checkCount(world: Judge, key: string, total: number): void {
+  #checkCount(world: WorldView, key: string, total: number): void {
     const [least, most] = [this.#acknowledged.get(key) ?? 0, this.#attempted.get(key) ?? 0];
     if (total < least || total > most) world.fail("miscounted", `${key} shows ${total}; ${least} were acknowledged, ${most} attempted`);
     if (total > 0) world.coverage.count("counters-added-up");
   }
 
-  #checkSet(world: Judge, key: string, elements: readonly number[]): void {
+  #checkSet(world: WorldView, key: string, elements: readonly number[]): void {
     const wanted = this.#elements.get(key) ?? [];
     const missing = wanted.filter((id) => !elements.includes(id));
-    if (missing.length > 0) world.fail("element-lost", `${key} lacks ${missing.map((id) => `#${id}`).join(" ")}, which nobody took out`);
+    if (missing.length > 0) world.fail("element-lost", `${key} lacks ${missing.map((id) => `#${id}`).join(" ")}, which no client removed`);
     if (wanted.length > 1) world.coverage.count("sets-complete");
   }
 }
@@ -164,7 +164,7 @@ function pastOf(ledger: Ledger, record: WriteRecord): Set<WriteRecord> {
   return past;
 }
 
-function checkLimited(world: Judge): void {
+function checkLimited(world: WorldView): void {
   // Only the writers of concurrent values align their deadlines.
   if (world.plan.faults.some(({ kind }) => kind === "left" || kind === "forgotten")) return;
   const writes = world.ledger.records.filter(({ key, state }) => key === LIMITED_COUNTER && state === "durable");

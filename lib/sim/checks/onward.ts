@@ -1,66 +1,68 @@
 /**
- * Answers that go on without being asked for (core/pages.ts), as nodes have them over HTTP: what crosses is still message by message, so that
- * each may be lost, but a request that says nothing new is the one that the answerer makes itself, and a page is what the asker makes of
- * its entries. Every second run has them, since signed answers are asked for page by page.
+ * Simulates streamed repair responses (lib/core/wire/pages.ts), which nodes use over HTTP.
+ *
+ * Pages still cross the network as separate messages, so each can be lost. But a follow-up request is replaced by the one that the
+ * responder derives itself, and each page passes through the streaming encoder and decoder. Only every second seed streams, because signed
+ * responses are requested page by page.
  */
 import type { Message, RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { PageReader, mayGoOn, PageSender } from "../../core/wire/pages.ts";
 
-interface Open {
+interface OpenStream {
   readonly request: RepairRequest;
-  /** Of the last request. */
+  /** The exchange number of the last request. */
   exchange: number;
-  /** The answer to it: a request that arrives twice is answered twice, which does not happen over HTTP. */
+  /** The cached response to that request. The simulated network can duplicate a request, which HTTP does not. */
   replied?: RepairAnswer | undefined;
-  telling?: PageSender;
-  hearing?: PageReader;
+  sender?: PageSender;
+  reader?: PageReader;
 }
 
 export class Onward {
   readonly #onPage: () => void;
-  /** By asker and answerer. */
-  readonly #open = new Map<string, Open>();
+  /** Keyed by initiator and responder. */
+  readonly #open = new Map<string, OpenStream>();
 
-  /** `onPage`: one has come without a request. */
+  /** `onPage` is called for each streamed page. */
   constructor(onPage: () => void) {
     this.#onPage = onPage;
   }
 
-  /** What reaches the answerer. */
+  /** Returns the request as the responder receives it. */
   request(from: string, to: string, message: Message): Message {
     if (message.kind !== "repair-request" || message.bytesMax === 0) return message;
     const { exchange } = message;
     const open = this.#open.get(`${from} ${to}`);
-    if (open?.telling === undefined || message.goesOnFrom !== open.exchange) {
+    if (open?.sender === undefined || message.goesOnFrom !== open.exchange) {
       this.#open.set(`${from} ${to}`, { request: message, exchange });
       return message;
     }
     open.exchange = exchange;
     open.replied = undefined;
-    return { ...open.telling.nextRequest, exchange };
+    return { ...open.sender.nextRequest, exchange };
   }
 
-  /** What reaches the asker. */
+  /** Returns the response as the initiator receives it. */
   reply(from: string, to: string, message: Message): Message {
     const open = this.#open.get(`${to} ${from}`);
     if (message.kind !== "repair-answer" || open?.exchange !== message.exchange) return message;
     return (open.replied ??= this.#replyOf(open, message));
   }
 
-  #replyOf(open: Open, answer: RepairAnswer): RepairAnswer {
-    const { request, telling, hearing } = open;
-    if (telling === undefined || hearing === undefined) {
+  #replyOf(open: OpenStream, answer: RepairAnswer): RepairAnswer {
+    const { request, sender, reader } = open;
+    if (sender === undefined || reader === undefined) {
       if (request.onePage !== true && mayGoOn(request, answer))
-        Object.assign(open, { telling: new PageSender(request, answer), hearing: new PageReader(answer) });
+        Object.assign(open, { sender: new PageSender(request, answer), reader: new PageReader(answer) });
       return answer;
     }
-    const told = telling.partFor(answer);
-    if ("page" in told) {
+    const part = sender.partFor(answer);
+    if ("page" in part) {
       this.#onPage();
-      return hearing.answerOf(told.page, answer.exchange);
+      return reader.answerOf(part.page, answer.exchange);
     }
-    if ("frame" in told) return { ...told.frame, exchange: answer.exchange };
-    delete open.telling;
-    return { ...told.last, exchange: answer.exchange };
+    if ("frame" in part) return { ...part.frame, exchange: answer.exchange };
+    delete open.sender;
+    return { ...part.last, exchange: answer.exchange };
   }
 }

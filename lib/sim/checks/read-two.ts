@@ -1,4 +1,4 @@
-/** A client that reads several nodes: what it is shown then is at least what that many of them held when it asked. */
+/** Checks reads from several nodes: the result must include everything that this many nodes held when the read started. */
 import { ConcordError } from "../../core/errors.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Machine } from "../world/machine.ts";
@@ -15,26 +15,26 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
   const others = [...machines.values()].filter((machine) => machine !== here);
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
-  // A node that has not yet heard of any other refuses to read two.
-  const asked = Math.min(copies, 1 + life.node.replica.membership.members().length);
-  life.kv.refresh(key, { copies: asked }).then(
+  // A node rejects a read from more nodes than it knows.
+  const requested = Math.min(copies, 1 + life.node.replica.membership.members().length);
+  life.kv.refresh(key, { copies: requested }).then(
     (answered) => {
-      if (answered < asked) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${asked}`);
+      if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
       if (here.life !== life || world.lastLossMs >= startedMs) return;
       read(world, here, key);
       const isThere = (list: typeof records): boolean =>
         list.every(({ dot }) => here.disk.isLive(dot) || world.ledger.isSuperseded(dot, undefined));
       const agreeing = held.filter(isThere).length;
-      if (agreeing < asked - 1) world.fail("read-missed", `${here.name} does not show what ${asked - 1} others held of ${key}`);
-      if (asked > 1) world.coverage.count(lacked ? "read-two-repaired" : "read-two");
+      if (agreeing < requested - 1) world.fail("read-missed", `${here.name} does not show what ${requested - 1} others held of ${key}`);
+      if (requested > 1) world.coverage.count(lacked ? "read-two-repaired" : "read-two");
     },
     (error: unknown) => {
-      world.say(() => `the read of ${key} at ${here.name} is refused: ${String(error)}`);
+      world.say(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
-      // A member was forgotten, or has left, between the question and its turn.
-      const areTooFew = code === "invalid" && asked > 1 + life.node.replica.membership.members().length;
+      // A member was forgotten or left while the request was queued.
+      const areTooFew = code === "invalid" && requested > 1 + life.node.replica.membership.members().length;
       if (EXPECTED.has(code) || areTooFew || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
-      else world.fail("needless-refusal", `${here.name} refused to read ${key}: ${String(error)}`);
+      else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },
   );
 }

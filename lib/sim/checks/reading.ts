@@ -1,6 +1,6 @@
 /**
- * What a client sees when it reads, held against the disk: only what is durable, and among concurrent values the one that the stated
- * rule picks. The rule is written here once more, on purpose: a check that calls the code under test agrees with it whatever it does.
+ * Checks a client's read against the disk: it must return only durable data, and pick the documented winner among siblings. The rule is
+ * deliberately implemented again here, because a check that calls the code under test would always agree with it.
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf, type Sibling } from "../../core/data/entry.ts";
@@ -15,16 +15,16 @@ import type { World } from "../world/world.ts";
 export interface Reading {
   readonly token: string;
   readonly dots: readonly Dot[];
-  /** What a condition names, and the dots that it stands for; undefined for what was learned from a receipt. */
+  /** The ETag and the dots that it covers; undefined if the token came from a write receipt. */
   readonly shown?: { readonly tag: string; readonly dots: readonly Dot[] };
 }
 
-/** Undefined when no node runs there, or the key holds nothing to show. */
+/** Returns undefined if the node is down, the read is rejected, or the key has no value. */
 export function read(world: World, machine: Machine, key: string): Reading | undefined {
   if (machine.life === undefined) return undefined;
-  const answer = ask(world, machine, machine.life.kv, key);
-  if (answer === "refused") return undefined;
-  const { shown } = answer;
+  const result = checkedGet(world, machine, machine.life.kv, key);
+  if (result === "refused") return undefined;
+  const { shown } = result;
   const record = machine.disk.get(entryAt(keyToBytes(key)));
   const siblings = record === undefined ? [] : decodeSiblings(record);
   const nowMs = machine.life.clock.now().wallMs;
@@ -48,19 +48,19 @@ export function read(world: World, machine: Machine, key: string): Reading | und
   return shown === undefined ? undefined : { token: shown.token, dots: seenIn(siblings), shown: { tag: shown.tag, dots: dotsOf(alive) } };
 }
 
-/** What is there, and of what was touched also the write that it is a copy of. */
+/** The siblings' dots, plus the original dots of touched values. */
 export function seenIn(siblings: readonly Sibling[]): Dot[] {
   return siblings.flatMap(({ dot, touched }) => (touched === undefined ? [dot] : [dot, touched.original]));
 }
 
-/** What the disk has lost is refused, neither shown nor said to be missing, until it is known again. Nothing else is refused. */
-function ask(world: World, { name, disk }: Machine, kv: Pick<Kv, "get">, key: string): { readonly shown: KvValue | undefined } | "refused" {
+/** A key that the disk has lost must be rejected as damaged until it is restored. No other read may be rejected. */
+function checkedGet(world: World, { name, disk }: Machine, kv: Pick<Kv, "get">, key: string): { readonly shown: KvValue | undefined } | "refused" {
   const bytes = keyToBytes(key);
   const isLost = disk.damage.lostOf(bytes).some((dot) => !disk.knows(dot));
   try {
     const shown = kv.get(key);
     if (shown === undefined && isLost)
-      world.fail("lost-said-to-be-missing", `${name} says that ${key} is not there, and its disk has lost it`);
+      world.fail("${name} reports ${key} as not found, but its disk lost the value", `${name} says that ${key} is not there, and its disk has lost it`);
     return { shown };
   } catch (error) {
     if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
@@ -70,7 +70,7 @@ function ask(world: World, { name, disk }: Machine, kv: Pick<Kv, "get">, key: st
   }
 }
 
-/** The later stamp, then the greater name of the writer, then the longer life, then the greater dot. */
+/** Order of precedence: later timestamp, greater writer name, later expiry, greater dot. */
 function isShownBefore(a: Sibling, b: Sibling): boolean {
   if (a.stamp.ms !== b.stamp.ms) return a.stamp.ms > b.stamp.ms;
   if (a.stamp.tick !== b.stamp.tick) return a.stamp.tick > b.stamp.tick;

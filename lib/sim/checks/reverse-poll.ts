@@ -1,6 +1,6 @@
 /**
- * Visits (node/visits.ts) in a simulated network: what stands between a node and its transport in production stands here too, in the plans in
- * which some nodes cannot connect to others.
+ * Connects the production code for reverse polls (lib/cluster/node/reverse-poll.ts) to the simulated network. Used in plans where some
+ * nodes cannot connect to others.
  */
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -9,28 +9,28 @@ import type { Node } from "../../cluster/node/node.ts";
 import { Visits } from "../../cluster/node/reverse-poll.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 
-/** What a visit has brought: what the peer had to say, or undefined for nothing. */
-export type Heard = (said: Message | undefined | "failed") => void;
+/** Receives the result of a reverse poll: the peer's message, or undefined if it had none. */
+export type Heard = (polled: Message | undefined | "failed") => void;
 
-/** Who visits, and only while it is awake. */
-interface Visiting {
+/** The machine that polls. */
+interface PollingMachine {
   readonly name: string;
   readonly clock: Clock;
   whenAwake(happen: () => void): void;
 }
 
 interface VisitsDeps {
-  readonly machine: Visiting;
-  readonly network: { visit(from: string, to: string, message: Message, waits: boolean, heard: Heard): void };
+  readonly machine: PollingMachine;
+  readonly network: { visit(from: string, to: string, message: Message, waits: boolean, onResult: Heard): void };
   readonly transport: Transport;
   readonly replica: Replica;
   readonly node: () => Node;
-  /** Runs nothing that a crash has overtaken. */
+  /** Schedules a callback, which is dropped if the node crashes first. */
   readonly later: (afterMs: number, run: () => void) => void;
 }
 
-/** Whoever talks to a node that has them. */
-interface Talking {
+/** The node that receives a message. */
+interface Recipient {
   readonly node: Node;
   readonly visits: Visits | undefined;
 }
@@ -39,7 +39,7 @@ export function createVisits({ machine, network, transport, replica, node, later
   return new Visits({
     address: machine.name,
     transport,
-    visit: (to, message, waits, heard) => network.visit(machine.name, to, message, waits, (said) => later(0, () => heard(said))),
+    visit: (to, message, waits, onResult) => network.visit(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
     node: {
       receive: (from, message, reply) => node().receive(from, message, reply),
       unreachable: (to, why) => node().unreachable(to, why),
@@ -50,9 +50,9 @@ export function createVisits({ machine, network, transport, replica, node, later
   });
 }
 
-/** A request of a peer that connects, or the reply to one of this node. */
+/** Delivers a peer's request, or the reply to a request of this node. */
 export function hearMessage(
-  { node, visits }: Talking,
+  { node, visits }: Recipient,
   from: string,
   message: Message,
   reply: (message: Message | undefined) => void,
@@ -62,7 +62,7 @@ export function hearMessage(
   else visits.request(from, message, reply);
 }
 
-export function hearVisit({ visits }: Talking, from: string, message: Message, answer: Heard): void {
+export function hearVisit({ visits }: Recipient, from: string, message: Message, answer: Heard): void {
   if (message.kind === "ping") visits?.wait(message, answer);
   else answer(visits?.take(message) === true ? undefined : "failed");
 }

@@ -1,7 +1,4 @@
-/**
- * A touch prolongs what is there and brings nothing back: at the end no key shows a value that a client had replaced or deleted, under whatever dot a
- * touch has put it.
- */
+/** Checks that a touch never resurrects a value: at the end, no key shows a copy of a value that a client replaced or deleted. */
 import { dotKey, type Dot, type DotKey } from "../../core/data/dot.ts";
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { latestOf, type Sibling } from "../../core/data/entry.ts";
@@ -9,13 +6,13 @@ import { entryAt, keyFromBytes, type EntryKey } from "../../core/data/layout.ts"
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
-/** One node speaks for all: they are equal. What a lost disk may have taken with it is not judged. */
+/** Checks only one node, because all are equal. Skipped if a disk lost data. */
 export function checkTouches(world: World, { disk, life }: Machine): void {
   if (world.lastLossMs !== -Infinity || life === undefined) return;
   const { ledger } = world;
   const ended = new Map<DotKey, Dot>();
   for (const { isClients, state, observed, dot, sibling } of ledger.records) {
-    // What took its place may have expired since, and nobody remembers it.
+    // Skip replacements with a TTL, which may have expired without a trace.
     if (!isClients || state !== "durable" || (sibling !== undefined && sibling.expiresAtMs !== 0)) continue;
     for (const seen of observed) ended.set(writeOf(ledger.find(seen)?.sibling, seen), dot);
   }

@@ -1,10 +1,10 @@
 /**
- * Watches the store of one life of one node from inside, and holds every change against the ledger in the turn in which it happens.
+ * Observes the store of one process lifetime, and checks every change against the ledger in the write batch in which it happens.
  *
- *   issued      a dot is used once, ever; a write removes exactly what its client had seen; a sweep waits until the time has come
- *   ended       what stops being live was superseded by somebody who had seen it
- *   begun       what becomes live is what its writer wrote, has been durable there, and was not seen here before
- *   seen        a dot that counts as seen and is not live was superseded: absence plus context reads as a deletion
+ *   issued      a dot is never reused; a write removes exactly what its client had seen; a sweep removes only expired values
+ *   ended       a value stops being live only if a write that had seen it superseded it
+ *   begun       a value that becomes live is unaltered, was durable at its writer, and was not seen here before
+ *   seen        a dot that is in the context but not live was superseded, because that state means "deleted"
  */
 import { STAMP_AHEAD_MAX_MS } from "../../core/data/time.ts";
 import type { Change, LocalWrite } from "../../core/store/change.ts";
@@ -23,18 +23,18 @@ import type { WriteRecord } from "./ledger.ts";
 import { isMerging } from "./merging.ts";
 import type { World } from "../world/world.ts";
 
-/** One operation of a client, in the order in which the node takes them. */
+/** A client's operation, queued in the order in which the node applies it. */
 export interface Submitted {
   readonly key: EntryKey;
   /** The dots of the token; undefined without one. */
   readonly observed: readonly Dot[] | undefined;
-  /** An incarnation that the node has been told to give up before. */
+  /** An incarnation that the node must have abandoned before this operation. */
   shunned?: Incarnation | undefined;
-  /** What the client demands: that nothing is there, or exactly these values; undefined when nothing. */
+  /** The write's condition: the key is absent, or holds exactly these dots. Undefined without a condition. */
   readonly demand?: "free" | readonly Dot[] | undefined;
-  /** Values are written again with another time, each as the successor of itself. */
+  /** A touch rewrites each value with a new expiry. */
   readonly isTouch?: boolean;
-  /** What became of it; none also for a deletion or a touch that found nothing. */
+  /** The resulting writes. Empty for a delete or touch that found nothing. */
   readonly records: WriteRecord[];
 }
 
@@ -50,7 +50,7 @@ export class View {
   #ended: { readonly dot: Dot; readonly key: EntryKey }[] = [];
   #begun: { readonly dot: Dot; readonly key: EntryKey; readonly sibling: Sibling }[] = [];
   #sweeping = false;
-  /** What follows from what peers say: touches that crossed something else are settled by this node. */
+  /** True during a merge, when the node may issue its own writes to resolve touches. */
   #merging = false;
   #shunned: Incarnation | undefined;
   #replica: Replica | undefined;
@@ -71,49 +71,49 @@ export class View {
     this.#intercept(store);
   }
 
-  /** Holds what the replica makes of clients' demands against what its store held right before. */
+  /** Checks the replica's decisions on conditional writes against the state of the store just before them. */
   watch(replica: Replica): void {
     this.#replica = replica;
     const step = replica.step.bind(replica);
     replica.step = (input, now) => {
       if (input.type !== "write") return step(input, now);
       const submitted = this.#submitted.slice(0, input.operations.length);
-      const isMet = this.#areMet(submitted);
+      const isMet = this.#areConditionsMet(submitted);
       const outputs = step(input, now);
-      const refusal = outputs.find((output) => output.type === "answer-client" && output.ticket === input.ticket && !output.result.ok);
+      const rejection = outputs.find((output) => output.type === "answer-client" && output.ticket === input.ticket && !output.result.ok);
       const code =
-        refusal?.type === "answer-client" && !refusal.result.ok && refusal.result.copies === 0 ? refusal.result.error.code : undefined;
+        rejection?.type === "answer-client" && !rejection.result.ok && rejection.result.copies === 0 ? rejection.result.error.code : undefined;
       if (code === "condition-failed" && isMet === true)
-        this.#fail("demand-refused", "an operation was refused although what it demands is so");
+        this.#fail("demand-refused", "an operation was rejected although its condition was met");
       if (code === undefined && isMet === false)
-        this.#fail("demand-ignored", "an operation was carried out although what it demands is not so");
-      // Of a touch, and of what was refused, nothing was taken away while it was carried out.
+        this.#fail("demand-ignored", "an operation was applied although its condition was not met");
+      // Touches and rejected operations are still in the queue.
       for (const operation of submitted) if (this.#submitted[0] === operation) this.#submitted.shift();
       return outputs;
     };
   }
 
-  /** Before each message, tick and sweep: a peer that is met a moment after the node has decided on a time had no say in it. */
+  /** Called before each message, tick and sweep, so that a peer only counts as a time source if it was met before the decision. */
   noteWhoWasMet(): void {
     if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
   }
 
-  /** The client's operations are about to reach the node. */
+  /** Call this just before the client's operations reach the node. */
   submit(submitted: readonly Submitted[]): void {
     for (const operation of submitted) operation.shunned = this.#shunned;
     this.#submitted.push(...submitted);
   }
 
-  /** The node is about to hear that another life of its data goes on: what clients ask from now on gets dots of a new incarnation. */
+  /** The node is about to learn that its incarnation is in use elsewhere. Later operations must get dots of a new incarnation. */
   shun(incarnation: Incarnation): void {
     this.#shunned = incarnation;
   }
 
-  /** The turn is over and its batch is on its way to the disk. */
+  /** Call this when the write batch is closed and submitted to the disk. */
   endTurn(): BatchFate {
     for (const { dot, key } of this.#ended) {
       if (this.#world.ledger.isSuperseded(dot, this)) continue;
-      this.#fail("value-lost", `${this.#name(dot)} of ${key} is gone, and nobody who had seen it wrote or deleted`);
+      this.#fail("value-lost", `${this.#name(dot)} of ${key} is gone, but no write replaced or deleted it`);
     }
     for (const begun of this.#begun) this.#checkBegun(begun.dot, begun.key, begun.sibling);
     const issued = this.#issued;
@@ -130,7 +130,7 @@ export class View {
     for (const record of ledger.records) {
       if (record.sibling === undefined || this.#live.has(record.id) || !this.#store.context.has(record.dot)) continue;
       if (ledger.isSuperseded(record.dot, this)) continue;
-      this.#fail("seen-but-missing", `${this.#name(record.dot)} of ${record.key} counts as seen and is not there`);
+      this.#fail("seen-but-missing", `${this.#name(record.dot)} of ${record.key} is in the context but is missing`);
     }
   }
 
@@ -139,7 +139,7 @@ export class View {
     if (live) this.#live.add(id);
     else this.#live.delete(id);
     if (live) this.#world.disks.get(this.#node)?.damage.replaced(key);
-    // Lost to damage: nobody is to have seen it, which checkSeen asks for. A peer may give it back in the same turn.
+    // A value lost to damage must leave the context (see checkSeen). A peer may restore it in the same batch.
     if (sibling === undefined) return void this.#seen.remove(dot);
     if (live) this.#begun.push({ dot, key, sibling });
     else this.#ended.push({ dot, key });
@@ -165,8 +165,8 @@ export class View {
   #onPut(change: Omit<Change, "entry">, input: LocalWrite): void {
     const { key } = change;
     if (this.#merging) return this.#issue(change, { key, observed: input.observed, records: [] }, input.observed);
-    const submitted = this.#take(key);
-    // A write that merges takes up all that its node holds.
+    const submitted = this.#dequeue(key);
+    // A write under a merge policy replaces all of the node's siblings.
     const seen = isMerging(key) ? [...(submitted.observed ?? []), ...dotsOf(change.before)] : submitted.observed;
     this.#issue(change, submitted, submitted.isTouch === true ? input.observed : seen);
   }
@@ -188,16 +188,16 @@ export class View {
       return change;
     };
     store.remove = (key, observed, nowMs) => {
-      const submitted = this.#sweeping || this.#merging ? { key, observed, records: [] } : this.#take(key);
+      const submitted = this.#sweeping || this.#merging ? { key, observed, records: [] } : this.#dequeue(key);
       const lost = observed === undefined ? store.quarantine.lostDots(key) : [];
       const change = remove(key, observed, nowMs);
       if (change !== undefined) this.#issue(change, submitted, submitted.observed, lost);
       return change;
     };
-    store.merge = (...told) => {
+    store.merge = (...args) => {
       this.#merging = true;
       try {
-        return merge(...told);
+        return merge(...args);
       } finally {
         this.#merging = false;
       }
@@ -213,25 +213,25 @@ export class View {
     };
   }
 
-  #take(key: EntryKey): Submitted {
+  #dequeue(key: EntryKey): Submitted {
     const submitted = this.#submitted[0]?.isTouch === true ? this.#submitted[0] : this.#submitted.shift();
     if (submitted?.key === key) return submitted;
     this.#fail("order-of-operations", `an operation on ${key} that no client asked for at this point`);
     return { key, observed: undefined, records: [] };
   }
 
-  /** Undefined when a damaged record keeps it from being told. */
-  #areMet(submitted: readonly Submitted[]): boolean | undefined {
+  /** Undefined if a damaged record makes it impossible to decide. */
+  #areConditionsMet(submitted: readonly Submitted[]): boolean | undefined {
     try {
-      return submitted.every((operation) => this.#isMet(operation));
+      return submitted.every((operation) => this.#isConditionMet(operation));
     } catch (error) {
       if (error instanceof DamagedRecordError) return undefined;
       throw error;
     }
   }
 
-  /** Written here once more, on purpose. */
-  #isMet({ key, demand }: Submitted): boolean {
+  /** Deliberately independent of the code under test. */
+  #isConditionMet({ key, demand }: Submitted): boolean {
     if (demand === undefined) return true;
     const nowMs = this.#clock.now().wallMs;
     const there = this.#store.read(key).filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
@@ -247,7 +247,7 @@ export class View {
     this.#fail("touch-changed", `a touch replaced ${touched.length} values by one, or changed one`);
   }
 
-  /** `lost`: what a deletion names because a damaged disk has lost it. */
+  /** `lost`: dots that a delete also removes because the disk has lost their values. */
   #issue(change: Omit<Change, "entry">, submitted: Submitted, given: readonly Dot[] | undefined, lost: readonly Dot[] = []): void {
     const { key, before, after: siblings, dot } = change;
     const { ledger, coverage } = this.#world;
@@ -259,7 +259,7 @@ export class View {
     const record = ledger.issue({ dot, key, node: this.#node, life: this, sibling, observed, isClients });
     if (record === undefined) return this.#fail("dot-issued-twice", `${this.#name(dot)} was issued before`);
     if (ledger.name(dot.incarnation, this.#node)) coverage.count("new-incarnation");
-    if (submitted.shunned === dot.incarnation) this.#fail("incarnation-kept", `${this.#name(dot)} is of a life that goes on elsewhere`);
+    if (submitted.shunned === dot.incarnation) this.#fail("incarnation-kept", `${this.#name(dot)} uses an incarnation that is in use elsewhere`);
     submitted.records.push(record);
     this.#issued.push(record);
     const expected = before.filter((other) => !observed.some((seen) => sameDot(seen, other.dot))).length + (sibling === undefined ? 0 : 1);
@@ -276,7 +276,7 @@ export class View {
     });
   }
 
-  /** Others' clocks, however wrong, do not drag this node's stamps along. */
+  /** The wrong clock of a peer must not drag this node's timestamps arbitrarily far ahead. */
   #checkStamp({ dot, stamp }: Sibling): void {
     const latestMs = this.#clock.latestMs + STAMP_AHEAD_MAX_MS + 1;
     if (stamp.ms > latestMs) this.#fail("clock-dragged-along", `${this.#name(dot)} is stamped ${stamp.ms - latestMs} ms too late`);
@@ -303,12 +303,12 @@ export class View {
   }
 }
 
-/** The write that a value came by, whoever has touched it since. */
+/** The dot of the write that created the value, before any touches. */
 function writeOf({ dot, touched }: Sibling): Dot {
   return touched?.original ?? dot;
 }
 
-/** Who has seen a write has seen it also where it was touched since. Written here once more, on purpose. */
+/** Seeing a write implies seeing its touched copies. Deliberately independent of the code under test. */
 function withCopiesOf(observed: readonly Dot[], before: Siblings): readonly Dot[] {
   const isSeen = (dot: Dot): boolean => observed.some((seen) => sameDot(seen, dot));
   const writes = before.filter(({ dot }) => isSeen(dot)).map(writeOf);

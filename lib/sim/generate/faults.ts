@@ -1,4 +1,4 @@
-/** The faults of a plan: of each chosen kind one to three, at times and for spans that the product's timeouts lie in the middle of. */
+/** Generates the faults of a plan: one to three of each chosen kind, with durations on both sides of the product's timeouts. */
 import type { DiskFate, FaultName, PlannedFault, PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
@@ -15,7 +15,7 @@ interface Scene {
 export function generateFaults(chosen: ReadonlySet<FaultName>, scene: Scene): PlannedFault[] {
   const faults: PlannedFault[] = [];
   for (const name of chosen) {
-    // A stream for each kind: choosing one more leaves the others as they are.
+    // Each kind has its own random stream, so that adding a kind does not change the others.
     const prng = scene.prng.fork(name);
     const times = name === "one-side" ? 1 : prng.between(1, 3);
     for (let i = 0; i < times; i++) faults.push(...generateFault(name, { ...scene, prng }));
@@ -83,7 +83,7 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "moved":
     case "forgotten":
       return generateMembers(name, scene, node, atMs);
-    // These three are in what the nodes are told, and in when they start.
+    // These three are part of the nodes' configuration and start times.
     case "different-peers":
     case "late-start":
     case "spelled-peers":
@@ -96,7 +96,7 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
   }
 }
 
-/** Half of all faults fall into the milliseconds after a write, while it is on its way to the disk and to the peers. */
+/** Half of all faults start just after a write, while it is in flight to the disk and the peers. */
 function momentOf({ prng, names, endMs, diskMs, operations }: Scene): { readonly node: string; readonly atMs: number } {
   const anywhere = { node: prng.pick(names), atMs: prng.between(0, endMs - 2_000) };
   if (operations.length === 0 || prng.chance(0.5)) return anywhere;
@@ -104,7 +104,7 @@ function momentOf({ prng, names, endMs, diskMs, operations }: Scene): { readonly
   return { node: prng.chance(0.8) ? node : anywhere.node, atMs: Math.min(endMs - 2_000, atMs + prng.skewed(0, 2 * diskMs)) };
 }
 
-/** Members come and go. */
+/** Membership changes. */
 function generateMembers(
   kind: "sighted" | "left" | "moved" | "forgotten",
   { prng, names }: Scene,
@@ -112,7 +112,7 @@ function generateMembers(
   atMs: number,
 ): PlannedFault[] {
   if (kind === "sighted") {
-    // One comes to the broker: it and those who are there hear of each other.
+    // A node connects to the broker, and it and the nodes already there discover each other.
     const others = names.filter((other) => other !== node && prng.chance(0.8));
     return others.flatMap((other) => [
       { kind, atMs: atMs + prng.below(50), node, other },
@@ -121,13 +121,13 @@ function generateMembers(
   }
   const downMs = prng.between(2_000, 30_000);
   if (kind === "left") return [{ kind, atMs, node, downMs }];
-  // Always the same one: two that have both moved while they were apart do not find each other.
+  // Always move the same node: two nodes that both moved while disconnected cannot find each other.
   if (kind === "moved") return [{ kind, atMs, node: names.at(-1)!, downMs }];
   const next = names.indexOf(node) + 1;
   return names.slice(next, next + 1).map((other) => ({ kind, atMs, node, other }));
 }
 
-/** Of each two nodes at least one can connect. */
+/** In each pair of nodes, at least one can connect to the other. */
 function generateOneSide(prng: Prng, names: readonly string[]): [string, string][] {
   const pairs = names.flatMap((name, i) => names.slice(i + 1).map((other): [string, string] => [name, other]));
   const sure = prng.below(Math.max(1, pairs.length));
@@ -150,7 +150,7 @@ function generateCut(
   if (shape === "cut-one-way") {
     links.push([first, second]);
   } else if (shape === "cut-asymmetric") {
-    // Two nodes cannot hear each other, though a third may hear both; in a larger cluster some one-way cuts besides.
+    // Two nodes cannot reach each other, though a third may reach both. Some random one-way cuts are added.
     links.push([first, second], [second, first]);
     for (const from of names) for (const to of names) if (from !== to && prng.chance(0.2)) links.push([from, to]);
   } else {

@@ -1,7 +1,7 @@
 /**
- * Makes the plan of a seed. Each seed enables its own random subset of faults and of what clients do (swarm testing, Groce and others,
- * 2012): with everything enabled at once faults hide each other, and a run in which nodes do nothing but restart finds other
- * mistakes than one in which nothing but deletions are lost.
+ * Generates the plan for a seed. Each seed enables a random subset of the faults and client behaviours (swarm testing, Groce et al., 2012).
+ * With everything enabled at once, faults mask each other; a run with only restarts finds different bugs than a run with only lost
+ * deletions.
  */
 import type { FaultName, Plan, PlannedNode, PlannedOperation, PlannedPart, Settings } from "../plan.ts";
 import { FAULT_NAMES } from "../plan.ts";
@@ -16,7 +16,7 @@ export interface PlanLimits {
   readonly nodes?: number | undefined;
   /** A fixed number of client operations. */
   readonly operations?: number | undefined;
-  /** Only these faults; each still only in some seeds unless it is the only one. */
+  /** Restricts the faults to these. Each seed still chooses a non-empty subset. */
   readonly faults?: readonly FaultName[] | undefined;
 }
 
@@ -26,9 +26,9 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   if (limits.faults === undefined && hasLeaves(seed)) chosen.add("leave");
   // The node that leaves for good may be the only link between the others.
   if (chosen.has("leave")) chosen.delete("different-peers");
-  // Who forgets the only one that can connect has nobody left to meet.
+  // With one-way links, a node that forgets its only reachable peer could never reconnect.
   if (chosen.has("one-side")) for (const name of ["forgotten", "left", "moved"] as const) chosen.delete(name);
-  // Nor has one that nobody looks for, when it is told of nobody and has lost what it knew.
+  // The same applies to a node that no peer lists, once it has lost its member list.
   if (chosen.has("different-peers")) for (const name of ["left", "moved"] as const) chosen.delete(name);
   const differ = chosen.has("different-peers") && !chosen.has("one-side");
   const nodes = generateNodes(prng.fork("nodes"), limits.nodes, differ).map(addStart(prng, chosen)).map(addSpellings(prng, chosen));
@@ -37,7 +37,7 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const workload = chooseWorkload(prng.fork("workload"));
   const settings = generateSettings(prng.fork("settings"), workload);
   const all = generateOperations(prng.fork("operations"), workload, names, endMs, limits.operations);
-  // Key by key, so many would take longer than anybody waits.
+  // With tiny repair pages, this many keys would take too long to converge.
   const planned = settings.answerBytesMax < 1_000 ? all.filter((operation) => !isSessions(operation)) : all;
   const operations = chosen.has("restart-twin") ? planned.map(withoutExpiry) : planned;
   const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations });
@@ -45,8 +45,8 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   return { seed, nodes, settings, operations, faults: [...faults, ...leaves].sort((a, b) => a.atMs - b.atMs), endMs };
 }
 
-/** These came later: each is chosen by a stream of its own, so that the seeds that were there before it say what they did. */
-const CHOSEN_APART: ReadonlySet<FaultName> = new Set([
+/** Each of these faults is chosen by its own random stream, so that adding one does not change the plans of existing seeds. */
+const CHOSEN_SEPARATELY: ReadonlySet<FaultName> = new Set([
   "one-side",
   "restart-twin",
   "late-start",
@@ -59,28 +59,28 @@ const CHOSEN_APART: ReadonlySet<FaultName> = new Set([
 ]);
 
 function chooseFaults(prng: Prng, only: readonly FaultName[] | undefined): Set<FaultName> {
-  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_APART.has(name) && name !== "leave");
+  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_SEPARATELY.has(name) && name !== "leave");
   const share = prng.pick([0.1, 0.25, 0.25, 0.4]);
   const chosen = new Set(allowed.filter(() => prng.chance(share)));
   if (allowed.length > 0) chosen.add(prng.pick(allowed));
-  for (const name of only === undefined ? CHOSEN_APART : []) {
-    // Who is not told of a peer that cannot connect either never meets it.
+  for (const name of only === undefined ? CHOSEN_SEPARATELY : []) {
+    // A node never meets a peer that it does not list and that cannot connect to it.
     if (prng.fork(name).chance(0.1) && !(name === "one-side" && chosen.has("different-peers"))) chosen.add(name);
   }
   return chosen;
 }
 
-/** Nodes that people start by hand, in any order. */
+/** Nodes start at random times, as when an operator starts them by hand. */
 function addStart(prng: Prng, chosen: ReadonlySet<FaultName>): (node: PlannedNode) => PlannedNode {
-  const dice = prng.fork("late-start");
-  return (node) => (chosen.has("late-start") ? { ...node, startMs: dice.between(0, 9_000) } : node);
+  const random = prng.fork("late-start");
+  return (node) => (chosen.has("late-start") ? { ...node, startMs: random.between(0, 9_000) } : node);
 }
 
-/** Each peer by one address, by another, or by both; where some cannot connect, by its name alone. */
+/** Lists each peer under one or more alias addresses, except in plans with one-way links. */
 function addSpellings(prng: Prng, chosen: ReadonlySet<FaultName>): (node: PlannedNode) => PlannedNode {
-  const dice = prng.fork("spelled-peers");
+  const random = prng.fork("spelled-peers");
   const isSpelled = chosen.has("spelled-peers") && !chosen.has("one-side");
-  const spell = (name: string): string[] => dice.pick([[name], [`${name}~b`], [name, `${name}~b`], [`${name}~b`, `${name}~c`]]);
+  const spell = (name: string): string[] => random.pick([[name], [`${name}~b`], [name, `${name}~b`], [`${name}~b`, `${name}~c`]]);
   return (node) => (isSpelled ? { ...node, peers: node.peers.flatMap(spell) } : node);
 }
 
@@ -89,7 +89,7 @@ function generateNodes(prng: Prng, fixed: number | undefined, differ: boolean): 
   const names = Array.from({ length: count }, (_, i) => `n${i + 1}`);
   return names.map((name, i) => {
     if (!differ || count === 1) return { name, peers: names, startMs: 0 };
-    // A chain of lists keeps the cluster connected; everything beyond it is left to chance.
+    // A chain of peer lists keeps the cluster connected; all other links are random.
     const next = names[(i + 1) % count]!;
     const peers = names.filter((other) => other !== name && (other === next ? i < count - 1 || count === 2 : prng.chance(0.3)));
     return { name, peers, startMs: 0 };
@@ -100,12 +100,12 @@ function generateSettings(prng: Prng, { bulk, breaker }: Workload): Settings {
   return {
     recentDeletionsMax: breaker ? 0 : prng.pick([0, 2, 2, 10_000]),
     answerBytesMax: bulk ? 2_000 : prng.pick([1, 200, 200, 1_000, 256 * 1024]),
-    // By two rows in a turn an answer of hundreds would take longer than anybody waits.
+    // At two rows per batch, a response with hundreds of rows would take too long.
     answerStepMax: bulk ? 32 : 2,
     pushKeysMax: prng.pick([2, 10_000, 10_000]),
     dropsAllowed: breaker ? 1 : 10_000,
     dropShareMax: breaker ? 0.1 : 0.5,
-    // The stores are small here: in half of the plans a sketch is tried whatever it costs.
+    // Simulated stores are small, so half of the plans inflate the entry size to make a sketch worthwhile.
     entryBytes: prng.pick([64, 1_000_000]),
     linkMs: prng.pick([5, 50, 400]),
     diskMs: prng.pick([2, 20, 200]),
@@ -115,7 +115,7 @@ function generateSettings(prng: Prng, { bulk, breaker }: Workload): Settings {
   };
 }
 
-/** What the clients of one seed do: shares of their operations. */
+/** The client behaviour of one seed, mostly as shares of all operations. */
 interface Workload {
   readonly keys: readonly string[];
   readonly hotKeys: number;
@@ -128,7 +128,7 @@ interface Workload {
   readonly copies: number;
   /** One operation that writes hundreds of keys: more than a page of the index holds. */
   readonly bulk: boolean;
-  /** Many deletions that nobody remembers, and a low limit to what one repair may remove. */
+  /** Many deletions, no list of recent deletions, and a low limit on what one repair may remove. */
   readonly breaker: boolean;
 }
 
@@ -162,10 +162,10 @@ function generateOperations(
   const operations: PlannedOperation[] = [];
   let atMs = 0;
   for (let id = 1; id <= count; id++) {
-    const roll = prng.below(10);
-    // Writes that do not know of each other happen at the same moment, or nearly.
-    if (roll >= 5) atMs = prng.between(0, endMs - 1_000);
-    else if (roll >= 3) atMs = Math.min(endMs - 1, atMs + prng.between(1, 60));
+    const draw = prng.below(10);
+    // Cluster operations in time, so that many writes are concurrent.
+    if (draw >= 5) atMs = prng.between(0, endMs - 1_000);
+    else if (draw >= 3) atMs = Math.min(endMs - 1, atMs + prng.between(1, 60));
     const partCount = workload.bulk && id === 1 ? 400 : prng.chance(workload.batches) ? prng.between(2, 5) : 1;
     const parts = Array.from({ length: partCount }, (_, i) => generatePart(prng, workload, names, partCount > 5 ? `bulk${i}` : undefined));
     operations.push({ id, atMs, node: prng.pick(names), parts, copies: names.length > 1 && prng.chance(workload.copies) ? 2 : 1 });
@@ -178,7 +178,7 @@ function generateOperations(
   );
 }
 
-/** In some seeds clients demand what a key must be like. */
+/** In some seeds, clients make conditional writes. */
 function addDemands(prng: Prng): (operation: PlannedOperation) => PlannedOperation {
   const share = prng.chance(0.4) ? prng.pick([0.15, 0.5]) : 0;
   const demand = (part: PlannedPart) => (prng.chance(share) ? { ...part, demand: prng.pick(["free", "here", "old"] as const) } : part);
@@ -205,12 +205,14 @@ function generateExtra(prng: Prng, operations: readonly PlannedOperation[], name
     });
 }
 
-/** What a copied folder holds is swept by its new owner as by the old one: at once, and not an hour later as the values of others. */
+/**
+ * A node with a copy of another node's data would sweep the copied values immediately instead of an hour later, so such plans have no TTLs.
+ */
 function withoutExpiry(operation: PlannedOperation): PlannedOperation {
   return { ...operation, parts: operation.parts.map((part) => ({ ...part, ttlMs: 0 })) };
 }
 
-/** Above those of the other operations. */
+/** Above the ids of the ordinary operations. */
 const EXTRA_IDS = 10_000;
 
 function generatePart(prng: Prng, workload: Workload, names: readonly string[], bulkKey: string | undefined): PlannedPart {

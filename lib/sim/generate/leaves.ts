@@ -9,7 +9,7 @@ interface Scene {
   readonly faults: readonly PlannedFault[];
 }
 
-/** One seed in twenty. Chosen by remainder rather than by chance, so that it is easy to see which pinned seeds have leaves. */
+/** One seed in twenty. Chosen by remainder rather than randomly, so that it is easy to see which pinned seeds have leaves. */
 export function hasLeaves(seed: number): boolean {
   return seed % 20 === 14;
 }

@@ -1,16 +1,16 @@
-/** In some seeds clients touch what others delete and replace, or count, and put elements into sets: writes that every node takes and none may lose, whatever they knew of each other. */
+/** Generates operations that must merge without loss: increments, additions to sets, and touches that race with writes and deletes. */
 import { COUNTED_OBJECT, LIMITED_COUNTER, MERGING_KEYS, RESET_COUNTER } from "../checks/merging.ts";
 import type { PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
-/** Above those of all other operations. */
+/** Start of the id range for these operations. */
 const MERGING_IDS = 20_000;
 
 /** Keys that are written, deleted and touched at nearly the same moment at different nodes. */
 const TOUCHED_KEYS = ["session/a", "session/b", "session/c"] as const;
 const TOUCHING_IDS = 30_000;
 
-/** Rounds of a write that all may hear of, and then of several clients who cross each other. */
+/** Each round is one write that has time to replicate, followed by several concurrent operations. */
 function generateTouching(prng: Prng, names: readonly string[], endMs: number): PlannedOperation[] {
   const rounds = prng.chance(0.3) ? prng.between(1, 8) : 0;
   const operations: PlannedOperation[] = [];
@@ -57,7 +57,7 @@ export function generateMerging(prng: Prng, names: readonly string[], endMs: num
   const countsInObject = prng.fork("object").chance(0.25);
   let atMs = 0;
   const merging = Array.from({ length: count }, (_, i): PlannedOperation => {
-    // Now and then at nearly the same moment.
+    // Half of the operations closely follow the previous one.
     atMs = prng.chance(0.5) ? prng.between(0, endMs - 1_000) : Math.min(endMs - 1, atMs + prng.between(0, 40));
     const picked = prng.pick(MERGING_KEYS);
     const key = countsInObject && picked === "count/a" ? COUNTED_OBJECT : picked;

@@ -1,11 +1,11 @@
-/** In some seeds clients write many values that all expire at the same moment, on all nodes, while others go on writing. */
+/** Generates many values that all expire at the same moment, while other clients keep writing. */
 import type { PlannedOperation } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
-/** Above those of all other operations. */
+/** Start of the id range for these operations. */
 const SESSION_IDS = 40_000;
 
-/** More than a node removes by one slice at each tick until the end. */
+/** More than a node can remove before the end if it sweeps only one slice per tick. */
 export const SESSIONS_MAX = 80;
 
 export function isSessions({ id }: PlannedOperation): boolean {

@@ -1,6 +1,6 @@
 /**
- * Judges a merge rule by many schedules with cuts, crashes and messages that come late, twice or never. The first one that breaks it is made as short as it can
- * be: a person has to see at a glance why.
+ * Tests a merge rule against many schedules with partitions, crashes, and delayed, duplicated or lost messages. The first failing schedule
+ * is shrunk, so that the cause is easy to see.
  */
 import { Prng } from "../prng.ts";
 import { reduce } from "../shrink.ts";
@@ -14,9 +14,9 @@ export interface Verdict {
     | {
         readonly seed: number;
         readonly flaw: Flaw;
-        /** No step of them can be left out. */
+        /** The shrunk schedule: no step can be removed. */
         readonly steps: readonly Step[];
-        /** How many there were. */
+        /** Number of steps before shrinking. */
         readonly stepsBefore: number;
       }
     | undefined;
@@ -51,11 +51,11 @@ const ROUNDS = 300;
 export interface Weight {
   readonly writes: number;
   readonly values: number;
-  /** Letters, and numbers as one each, whatever they are for. */
+  /** Size of the node's state, counting each character and each number as one. */
   readonly kept: number;
 }
 
-/** What a node keeps after many writes of which hardly anything is left. */
+/** Measures a node's state after many writes that leave few live values. */
 export function weigh(rule: MergeRule): Weight {
   const prng = new Prng("weight");
   const held: [Held, Held] = [rule.NOTHING, rule.NOTHING];
@@ -70,12 +70,12 @@ export function weigh(rule: MergeRule): Weight {
     held[0] = rule.merge(structuredClone(held[0]), structuredClone(held[1]));
     held[1] = rule.merge(structuredClone(held[1]), structuredClone(held[0]));
   }
-  return { writes: 2 * ROUNDS, values: held[0].entries.length, kept: lettersIn(held[0]) };
+  return { writes: 2 * ROUNDS, values: held[0].entries.length, kept: sizeOfData(held[0]) };
 }
 
-function lettersIn(data: unknown): number {
+function sizeOfData(data: unknown): number {
   if (typeof data === "string") return data.length;
   if (typeof data !== "object" || data === null) return 1;
   const parts = data instanceof Map || data instanceof Set ? [...data.entries()] : Object.entries(data);
-  return parts.flat().reduce<number>((sum, part) => sum + lettersIn(part), 0);
+  return parts.flat().reduce<number>((sum, part) => sum + sizeOfData(part), 0);
 }

@@ -1,20 +1,21 @@
 /**
- * Plays the steps of a schedule by a merge rule, and stops at the first one after which a node holds something else than it should.
+ * Runs a schedule with a merge rule, and stops at the first step after which a node holds the wrong values.
  *
- * What it should hold needs no second rule to compare with. For each write it is noted which writes its node had heard of. A value stays until a write or a deletion of
- * its key that had heard of it, and the node at hand has to have heard of both. That can be said of every node after every step, whatever came late, twice or never.
+ * No reference implementation is needed. Each write records which earlier writes its node had seen. A node must hold a value if it has seen
+ * that write, and has seen no write or delete of the same key that had itself seen it. This holds for every node after every step,
+ * regardless of network faults.
  */
 import { nameOf, problemIn, type Dot, type Entry, type Held, type MergeRule } from "./rule.ts";
 import type { Step } from "./schedule.ts";
 
-/** One write or deletion, with the numbers of those that its node had heard of before. */
-interface Deed {
+/** A write or delete, with the indexes of the operations that its node had seen. */
+interface Operation {
   readonly key: string;
   /** Undefined for a deletion. */
   readonly entry: Entry | undefined;
   /** The number of the step. */
   readonly step: number;
-  readonly heard: ReadonlySet<number>;
+  readonly seen: ReadonlySet<number>;
 }
 
 export interface Flaw {
@@ -23,62 +24,62 @@ export interface Flaw {
   /** The number of the last step that was played. */
   readonly step: number;
   readonly entry?: Entry;
-  /** In which step it was written. */
+  /** The step that wrote the entry. */
   readonly written?: number;
-  /** Of what came back: in which step it had gone. */
+  /** For a resurrected entry: the step that removed it. */
   readonly ended?: { readonly step: number; readonly how: "replaced" | "deleted" };
-  /** Of a rule that could not be played on: what went wrong. */
+  /** For a rule that threw or returned invalid data: the error. */
   readonly problem?: string;
 }
 
-interface Player {
+interface NodeState {
   held: Held;
-  heard: Set<number>;
+  seen: Set<number>;
   dot: Dot;
-  copy: { readonly held: Held; readonly heard: ReadonlySet<number> } | undefined;
+  copy: { readonly held: Held; readonly seen: ReadonlySet<number> } | undefined;
 }
 
 export function play(rule: MergeRule, steps: readonly Step[]): Flaw | undefined {
-  const deeds: Deed[] = [];
-  const players = new Map<string, Player>();
-  const messages = new Map<number, { readonly held: Held; readonly heard: ReadonlySet<number>; readonly to: string }>();
+  const operations: Operation[] = [];
+  const states = new Map<string, NodeState>();
+  const messages = new Map<number, { readonly held: Held; readonly seen: ReadonlySet<number>; readonly to: string }>();
   let names = 0;
-  /** A node takes another name at each start: its old copy could else give one name to two writes. */
-  const begin = (held: Held, heard: ReadonlySet<number>, copy?: Player["copy"]): Player => {
-    return { held, heard: new Set(heard), dot: { by: letterOf(names++), count: 0 }, copy };
+  /** A node gets a new name at each start. Otherwise a restored copy could give the same dot to two writes. */
+  const begin = (held: Held, seen: ReadonlySet<number>, copy?: NodeState["copy"]): NodeState => {
+    return { held, seen: new Set(seen), dot: { by: letterOf(names++), count: 0 }, copy };
   };
-  const playerOf = (name: string): Player => {
-    if (!players.has(name)) players.set(name, begin(rule.NOTHING, new Set()));
-    return players.get(name)!;
+  const stateOf = (name: string): NodeState => {
+    if (!states.has(name)) states.set(name, begin(rule.NOTHING, new Set()));
+    return states.get(name)!;
   };
-  const change = (player: Player, key: string, value: string | undefined, step: number): void => {
-    // Who deletes a key that is not there is told so, and nothing happens.
-    if (value === undefined && !living(deeds, player.heard).some((deed) => deed.key === key)) return;
-    const dot = (player.dot = { by: player.dot.by, count: player.dot.count + 1 });
+  const change = (state: NodeState, key: string, value: string | undefined, step: number): void => {
+    // Deleting a missing key does nothing.
+    if (value === undefined && !expectedLive(operations, state.seen).some((operation) => operation.key === key)) return;
+    const dot = (state.dot = { by: state.dot.by, count: state.dot.count + 1 });
     const entry = value === undefined ? undefined : { key, value, dot };
-    deeds.push({ key, entry, step, heard: new Set(player.heard) });
-    player.heard.add(deeds.length - 1);
-    const held = structuredClone(player.held);
-    player.held = entry === undefined ? rule.remove(held, key, dot) : rule.write(held, entry);
+    operations.push({ key, entry, step, seen: new Set(state.seen) });
+    state.seen.add(operations.length - 1);
+    const held = structuredClone(state.held);
+    state.held = entry === undefined ? rule.remove(held, key, dot) : rule.write(held, entry);
   };
   const perform = (step: Step, at: number): string => {
     if (step.kind === "arrive") {
       const message = messages.get(step.message);
       if (message === undefined) return "";
-      const player = playerOf(message.to);
-      player.held = rule.merge(structuredClone(player.held), structuredClone(message.held));
-      for (const deed of message.heard) player.heard.add(deed);
+      const state = stateOf(message.to);
+      state.held = rule.merge(structuredClone(state.held), structuredClone(message.held));
+      for (const operation of message.seen) state.seen.add(operation);
       return message.to;
     }
-    const player = playerOf(step.node);
-    const { held, heard, copy } = player;
-    if (step.kind === "write") change(player, step.key, step.value, at);
-    else if (step.kind === "delete") change(player, step.key, undefined, at);
-    else if (step.kind === "copy") player.copy = { held, heard: new Set(heard) };
-    else if (step.kind === "send") messages.set(step.message, { held: structuredClone(held), heard: new Set(heard), to: step.to });
-    else if (step.disk === "empty") players.set(step.node, begin(rule.NOTHING, new Set()));
-    else if (step.disk === "old" && copy !== undefined) players.set(step.node, begin(copy.held, copy.heard, copy));
-    else players.set(step.node, begin(held, heard, copy));
+    const state = stateOf(step.node);
+    const { held, seen, copy } = state;
+    if (step.kind === "write") change(state, step.key, step.value, at);
+    else if (step.kind === "delete") change(state, step.key, undefined, at);
+    else if (step.kind === "copy") state.copy = { held, seen: new Set(seen) };
+    else if (step.kind === "send") messages.set(step.message, { held: structuredClone(held), seen: new Set(seen), to: step.to });
+    else if (step.disk === "empty") states.set(step.node, begin(rule.NOTHING, new Set()));
+    else if (step.disk === "old" && copy !== undefined) states.set(step.node, begin(copy.held, copy.seen, copy));
+    else states.set(step.node, begin(held, seen, copy));
     return step.node;
   };
 
@@ -90,37 +91,37 @@ export function play(rule: MergeRule, steps: readonly Step[]): Flaw | undefined 
       return { kind: "broken", node, step: at, problem: error instanceof Error ? `${error.name}: ${error.message}` : String(error) };
     }
     if (node === "") continue;
-    const { held, heard } = players.get(node)!;
+    const { held, seen } = states.get(node)!;
     const problem = problemIn(held);
-    if (problem !== undefined) return { kind: "broken", node, step: at, problem: `what it has made ${problem}` };
-    const flaw = compare(held.entries, deeds, heard);
+    if (problem !== undefined) return { kind: "broken", node, step: at, problem: `its result ${problem}` };
+    const flaw = compare(held.entries, operations, seen);
     if (flaw !== undefined) return { ...flaw, node, step: at };
   }
   return undefined;
 }
 
-/** What a node has to hold that has heard of these. */
-function living(deeds: readonly Deed[], heard: ReadonlySet<number>): Deed[] {
-  const known = [...heard].map((number) => [number, deeds[number]!] as const);
+/** The writes that a node must hold, given the operations that it has seen. */
+function expectedLive(operations: readonly Operation[], seen: ReadonlySet<number>): Operation[] {
+  const known = [...seen].map((number) => [number, operations[number]!] as const);
   return known
-    .filter(([number, { key, entry }]) => entry !== undefined && !known.some(([, later]) => later.key === key && later.heard.has(number)))
-    .map(([, deed]) => deed);
+    .filter(([number, { key, entry }]) => entry !== undefined && !known.some(([, later]) => later.key === key && later.seen.has(number)))
+    .map(([, operation]) => operation);
 }
 
-function compare(entries: readonly Entry[], deeds: readonly Deed[], heard: ReadonlySet<number>): Omit<Flaw, "node" | "step"> | undefined {
-  const expected = living(deeds, heard);
-  const found = new Set<Deed>();
+function compare(entries: readonly Entry[], operations: readonly Operation[], seen: ReadonlySet<number>): Omit<Flaw, "node" | "step"> | undefined {
+  const expected = expectedLive(operations, seen);
+  const found = new Set<Operation>();
   for (const entry of entries) {
-    const number = deeds.findIndex((deed) => deed.entry !== undefined && isSame(deed.entry, entry));
-    const deed = deeds[number];
-    if (deed === undefined || !heard.has(number)) return { kind: "made up", entry };
-    if (found.has(deed)) return { kind: "twice", entry, written: deed.step };
-    found.add(deed);
-    if (expected.includes(deed)) continue;
-    const end = [...heard].map((other) => deeds[other]!).find((other) => other.key === deed.key && other.heard.has(number))!;
-    return { kind: "back", entry, written: deed.step, ended: { step: end.step, how: end.entry === undefined ? "deleted" : "replaced" } };
+    const number = operations.findIndex((operation) => operation.entry !== undefined && isSame(operation.entry, entry));
+    const operation = operations[number];
+    if (operation === undefined || !seen.has(number)) return { kind: "made up", entry };
+    if (found.has(operation)) return { kind: "twice", entry, written: operation.step };
+    found.add(operation);
+    if (expected.includes(operation)) continue;
+    const end = [...seen].map((other) => operations[other]!).find((other) => other.key === operation.key && other.seen.has(number))!;
+    return { kind: "back", entry, written: operation.step, ended: { step: end.step, how: end.entry === undefined ? "deleted" : "replaced" } };
   }
-  const lost = expected.find((deed) => !found.has(deed));
+  const lost = expected.find((operation) => !found.has(operation));
   return lost === undefined ? undefined : { kind: "lost", entry: lost.entry!, written: lost.step };
 }
 

@@ -1,9 +1,9 @@
 /**
- * A merge rule that somebody writes to learn: four small functions over plain data (examples/11-your-own-merge-rule). The judge needs to know
- * nothing of it but which values a node holds. All else that a rule remembers is its own affair, and is carried from node to node as it is.
+ * The interface of a merge rule that a student writes (examples/11-your-own-merge-rule): an initial state and three functions over plain
+ * data. The judge only inspects a node's entries. Any other state belongs to the rule and is sent between nodes unchanged.
  */
 
-/** The name of a write: it was the `count`th that was taken under the name `by`. No two writes share one. */
+/** Uniquely identifies a write: the `count`th write made under the name `by`. */
 export interface Dot {
   readonly by: string;
   readonly count: number;
@@ -20,7 +20,7 @@ export interface Held {
 }
 
 export interface MergeRule {
-  /** What a node holds at first. */
+  /** A node's initial state. */
   readonly NOTHING: Held;
   write(held: Held, entry: Entry): Held;
   remove(held: Held, key: string, dot: Dot): Held;
@@ -29,7 +29,7 @@ export interface MergeRule {
 
 const FUNCTIONS = ["write", "remove", "merge"] as const;
 
-/** What a file exports, as a rule; a text says what it lacks. */
+/** Validates a module's exports as a rule. Returns an error message if they are invalid. */
 export function ruleIn(exported: Readonly<Record<string, unknown>>): MergeRule | string {
   const missing = FUNCTIONS.filter((name) => typeof exported[name] !== "function");
   if (missing.length > 0) return `it exports no function ${missing.join(", ")}`;
@@ -37,7 +37,7 @@ export function ruleIn(exported: Readonly<Record<string, unknown>>): MergeRule |
   return problem === undefined ? (exported as unknown as MergeRule) : `its NOTHING ${problem}`;
 }
 
-/** What is wrong with what a rule has made; undefined when it can be looked at. */
+/** Returns an error message if a state that the rule produced has the wrong shape. */
 export function problemIn(held: unknown): string | undefined {
   const entries = (held as Held | null | undefined)?.entries;
   if (!Array.isArray(entries)) return "is not an object with a list of entries";

@@ -1,19 +1,19 @@
 /**
- * What happens to the nodes of a run, as a list of steps, made from a seed. Virtual time and a network with faults decide when a message arrives, and whether. The
- * list itself has no times: so steps can be taken out of it, and what is left can be told as a story.
+ * Generates a list of steps from a seed. A faulty network in virtual time decides whether and when each message arrives. The list itself
+ * has no times, so steps can be removed and the rest printed as a story.
  */
 import { Events } from "../events.ts";
 import { Prng } from "../prng.ts";
 
-/** What becomes of the disk of a node that crashes. `old`: somebody puts back a copy. */
+/** What happens to the disk of a node that crashes. `old`: an earlier copy is restored. */
 export type Disk = "kept" | "empty" | "old";
 
 export type Step =
   | { readonly kind: "write"; readonly node: string; readonly key: string; readonly value: string }
   | { readonly kind: "delete"; readonly node: string; readonly key: string }
-  /** All that the node holds at this moment. */
+  /** Sends the node's whole current state. */
   | { readonly kind: "send"; readonly node: string; readonly to: string; readonly message: number }
-  /** Once, or once more. */
+  /** A message may arrive more than once. */
   | { readonly kind: "arrive"; readonly message: number }
   | { readonly kind: "copy"; readonly node: string }
   | { readonly kind: "crash"; readonly node: string; readonly disk: Disk };
@@ -26,7 +26,7 @@ const COLOURS = [
 ];
 
 const END_MS = 60_000;
-const TELL_EVERY_MS = 4_000;
+const GOSSIP_EVERY_MS = 4_000;
 
 interface Span {
   readonly fromMs: number;
@@ -38,7 +38,7 @@ interface Crash extends Span {
   readonly disk: Disk;
 }
 
-/** The network of one seed: what is sent may be cut off, lost, late and doubled. */
+/** The faults of one seed: crashes, partitions, and the shares of messages that are lost, delayed or duplicated. */
 interface Faults {
   readonly crashes: readonly Crash[];
   readonly cuts: readonly (Span & { readonly between: readonly string[] })[];
@@ -57,7 +57,7 @@ export function generateSchedule(seed: number): Step[] {
   const network = prng.fork("network");
   let messages = 0;
 
-  const tell = (node: string, to: string): void => {
+  const send = (node: string, to: string): void => {
     const isCut = faults.cuts.some((cut) => isWithin(cut, events.nowMs) && cut.between.includes(node) && cut.between.includes(to));
     if (!isUp(node) || isCut || network.chance(faults.lost)) return;
     const message = ++messages;
@@ -67,21 +67,21 @@ export function generateSchedule(seed: number): Step[] {
       events.after(delayMs, () => isUp(to) && steps.push({ kind: "arrive", message }));
     }
   };
-  const tellAll = (node: string): void => names.filter((to) => to !== node).forEach((to) => tell(node, to));
+  const broadcast = (node: string): void => names.filter((to) => to !== node).forEach((to) => send(node, to));
 
   for (const change of generateChanges(prng.fork("changes"), names)) {
     events.at(change.atMs, () => {
       if (!isUp(change.step.node)) return;
       steps.push(change.step);
-      tellAll(change.step.node);
+      broadcast(change.step.node);
     });
   }
   for (const { node, disk, fromMs, untilMs } of faults.crashes) {
     if (disk === "old") events.at(Math.floor(fromMs / 2), () => isUp(node) && steps.push({ kind: "copy", node }));
     events.at(untilMs, () => steps.push({ kind: "crash", node, disk }));
   }
-  for (let atMs = TELL_EVERY_MS; atMs < END_MS; atMs += TELL_EVERY_MS) {
-    events.at(atMs, () => names.forEach((node) => tell(node, network.pick(names.filter((name) => name !== node)))));
+  for (let atMs = GOSSIP_EVERY_MS; atMs < END_MS; atMs += GOSSIP_EVERY_MS) {
+    events.at(atMs, () => names.forEach((node) => send(node, network.pick(names.filter((name) => name !== node)))));
   }
   while (events.next(2 * END_MS));
   return steps;

@@ -1,11 +1,11 @@
-/** A schedule that breaks a merge rule, as a story: who wrote what, what arrived when, and what was lost or came back. */
+/** Prints a schedule that breaks a merge rule as a story: the writes, the messages, and the value that was lost or resurrected. */
 import type { Flaw } from "./play.ts";
 import type { Entry } from "./rule.ts";
 import type { Disk, Step } from "./schedule.ts";
 
 export interface Story {
   readonly lines: readonly string[];
-  /** What is wrong after the last of them. */
+  /** Describes the error after the last line. */
   readonly end: readonly string[];
 }
 
@@ -17,7 +17,7 @@ const CRASHES: Readonly<Record<Disk, string>> = {
 
 export function tellStory(steps: readonly Step[], flaw: Flaw): Story {
   const lines: string[] = [];
-  /** By the number of a step: that of its line, from 1. */
+  /** Maps a step's index to its line number, starting at 1. */
   const lineOf = new Map<number, number>();
   const sent = new Map<number, { readonly line: number; readonly to: string; arrived: boolean }>();
   for (const [at, step] of steps.slice(0, flaw.step + 1).entries()) {
@@ -26,7 +26,7 @@ export function tellStory(steps: readonly Step[], flaw: Flaw): Story {
       if (message === undefined) continue;
       const { line, to, arrived } = message;
       message.arrived = true;
-      // It arrives at once.
+      // The message arrives immediately, so merge the two lines.
       if (!arrived && line === lines.length)
         lines[line - 1] = lines[line - 1]!.replace(" sends ", " tells ").replace(", which is late", "");
       else lines.push(`what was sent in ${line} arrives at ${to}${arrived ? " once more" : ""}`);
@@ -48,7 +48,7 @@ function sentenceOf(step: Exclude<Step, { readonly kind: "arrive" }>): string {
     case "send":
       return `${step.node} sends ${step.to} all that it holds, which is late`;
     case "copy":
-      return `somebody copies the disk of ${step.node}`;
+      return `the disk of ${step.node} is copied`;
     case "crash":
       return `${step.node} ${CRASHES[step.disk]}`;
   }
@@ -58,7 +58,7 @@ function endOf({ kind, node, entry, written, ended, problem }: Flaw, lineOf: (st
   const what = entry === undefined ? "" : shown(entry);
   switch (kind) {
     case "lost":
-      return [`${node} has lost ${what}.`, `It was written ${lineOf(written)}, and nobody who knew of it has replaced or deleted it.`];
+      return [`${node} has lost ${what}.`, `It was written ${lineOf(written)}, and no later write replaced or deleted it.`];
     case "back":
       return [
         `${node} holds ${what} again.`,
@@ -67,7 +67,7 @@ function endOf({ kind, node, entry, written, ended, problem }: Flaw, lineOf: (st
     case "twice":
       return [`${node} holds ${what} twice.`, `It was written once, ${lineOf(written)}.`];
     case "made up":
-      return [`${node} holds ${what}.`, "Nobody has written that, or it cannot know of it."];
+      return [`${node} holds ${what}.`, "That value was never written, or never reached this node."];
     case "broken":
       return [`The rule failed at ${node}.`, problem ?? ""];
   }

@@ -1,6 +1,6 @@
 /**
- * The clients: carry out the planned operations through the same Kv that every face of a node calls, and check what an acknowledgement
- * promises at the moment at which it arrives.
+ * The simulated clients. They execute the planned operations through the same Kv interface as the protocol handlers, and check the
+ * guarantees of each acknowledgement when it arrives.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation, KvReceipt } from "../../core/interface/kv.ts";
@@ -50,7 +50,7 @@ export class Clients {
       const added = this.#world.merging.count(part, operation.id, records);
       const { condition, demand } = this.#demandOf(part, machine);
       const touch = part.kind === "touch";
-      // Who has read nothing takes nothing out of a set either.
+      // A client that has read nothing must not remove anything from the set.
       const beside = set !== undefined && reading === undefined;
       const more = { condition, touch, ...added, beside, parts: partsOf(key) };
       operations.push({ key, value, token: reading?.token, ttlMs: ttlMs === 0 ? undefined : ttlMs, ...more });
@@ -59,13 +59,13 @@ export class Clients {
     life.view.submit(submitted);
     this.#world.hasPromisesToRun = true;
     const startedMs = this.#world.events.nowMs;
-    // A node that has not yet heard of any other refuses to promise two copies.
+    // A node rejects a request for more copies than it has members.
     const copies = Math.min(operation.copies, 1 + life.node.replica.membership.members().length);
-    // A write of the same turn may take the mark away before this one is told.
+    // Another write in the same batch may remove the quarantine mark before this one gets its result.
     const wasMarked = submitted.some(({ key }) => machine.disk.get(markAt(key)) !== undefined);
     life.kv.write(operations, { copies }).then(
       (receipt) => this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs),
-      (error: unknown) => this.#onRefusal(operation, machine, submitted, wasMarked, error),
+      (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
     );
     this.#count(operation);
   }
@@ -78,7 +78,7 @@ export class Clients {
     return reading;
   }
 
-  /** What a client that wants to add to a set reads of it; nothing when it is refused, too. */
+  /** Reads a set before adding to it. Undefined if the key is missing or the read is rejected. */
   #elementsAt(key: string, machine: Machine): Seen | undefined {
     const reading = read(this.#world, machine, key);
     const value = reading === undefined ? undefined : machine.life?.kv.get(key);
@@ -102,7 +102,7 @@ export class Clients {
   #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): void {
     const { ledger, disks } = this.#world;
     const records = submitted.flatMap((part) => part.records);
-    this.#world.say(() => `client #${operation.id} is told: durable on ${receipt.copies}`);
+    this.#world.say(() => `client #${operation.id} is acknowledged: durable on ${receipt.copies}`);
     submitted.forEach(({ records: own, demand, isTouch }, i) => {
       const { key, kind } = operation.parts[i]!;
       const dots = own.flatMap(({ dot, sibling }) => (sibling === undefined ? [dot] : seenIn([sibling])));
@@ -115,7 +115,7 @@ export class Clients {
     });
     for (const record of records) {
       record.acknowledged = true;
-      // A write that waits for copies may have been lost from this disk meanwhile; the other copy is there.
+      // The disk may have lost the write while it waited for other copies.
       if (machine.disk.damage.happened && this.#world.lastLossMs >= startedMs) continue;
       if (record.state !== "durable" || !machine.disk.knows(record.dot)) this.#fail("acknowledged-before-durable", operation, machine);
       else if (record.sibling !== undefined && !machine.disk.isLive(record.dot) && !ledger.isSuperseded(record.dot, undefined)) {
@@ -123,7 +123,7 @@ export class Clients {
       }
     }
     if (receipt.copies < operation.copies && records.length > 0) this.#fail("too-few-copies-acknowledged", operation, machine);
-    // A disk that was lost since then held it at the time.
+    // A disk that has lost data since may have held the write at the time.
     if (receipt.copies <= 1 || this.#world.lastLossMs >= startedMs) return;
     const holders = [...disks.values()].filter((disk) => records.every((record) => this.#isHeld(record, disk)));
     if (holders.length < receipt.copies) this.#fail("copies-not-durable", operation, machine);
@@ -135,27 +135,27 @@ export class Clients {
     return record.sibling === undefined || disk.isLive(record.dot) || this.#world.ledger.isSuperseded(record.dot, undefined);
   }
 
-  #onRefusal(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], wasMarked: boolean, error: unknown): void {
-    this.#world.say(() => `client #${operation.id} is refused: ${String(error)}`);
+  #onError(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], wasMarked: boolean, error: unknown): void {
+    this.#world.say(() => `client #${operation.id} is rejected: ${String(error)}`);
     const code = error instanceof ConcordError ? error.code : "unknown";
     if (code === "too-few-copies") return this.#world.coverage.count("too-few-copies");
     if (code === "storage-failed" || code === "disk-full" || code === "stopping") return this.#world.coverage.count("refused-storage");
     if (code === "condition-failed" && submitted.some(({ demand }) => demand !== undefined))
       return this.#world.coverage.count("demand-refused");
     if (code === "damaged" && (machine.disk.damage.happened || wasMarked)) return this.#world.coverage.count("refused-damaged");
-    // Somebody has just said that the other node will not come back.
+    // The other node may just have left or been forgotten.
     if (
       code === "invalid" &&
       operation.copies > 1 &&
       this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave"].includes(kind))
     )
       return;
-    // A key that piles up values under old tokens is refused by its limit.
-    if (code !== "too-large") this.#world.fail("needless-refusal", `${machine.name} refused #${operation.id}: ${String(error)}`);
+    // A key that accumulates siblings through stale tokens may reach its limit.
+    if (code !== "too-large") this.#world.fail("needless-refusal", `${machine.name} rejected #${operation.id}: ${String(error)}`);
   }
 
   #fail(check: string, { id }: PlannedOperation, { name }: Machine): void {
-    this.#world.fail(check, `${name} told the client of #${id} so`);
+    this.#world.fail(check, `in the acknowledgement of #${id} by ${name}`);
   }
 
   #count(operation: PlannedOperation): void {

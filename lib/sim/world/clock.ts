@@ -1,13 +1,13 @@
 /**
- * One machine's clocks. Its wall clock is wrong by whatever the plan says and may be set at any moment; its monotonic clock and its uptime never are, which
- * is the promise of the port. Also what a node has kept of the time in its folder.
+ * A machine's clocks, and the cluster time that its node has saved. The plan can offset the wall clock at any moment. The monotonic clock
+ * and the uptime are always correct, as the Clock port guarantees.
  */
 import { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { BootReading, Clock, Now } from "../../core/ports.ts";
 import { decodeKept, encodeKept } from "../../core/time/time-report.ts";
 import type { Events } from "../events.ts";
 
-/** When the virtual world begins, for wall clocks: a round number in 2033, far from zero so that an hour back is no special case. */
+/** Wall time at the start of a run: a round number in 2033, far enough from zero that clocks can be set back. */
 export const EPOCH_MS = 2_000_000_000_000;
 
 export class MachineClock implements Clock {
@@ -26,12 +26,11 @@ export class MachineClock implements Clock {
     this.#offsetMs = offsetMs;
   }
 
-  /** The machine goes off and on. */
   reboot(): void {
     this.#boot++;
   }
 
-  /** The folder is another one, without what was kept there. `from`: whose it was; its stamps are of the time that was read there. */
+  /** The data directory was replaced, so the saved time is lost. `from`: the machine it was copied from, whose timestamps it contains. */
   forget(from?: MachineClock): void {
     this.#kept = undefined;
     this.latestMs = Math.max(this.latestMs, from?.latestMs ?? 0);
@@ -41,7 +40,7 @@ export class MachineClock implements Clock {
     return { wallMs: EPOCH_MS + this.#events.nowMs + this.#offsetMs, monotonicMs: this.#events.nowMs };
   }
 
-  /** For one life of the node. `started` hears whether it has only this clock to go by, and that is wrong. */
+  /** Creates the clock for one process lifetime. `started` receives true if the only time source is a wrong wall clock. */
   startTime(isEmpty: boolean, started?: (isLost: boolean) => void): NodeClock {
     const boot = (): BootReading => ({ id: `boot ${this.#boot}`, uptimeMs: this.#events.nowMs, countedMs: this.#events.nowMs });
     const kept = this.#kept === undefined ? undefined : decodeKept(this.#kept);
@@ -56,7 +55,7 @@ export class MachineClock implements Clock {
   }
 }
 
-/** What a node reads, in one of its lives. */
+/** The clock that a node reads during one process lifetime. */
 export class NodeClock implements Clock {
   readonly time: ClusterTime;
   readonly #machine: MachineClock;
@@ -66,7 +65,7 @@ export class NodeClock implements Clock {
     this.time = time;
   }
 
-  /** In all lives: stamps do not go back. */
+  /** The maximum over all process lifetimes, because timestamps never decrease. */
   get latestMs(): number {
     return this.#machine.latestMs;
   }

@@ -1,6 +1,6 @@
 /**
- * What a disk has damaged: records whose checksum does not match any more, and the values that were lost with them. It tells which keys must
- * not look as if nobody had ever written them.
+ * Tracks the damage on one disk: records with a bad checksum, and the values lost with them. The checks use it to know which keys must not
+ * be reported as missing.
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -12,17 +12,17 @@ import type { StorageKey } from "../../core/ports.ts";
 /** What a key held when its record was damaged. */
 interface Lost {
   readonly dots: readonly Dot[];
-  /** Some of them have left the context since. */
+  /** Some of the dots have since been removed from the context. */
   isGivenUp: boolean;
 }
 
 export class Damage {
   readonly #records = new Set<StorageKey>();
   readonly #lost = new Map<EntryKey, Lost>();
-  /** Something was ever damaged here. */
+  /** Whether this disk has ever been damaged. */
   happened = false;
 
-  /** Records that cannot be read now. */
+  /** Number of records that are currently unreadable. */
   get size(): number {
     return this.#records.size;
   }
@@ -35,25 +35,24 @@ export class Damage {
     this.#records.add(key);
   }
 
-  /** Throws as a storage does. */
+  /** Throws DamagedRecordError for a damaged record, like a real storage. */
   check(key: StorageKey): void {
     if (this.#records.has(key)) throw new DamagedRecordError(key);
   }
 
-  /** The key holds something again, and may be deleted from now on like any other. */
+  /** The key has a value again, and may now be deleted like any other. */
   replaced(key: EntryKey): void {
     this.#lost.delete(key);
   }
 
-  /** Returns true when an entry went that could not be read: it was set apart, and may have been written anew in the same batch. */
+  /** Returns true if the write removes or overwrites a damaged entry. */
   onWrite(key: StorageKey): boolean {
     return this.#records.delete(key) && key.startsWith(ENTRY);
   }
 
   /**
-   * To be called after each batch. A key whose lost dots left the context, and are all in it again without a value, is deleted: a peer has said so, or
-   * a client. That decides it for good. A rebuild may forget later which deletions there were, and the dots with them (rule 5); but the key
-   * had nothing any more that the disk could lose, so it is right to say then that it is not there.
+   * Call this after each batch. If a key's lost dots left the context and are all back without a value, a peer or client has deleted the
+   * key, and it no longer counts as lost. A later rebuild may drop those dots again, but reporting the key as missing is still correct.
    */
   forgetKnown(knows: (dot: Dot) => boolean): void {
     for (const [key, lost] of this.#lost) {
@@ -67,7 +66,7 @@ export class Damage {
     this.#lost.clear();
   }
 
-  /** What the key held when its record was damaged, as long as nothing else has been written there, and it is not known to be deleted. */
+  /** The dots that the key held when it was damaged; empty once the key has been rewritten or deleted. */
   lostOf(key: EntryKey): readonly Dot[] {
     return this.#lost.get(key)?.dots ?? [];
   }

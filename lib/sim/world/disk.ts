@@ -1,9 +1,9 @@
 /**
- * One machine's disk: the Storage port over an ordered map, where durable and not yet durable are different things.
+ * A simulated disk: the Storage port over an ordered map, which distinguishes durable from pending writes.
  *
- * A batch is on its way for some virtual milliseconds. A crash in between leaves all of it or none, as the plan's dice say. A disk that
- * fails or is full rejects the batch and refuses everything until the folder is opened again. The disk also knows which dots
- * its durable records know and show as live: that is what the checks believe, not what the node says of itself.
+ * A batch takes some virtual milliseconds. A crash during that time randomly keeps all of it or none. A failed or full disk rejects every
+ * batch until the storage is reopened. The disk also tracks which dots are durably seen and live; the checks trust this, not the node's own
+ * reports.
  */
 import { Damage } from "./damage.ts";
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
@@ -18,13 +18,13 @@ export interface DiskDeps {
   nowMs(): number;
   /** How long the next batch takes. */
   delayMs(): number;
-  /** Virtual time that stands still while the machine is paused. */
-  after(delayMs: number, happen: () => void): void;
-  /** The node has given up entries that could not be read. */
+  /** Schedules a callback in virtual time. It is held back while the machine is paused. */
+  after(delayMs: number, callback: () => void): void;
+  /** Called when the node has discarded damaged entries. */
   onGivenUp?(): void;
 }
 
-/** Hears of the batches of one life of the node: handed over, and then durable or lost. */
+/** Notified when a batch is submitted. The returned callbacks report whether it became durable or was lost. */
 export interface BatchListener {
   handedOver(): BatchFate | undefined;
 }
@@ -47,17 +47,17 @@ export class Disk {
   #keys: StorageKey[] = [];
   #contexts = new Map<string, Context>();
   #pending: Pending | undefined;
-  /** What the last batch took out of the context, and when: it had been durable until then. */
+  /** The dots that the last batch removed from the context, and when. */
   #left = new Context();
   #leftMs = -Infinity;
-  /** Rises with every open and every crash: handles of earlier lives are dead. */
-  #life = 0;
+  /** Incremented on every open and crash, which invalidates older handles. */
+  #generation = 0;
   #copy: ReadonlyMap<StorageKey, Uint8Array> | undefined;
   state: DiskState = "well";
-  /** For a disk that fails: whether the failing batch is there afterwards. */
+  /** For a failing disk: whether the failed batch is nevertheless stored. */
   appliesFailing = false;
   readonly damage = new Damage();
-  /** True from the loss of records until the folder was opened again: what it says of itself is not to be believed. */
+  /** True from a loss of records until the storage is reopened. The disk's context is unreliable during that time. */
   damaged = false;
   /** Its node has left the cluster for good: what only this disk holds is lost. */
   isRetired = false;
@@ -88,19 +88,20 @@ export class Disk {
   }
 
   /**
-   * The dot is in the durable context, or has left it this very moment. When a scrub finds damage, the batch of its turn takes the lost dots out. The
-   * same turn may have answered a peer before, with the value as the disk still showed it; and all that a turn says leaves when its
-   * batch is durable. What it said was durable when it was said, and the peer that takes it is who can give it back. What is said in a later
-   * turn is not excused: the node knows then what it has lost.
+   * Whether the dot is in the durable context, or was removed from it at this very instant.
+   *
+   * When a scrub finds damage, its batch removes the lost dots. The same batch may already contain a response to a peer with the lost
+   * value, which is sent when the batch is durable. That is valid, because the value was durable when the response was built. A later batch
+   * has no such excuse.
    */
   knewUntilNow({ incarnation, counter }: Dot): boolean {
     return this.knows({ incarnation, counter }) || this.#leavesNow.hasCounter(incarnation, counter);
   }
 
-  /** The same of all of them. */
-  knewAllUntilNow(said: Context): boolean {
+  /** Like `knewUntilNow`, for all dots of a context. */
+  knewAllUntilNow(sent: Context): boolean {
     const left = this.#leavesNow;
-    const context = left.isEmpty ? said : said.minus(left);
+    const context = left.isEmpty ? sent : sent.minus(left);
     for (const incarnation of context.incarnations()) {
       const durable = this.#contexts.get(incarnation);
       if (durable === undefined) return false;
@@ -117,9 +118,9 @@ export class Disk {
     return this.#rows.has(INDEX + dotKey(incarnation, counter));
   }
 
-  /** The machine stops at this moment. `kept`: the batch on its way had just reached the disk. Returns whether there was one. */
+  /** Crashes the machine. `kept`: the pending batch has just reached the disk. Returns whether a batch was pending. */
   crash(kept: boolean): boolean {
-    this.#life++;
+    this.#generation++;
     const pending = this.#pending;
     this.#pending = undefined;
     if (pending === undefined) return false;
@@ -137,7 +138,7 @@ export class Disk {
     this.#replace(this.#copy ?? new Map<StorageKey, Uint8Array>());
   }
 
-  /** As another machine's is at this moment. */
+  /** Replaces the contents with those of another disk. */
   copyFrom(other: Disk): void {
     this.#replace(other.#rows);
   }
@@ -146,7 +147,7 @@ export class Disk {
     this.#replace(new Map());
   }
 
-  /** Entries vanish, and everything that speaks of them stays. Returns how many. */
+  /** Drops entries but keeps the index and context rows that refer to them. Returns the number dropped. */
   loseEntries(isLost: () => boolean): number {
     const kept = [...this.#rows].filter(([key]) => !key.startsWith(ENTRY) || !isLost());
     const lost = this.#rows.size - kept.length;
@@ -154,7 +155,7 @@ export class Disk {
     return lost;
   }
 
-  /** Bits flip in some records. Returns how many. */
+  /** Damages some records. Returns how many. */
   flipBits(records: number, chosen: (count: number) => number): number {
     const count = Math.min(records, this.#keys.length);
     for (let i = 0; i < count; i++) {
@@ -165,8 +166,8 @@ export class Disk {
   }
 
   open(listener: BatchListener): Storage {
-    const life = ++this.#life;
-    let refusal: ConcordError | undefined;
+    const generation = ++this.#generation;
+    let error: ConcordError | undefined;
     return {
       get: (key) => {
         this.damage.check(key);
@@ -175,20 +176,20 @@ export class Disk {
       range: (from, to, limit) => this.#range(from, to, limit),
       write: (batch) =>
         new Promise((resolve, reject) => {
-          if (life !== this.#life) return;
-          if (refusal !== undefined) return reject(refusal);
+          if (generation !== this.#generation) return;
+          if (error !== undefined) return reject(error);
           const pending = { batch, fate: listener.handedOver() };
           this.#pending = pending;
           this.#deps.after(this.#deps.delayMs(), () => {
-            if (life !== this.#life || this.#pending !== pending) return;
+            if (generation !== this.#generation || this.#pending !== pending) return;
             this.#pending = undefined;
             const applied = this.state === "well" || (this.state === "failed" && this.appliesFailing);
             if (applied) this.#apply(batch);
             if (applied) pending.fate?.durable();
             else pending.fate?.lost();
-            refusal = refusalOf(this.state);
-            if (refusal === undefined) resolve();
-            else reject(refusal);
+            error = errorOf(this.state);
+            if (error === undefined) resolve();
+            else reject(error);
           });
         }),
       close: () => Promise.resolve(),
@@ -247,14 +248,14 @@ export class Disk {
   }
 }
 
-/** Every record that both nodes must hold byte for byte: entries and context. The store's own record also holds a clock. */
+/** The records that must be identical on all nodes: entries and context. The metadata record is excluded because it holds a clock. */
 export function sharedRows(disk: Disk): Map<StorageKey, Uint8Array> {
   return new Map([...disk.rows()].filter(([key]) => key !== META && (key.startsWith(ENTRY) || key.startsWith(CONTEXT))));
 }
 
 const NOTHING = new Context();
 
-function refusalOf(state: DiskState): ConcordError | undefined {
+function errorOf(state: DiskState): ConcordError | undefined {
   if (state === "well") return undefined;
   if (state === "full") return new ConcordError("disk-full", "the simulated disk is full");
   return new ConcordError("storage-failed", "the simulated disk failed");

@@ -1,4 +1,4 @@
-/** Carries out the planned faults, and ends them all when their time is over. */
+/** Injects the planned faults, and ends them at the planned time. */
 import { Context } from "../../core/data/context.ts";
 import { haveFormedApart } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
@@ -6,13 +6,13 @@ import type { Network } from "./network.ts";
 import { formatFault, type PlannedFault } from "../plan.ts";
 import type { World } from "./world.ts";
 
-/** Restarts that come back within this are fast: the peers' detectors do not notice. */
+/** A restart within this time is too fast for the peers' failure detectors to notice. */
 const FAST_MS = 1_000;
 
-/** A goodbye has reached the others by then, or will not. */
+/** Time allowed for a leave announcement to reach the peers. */
 const GOODBYE_MS = 1_000;
 
-/** More writes than can wait at a node at that moment. */
+/** More than the number of writes that can be queued at a node. */
 const FORGED_AHEAD = 1_000_000;
 
 export class Faults {
@@ -20,7 +20,7 @@ export class Faults {
   readonly #network: Network;
   /** A machine that leaves for good is removed. */
   readonly #machines: Map<string, Machine>;
-  /** For each machine that is down the number of faults that keep it so. */
+  /** For each machine, the number of active faults that keep it down. */
   readonly #down = new Map<string, number>();
   #isHealed = false;
   #isSplit = false;
@@ -34,7 +34,7 @@ export class Faults {
   perform(fault: PlannedFault): void {
     const { events, coverage } = this.#world;
     this.#world.say(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
-    // The network has known of it from the beginning (network.ts).
+    // The network applies this fault from the start (network.ts).
     if (fault.kind === "one-side") return;
     if (!("node" in fault)) {
       this.#network.begin(fault);
@@ -95,7 +95,7 @@ export class Faults {
     }
   }
 
-  /** All faults end: links and disks are well, and every node runs. Clocks stay as wrong as they are. */
+  /** Ends all faults: links and disks work, and every node runs. Wrong clocks stay wrong. */
   heal(): void {
     this.#world.say(() => "all faults end");
     this.#network.heal();
@@ -164,7 +164,7 @@ export class Faults {
     if (faults === 1) machine.start();
   }
 
-  /** The disk is replaced or has room again: whoever looks after the machine starts the node again. */
+  /** The disk is replaced or has free space again, and the operator restarts the node. */
   #repairDisk(machine: Machine): void {
     machine.disk.state = "well";
     if ((this.#down.get(machine.name) ?? 0) > 0 || !machine.hasFailed) return;
@@ -172,7 +172,7 @@ export class Faults {
     machine.start();
   }
 
-  /** As if another life of this node's data had gone on elsewhere under the same incarnation. */
+  /** Pretends that a copy of this node has kept writing elsewhere under the same incarnation. */
   #forge(machine: Machine): void {
     machine.whenAwake(() => {
       const { store, life } = machine;

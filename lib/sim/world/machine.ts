@@ -1,6 +1,6 @@
 /**
- * One machine: a disk and a clock that stay, and the lives of a node that come and go on them. The composition root for
- * simulation: here the five ports meet the same Store, Replica, Node and Kv that production runs.
+ * A simulated machine: a disk and a clock that persist across the process lifetimes of its node. This is the simulation's composition root,
+ * which connects the simulated ports to the production Store, Replica, Node and Kv.
  */
 import { Scrub } from "../../core/store/scrub.ts";
 import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
@@ -29,13 +29,13 @@ import { createVisits, hearMessage, hearVisit, type Heard } from "../checks/reve
 import { replicaLimits } from "./replica-limits.ts";
 import type { World } from "./world.ts";
 
-/** One life of a node: from an opened folder to a crash. */
+/** One process lifetime of a node, from opening its storage to a crash. */
 export interface Life {
   readonly node: Node;
   readonly kv: NodeKv;
   readonly view: View;
   readonly clock: NodeClock;
-  /** Where some nodes cannot connect to others. */
+  /** Reverse polling; only present in plans with one-way links. */
   readonly visits: Visits | undefined;
 }
 
@@ -43,11 +43,11 @@ export class Machine implements Receiver {
   readonly name: string;
   readonly disk: Disk;
   readonly clock: MachineClock;
-  /** The lasting id in the folder. */
+  /** The node id saved in the data directory. */
   id: string | undefined;
-  /** What it knows of the other members, there too. */
+  /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
-  /** Who has ever answered here: this node's id at that time, followed by the other's. */
+  /** Every peer that has ever responded, as this node's id at the time followed by the peer's id. */
   readonly met = new Set<string>();
   readonly #world: World;
   readonly #network: Network;
@@ -58,12 +58,12 @@ export class Machine implements Receiver {
   #pausedUntilMs = 0;
   #slowUntilMs = 0;
   #slowMs = 0;
-  /** How the folder of the next start came about. */
+  /** What has happened to the data directory since the last start. */
   #fate: DiskFate = "kept";
   #openFailed = false;
   /** Set from the request to leave until its result. */
   #onLeft: (() => void) | undefined;
-  /** Bits have flipped since the start: an opening under way may have been past them. */
+  /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
   #hitWhileOpening = false;
   readonly #spelling = new Spelling();
 
@@ -76,7 +76,7 @@ export class Machine implements Receiver {
     this.clock = new MachineClock(world.events);
     const diskPrng = this.#prng.fork("disk");
     const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
-    const after = (delay: number, happen: () => void) => world.events.after(delay, () => this.whenAwake(happen));
+    const after = (delay: number, callback: () => void) => world.events.after(delay, () => this.whenAwake(callback));
     this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates() });
     world.disks.set(this.name, this.disk);
   }
@@ -86,31 +86,31 @@ export class Machine implements Receiver {
     return this.#life;
   }
 
-  /** The node stopped by itself, or could not open its folder. */
+  /** The node stopped by itself, or could not open its storage. */
   get hasFailed(): boolean {
     return this.#openFailed || this.#life?.node.stopped !== undefined;
   }
 
-  /** The store of a node that runs and has not failed: one that has failed may hold what never became durable. */
+  /** The store of a running node. Undefined for a failed node, whose store may hold changes that never became durable. */
   get store(): Store | undefined {
     return this.hasFailed ? undefined : this.#life?.node.replica.store;
   }
 
-  /** When the plan says so. */
+  /** Schedules the first start at the planned time. */
   startFirst(): void {
     const { startMs } = this.#planned;
     if (startMs === 0) return this.start();
     this.#world.events.at(startMs, () => this.#lives === 0 && this.start());
   }
 
-  /** Starts the node on the folder as it is. */
+  /** Starts the node with the current contents of the disk. */
   start(): void {
     if (this.disk.isRetired) return;
     const life = ++this.#lives;
     const fate = this.#fate;
     this.#fate = "kept";
     this.#openFailed = false;
-    // What bits have flipped while the node ran is found, or lost, by this opening at the latest.
+    // Opening the store finds any damage that the previous process did not.
     if (this.disk.damage.size > 0) this.disk.damaged = true;
     this.#hitWhileOpening = false;
     const random = this.#prng.fork(`life ${life}`);
@@ -136,7 +136,7 @@ export class Machine implements Receiver {
     );
   }
 
-  /** The node ends without a chance to say anything. */
+  /** Kills the node without a shutdown. */
   crash(): void {
     this.#lives++;
     this.#openFailed = false;
@@ -148,7 +148,7 @@ export class Machine implements Receiver {
     this.#world.say(() => `${this.name} crashes`);
   }
 
-  /** What happens to the folder of a node that is down. */
+  /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
     if (fate === "empty") this.disk.empty();
@@ -158,7 +158,7 @@ export class Machine implements Receiver {
     if (fate === "copy") this.disk.restoreCopy();
     if (fate === "flipped-bits" && this.flipBits(this.#prng.between(1, 5)) === 0) return;
     if (fate === "lost-entries" && this.disk.loseEntries(() => this.#prng.chance(0.4)) === 0) return;
-    // What is lost while a rebuild is under way may be all that there was, and an empty folder is a new one.
+    // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
     this.#world.lastLossMs = this.#world.events.nowMs;
@@ -175,7 +175,7 @@ export class Machine implements Receiver {
     this.whenAwake(() => this.#life?.node.scrub("scheduled"));
   }
 
-  /** A broker tells where that node can be reached, in a world where all can be. */
+  /** Simulates discovery of another node through a broker. Skipped in plans with one-way links. */
   sight(other: Machine | undefined): void {
     const seen = other?.life?.node.replica.self;
     if (other === undefined || seen === undefined || this.#life === undefined || this.#network.hasShutLinks) return;
@@ -184,7 +184,7 @@ export class Machine implements Receiver {
     this.whenAwake(() => this.#life?.node.sighted({ address: `${name}~broker`, name, id, instance }));
   }
 
-  /** To another address, while the node is down. */
+  /** Gives the node a new address. Call this while it is down. */
   move(): void {
     const times = Number(/[0-9]+$/.exec(this.#address)?.[0] ?? 0);
     this.#world.addresses.set(this.name, `${this.name}~moved${this.#address === this.name ? 1 : times + 1}`);
@@ -218,7 +218,7 @@ export class Machine implements Receiver {
     return this.#world.addresses.get(this.name) ?? this.name;
   }
 
-  /** As `concord forget` has it, which refuses for a member that is up. */
+  /** Like `concord forget`, does nothing if the member is up. */
   forget(other: Machine | undefined): void {
     const id = other?.id;
     this.whenAwake(() => {
@@ -238,11 +238,11 @@ export class Machine implements Receiver {
     this.#slowMs = delayMs;
   }
 
-  /** At once, or in turn when the machine wakes up. */
-  whenAwake(happen: () => void): void {
+  /** Runs the callback now, or in order when a paused machine resumes. */
+  whenAwake(callback: () => void): void {
     this.#life?.view.noteWhoWasMet();
-    if (this.#world.events.nowMs >= this.#pausedUntilMs) happen();
-    else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(happen));
+    if (this.#world.events.nowMs >= this.#pausedUntilMs) callback();
+    else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(callback));
     this.#world.hasPromisesToRun = true;
   }
 
@@ -254,7 +254,7 @@ export class Machine implements Receiver {
     this.clock.keep(clock.time);
   }
 
-  /** Nothing is damaged, and nobody is looking whether something is. */
+  /** Nothing is damaged, and no scrub is running. */
   get isSound(): boolean {
     return this.disk.damage.size === 0 && this.#life?.node.replica.scrubber.isRunning === false;
   }
@@ -349,14 +349,14 @@ export class Machine implements Receiver {
   #timing(): Pick<NodeDeps, "defer"> & Required<Pick<NodeDeps, "later">> {
     const { gatherMs } = this.#world.plan.settings;
     const life = this.#lives;
-    const run = (turn: () => void) => {
-      if (life === this.#lives) turn();
+    const run = (task: () => void) => {
+      if (life === this.#lives) task();
     };
-    const later = (afterMs: number, turn: () => void) => this.#world.events.after(afterMs, () => this.whenAwake(() => run(turn)));
-    return gatherMs < 0 ? { later } : { later, defer: (turn) => later(gatherMs, turn) };
+    const later = (afterMs: number, task: () => void) => this.#world.events.after(afterMs, () => this.whenAwake(() => run(task)));
+    return gatherMs < 0 ? { later } : { later, defer: (task) => later(gatherMs, task) };
   }
 
-  /** What the store counts as seen is there or superseded, and its digests are what a computation from the entries alone makes them. */
+  /** Checks that every seen dot is live or superseded, and that the digests match the entries. */
   checkStore(): void {
     const { store } = this;
     if (store === undefined) return;
@@ -366,13 +366,13 @@ export class Machine implements Receiver {
     if (finding.kind !== "sound") this.#world.fail("digest-wrong", `at ${this.name}: ${finding.problem}`);
   }
 
-  /** The tables that each write updates are what the entries alone make them. */
+  /** Checks that the incrementally updated sketch matches the entries. */
   checkSketch(): void {
     if (this.#life?.node.replica.isSketchSound === false)
-      this.#world.fail("sketch-wrong", `the sketch of ${this.name} is not that of its entries`);
+      this.#world.fail("sketch-wrong", `the sketch of ${this.name} does not match its entries`);
   }
 
-  /** Only what the plan did to the disk may stop a node. */
+  /** Only a planned disk fault may stop a node. */
   #onFailure(error: unknown): void {
     const expected = error instanceof ConcordError && (error.code === "storage-failed" || error.code === "disk-full");
     if (!expected || this.disk.state === "well") this.#world.fail("node-failed", `${this.name} stopped: ${String(error)}`);

@@ -1,8 +1,8 @@
 /**
- * The network between the machines: every message is a frame of bytes, and every frame, requests and replies alike, may be lost,
- * doubled, delayed, overtaken or cut off by what the plan has in force at that moment.
+ * The simulated network. Every request and reply is encoded as a frame, which the active faults may lose, duplicate, delay, reorder or
+ * block.
  *
- * It is also the place to check what leaves a node: nothing may that is not durable there, and nothing over the limit of a frame.
+ * The network also checks outgoing messages: they must contain only durable data and fit the frame limit.
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf } from "../../core/data/entry.ts";
@@ -16,17 +16,17 @@ import type { Prng } from "../prng.ts";
 import type { Heard } from "../checks/reverse-poll.ts";
 import type { World } from "./world.ts";
 
-/** What stands at the end of a link: a machine. */
+/** The machine at the end of a link. */
 export interface Receiver {
   readonly disk: Disk;
-  /** False when nobody listens there; then the sender may be told. */
+  /** Returns false if no node is running there; the sender may then get a connection error. */
   deliver(from: string, message: Message, reply: (message: Message) => void): boolean;
-  /** False when nobody listens there. */
+  /** Delivers a reverse poll. Returns false if no node is running there. */
   visited(from: string, message: Message, answer: Heard): boolean;
   unreachable(to: string, why: string): void;
 }
 
-/** As long as any request may be on its way. */
+/** The longest time that any request can be in flight. */
 const VISIT_TIMEOUT_MS = 15_000;
 
 type LinkFault = Extract<PlannedFault, { readonly untilMs: number }>;
@@ -50,12 +50,12 @@ export class Network {
   /** The last sketch of each sender and size. */
   readonly #sketches = new Map<string, Uint8Array>();
   readonly #onward: Onward | undefined;
-  /** "from→to" where `from` cannot connect, for good. */
-  readonly #shut: ReadonlySet<string>;
+  /** The links, as "from→to", on which `from` can never connect. */
+  readonly #blocked: ReadonlySet<string>;
 
   constructor(world: World) {
     this.#world = world;
-    this.#shut = new Set(
+    this.#blocked = new Set(
       world.plan.faults.flatMap((fault) => (fault.kind === "one-side" ? fault.links.map((link) => link.join("→")) : [])),
     );
     this.#onward = world.plan.seed % 2 === 0 ? new Onward(() => world.coverage.count("page-unasked")) : undefined;
@@ -79,11 +79,11 @@ export class Network {
 
   /** Whether some nodes cannot connect to others. */
   get hasShutLinks(): boolean {
-    return this.#shut.size > 0;
+    return this.#blocked.size > 0;
   }
 
   send(from: string, to: string, message: Message): void {
-    if (!this.#isShut(from, to)) return this.#transmit(from, to, message, true);
+    if (!this.#isBlocked(from, to)) return this.#transmit(from, to, message, true);
     const { events, coverage } = this.#world;
     events.after(this.#linkOf(from, to).prng.skewed(1, 1_000), () => {
       coverage.count("one-side");
@@ -91,19 +91,19 @@ export class Network {
     });
   }
 
-  /** A request whose answer may take its time (node/visits.ts). */
-  visit(from: string, to: string, message: Message, waits: boolean, heard: Heard): void {
+  /** Sends a reverse poll, whose response may be held back (lib/cluster/node/reverse-poll.ts). */
+  visit(from: string, to: string, message: Message, waits: boolean, onResult: Heard): void {
     const { events, coverage } = this.#world;
-    let isOver = false;
-    const end: Heard = (said) => {
-      if (!isOver) heard(said);
-      isOver = true;
+    let isDone = false;
+    const end: Heard = (result) => {
+      if (!isDone) onResult(result);
+      isDone = true;
     };
-    if (this.#isShut(from, to)) return events.after(1, () => end("failed"));
+    if (this.#isBlocked(from, to)) return events.after(1, () => end("failed"));
     events.after(VISIT_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
-    const answer: Heard = (said) => {
-      if (typeof said === "object") return this.#transmit(to, from, said, false, (told) => (coverage.count("told-visitor"), end(told)));
-      if (this.#cutOf(to, from) === undefined) events.at(this.#arrivalOf(this.#linkOf(to, from)), () => end(said));
+    const answer: Heard = (result) => {
+      if (typeof result === "object") return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));
+      if (this.#cutOf(to, from) === undefined) events.at(this.#arrivalOf(this.#linkOf(to, from)), () => end(result));
     };
     this.#transmit(from, to, message, false, (arrived) => {
       coverage.count("visited");
@@ -111,19 +111,19 @@ export class Network {
     });
   }
 
-  #isShut(from: string, to: string): boolean {
-    return this.#shut.has(`${from}→${to}`);
+  #isBlocked(from: string, to: string): boolean {
+    return this.#blocked.has(`${from}→${to}`);
   }
 
-  /** `arrive`: instead of the machine at the other end. */
+  /** If `arrive` is given, it receives the message instead of the destination machine. */
   #transmit(from: string, to: string, message: Message, isRequest: boolean, arrive?: (message: Message) => void): void {
     const { events, coverage } = this.#world;
     // A request was checked when the node handed it over. It may have waited for a reverse poll since, which is only another delay.
     if (rowOf(message.kind).answer === undefined) this.checkDurable(from, message);
     this.#world.leaves.onSend(from, message);
     const onward = arrive === undefined ? this.#onward : undefined;
-    const said = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
-    const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), said ?? message));
+    const streamed = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
+    const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), streamed ?? message));
     if (frame.length > FRAME_BYTES_MAX) this.#world.fail("frame-too-large", `${from} sends ${frame.length} bytes to ${to}`);
     const cut = this.#cutOf(from, to);
     if (cut !== undefined) return coverage.count(cut.shape);
@@ -136,7 +136,7 @@ export class Network {
     }
   }
 
-  /** As if the tables of the sender were wrong: a sketch that decodes, of another instant than the rest of its message. */
+  /** Simulates a wrong sketch: replaces it with the sender's previous one, which decodes but does not match the rest of the message. */
   #withStaleSketch(link: Link, message: Message): Message {
     if ((message.kind !== "repair-request" && message.kind !== "repair-answer") || message.sketch === undefined) return message;
     const name = `${link.from} ${message.sketch.length}`;
@@ -170,12 +170,12 @@ export class Network {
     const { message } = decoded;
     this.#world.say(() => `${from} → ${to} ${describe(message)}`);
     if (arrive !== undefined) return arrive(message);
-    const heard = this.#receivers.get(to)?.deliver(from, message, (reply) => this.#transmit(to, from, reply, false));
-    if (heard === true || !isRequest || this.#cutOf(to, from) !== undefined) return;
-    // A machine that is off says nothing; one whose program is not running refuses the connection.
+    const delivered = this.#receivers.get(to)?.deliver(from, message, (reply) => this.#transmit(to, from, reply, false));
+    if (delivered === true || !isRequest || this.#cutOf(to, from) !== undefined) return;
+    // A machine that is off stays silent; one whose process is not running refuses the connection.
     if (!this.#linkOf(to, from).prng.chance(0.5)) return;
     this.#world.coverage.count("unreachable");
-    this.#receivers.get(from)?.unreachable(to, "nobody listens there");
+    this.#receivers.get(from)?.unreachable(to, "connection refused");
   }
 
   /** Fails the run if the message reveals a write that is not durable at its sender. */
@@ -188,7 +188,7 @@ export class Network {
       this.#world.fail("sent-before-durable", `${from} sends a context that it does not hold durably`);
     for (const { key, record, gone } of isBare ? [message.entry] : message.entries) {
       const siblings = record.length === 0 ? [] : decodeSiblings(record);
-      // What it says is gone it has to know even now: to say that of a dot which the disk has lost is to delete it at the peer.
+      // A dot reported as gone must still be in the context: reporting a lost dot as gone would delete it on the peer.
       const dot = gone.find((other) => !disk.knows(other)) ?? dotsOf(siblings).find((other) => !disk.knewUntilNow(other));
       if (dot !== undefined) {
         this.#world.fail("sent-before-durable", `${from} sends ${this.#world.ledger.label(dot)} of ${key} before it is durable there`);

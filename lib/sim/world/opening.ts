@@ -1,10 +1,10 @@
-/** What a node may find wrong with the folder that it opens, and what it must find. */
+/** Checks that opening a store finds the damage that was injected, and reports no other. */
 import type { Opened } from "../../core/store/store-open.ts";
 import type { Disk } from "./disk.ts";
 import type { DiskFate } from "../plan.ts";
 import type { World } from "./world.ts";
 
-/** `wasHit`: bits have flipped since the opening began, so it may have been past them. */
+/** `wasHit`: bits flipped while the store was opening, so the damage may have been missed. */
 export function checkOpening(
   world: World,
   { name, disk }: { readonly name: string; readonly disk: Disk },
@@ -17,7 +17,7 @@ export function checkOpening(
   if (rebuilt !== undefined && !isExcused) world.fail("needless-rebuild", `${name} rebuilt its store: ${rebuilt}`);
   if (healed !== undefined) world.coverage.count("healed-at-open");
   if (healed !== undefined && !isExcused) world.fail("needless-healing", `${name}: ${healed}`);
-  if (disk.damage.size > 0 && !wasHit) world.fail("damage-left", `${name} opened a folder and left what cannot be read as it was`);
+  if (disk.damage.size > 0 && !wasHit) world.fail("damage-left", `${name} opened its store and left damaged records in it`);
   if (rebuilt === undefined && healed === undefined && fate === "lost-entries")
     world.fail("loss-unnoticed", `${name} opened a folder that lost entries`);
 }

@@ -1,8 +1,8 @@
-/** What a simulated replica is limited to: by the plan, and otherwise by little, because its store is small. */
+/** The limits of a simulated replica. They come from the plan, or are set low to suit the small stores. */
 import { REPLICA_DEFAULTS } from "../../cluster/config.ts";
 import type { Settings } from "../plan.ts";
 
-/** So few that most pages are made and merged in several steps, with other things happening between them. */
+/** Low enough that most pages are built and merged in several steps, interleaved with other events. */
 const STEP_ENTRIES = 2;
 const STEP_RANGES = 1;
 

@@ -1,6 +1,6 @@
 /**
- * Several addresses for one machine: `n2~b` leads to n2, as localhost and 127.0.0.1 may lead to one. The network knows machines; a node hears of
- * each answer by the address that it had asked, as over HTTP.
+ * Address aliases: `n2~b` refers to machine n2, just as localhost and 127.0.0.1 refer to one host. The network routes by machine, but a
+ * node sees each response as coming from the address that it used, as with HTTP.
  */
 import { rowOf, type Message } from "../../core/wire/message.ts";
 
@@ -9,26 +9,26 @@ export function machineAt(address: string): string {
 }
 
 export class Spelling {
-  /** By the exchange of the request. */
-  readonly #asked = new Map<number, string>();
-  /** By the machine. */
+  /** The address used for each request, by exchange number. */
+  readonly #requested = new Map<number, string>();
+  /** The address last used for each machine. */
   readonly #last = new Map<string, string>();
 
   /** Returns the machine that a request goes to. */
   machineFor(to: string, { exchange }: Message): string {
     const machine = machineAt(to);
-    this.#asked.set(exchange, to);
+    this.#requested.set(exchange, to);
     this.#last.set(machine, to);
     return machine;
   }
 
-  /** `moved`: where machines are that are not at their names any more. */
+  /** `moved`: the current addresses of machines that have moved. */
   senderOf(machine: string, { kind, exchange }: Message, moved: ReadonlyMap<string, string>): string {
     const address = moved.get(machine) ?? machine;
-    return rowOf(kind).answer === undefined ? (this.#asked.get(exchange) ?? address) : address;
+    return rowOf(kind).answer === undefined ? (this.#requested.get(exchange) ?? address) : address;
   }
 
-  /** The address at which that machine was last asked for. */
+  /** The address last used for the machine. */
   lastOf(machine: string): string {
     return this.#last.get(machine) ?? machine;
   }

@@ -1,16 +1,16 @@
-/** Turns what a node reports of itself into coverage, and checks right then what the report makes worth checking. */
+/** Turns a node's events into coverage counts, and runs the checks that each event calls for. */
 import type { ReplicaEvent, RepairReceipt } from "../../core/interface/output.ts";
 import type { Disk } from "./disk.ts";
 import type { View } from "../checks/view.ts";
 import type { World } from "./world.ts";
 
-/** Whom is heard. */
-interface Heard {
+/** The machine that reported the event. */
+interface Reporter {
   readonly name: string;
   readonly disk: Disk;
 }
 
-export function hear(world: World, { name, disk }: Heard, view: View, event: ReplicaEvent): void {
+export function hear(world: World, { name, disk }: Reporter, view: View, event: ReplicaEvent): void {
   world.say(() => `${name} reports ${describe(event)}`);
   switch (event.kind) {
     case "sibling-created":
@@ -32,23 +32,23 @@ export function hear(world: World, { name, disk }: Heard, view: View, event: Rep
     case "scrub-failed":
       return world.fail("digest-wrong", `${name} says: ${event.problem}`);
     case "peer-foreign":
-      return world.onForeignPeer(`${name} takes ${event.peer} for one of another cluster: ${event.why}`);
+      return world.onForeignPeer(`${name} treats ${event.peer} as a member of another cluster: ${event.why}`);
     case "refused":
-      return world.fail("peer-refused", `${name} refused what ${event.peer} sent: ${event.why}`);
+      return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);
     case "repair-ended":
-      return hearRepair(world, name, view, event.receipt);
+      return onRepairEnded(world, name, view, event.receipt);
     default:
   }
 }
 
-function hearRepair(world: World, name: string, view: View, receipt: RepairReceipt): void {
+function onRepairEnded(world: World, name: string, view: View, receipt: RepairReceipt): void {
   const { coverage } = world;
   view.checkSeen();
   if (receipt.result === "joined") coverage.count(`${receipt.kind}-joined`);
   for (const [why, path] of REASONS) if (receipt.why.startsWith(why)) coverage.count(path);
   if (receipt.result === "behind") coverage.count("repair-behind");
   if (receipt.result === "interrupted") coverage.count("repair-interrupted");
-  // No store here has lost anything without knowing it, so each can show that it has deleted what it does not hold.
+  // Simulated stores never lose data unnoticed, so their removal accounting must always justify their deletions.
   if (receipt.kept > 0) world.fail("deletions-held-back", `${name} keeps ${receipt.kept} values that ${receipt.peer} has deleted`);
   if (receipt.requests > 2) coverage.count("repair-many-pages");
   if (receipt.dropped > 0) coverage.count("dropped", receipt.dropped);

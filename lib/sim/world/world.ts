@@ -1,4 +1,4 @@
-/** What all parts of a simulation share: the time, the dice, the ledger, what was covered, what failed first, and the transcript. */
+/** The shared state of a simulation: virtual time, randomness, the ledger, coverage, the first failure and the transcript. */
 import { Coverage } from "../coverage.ts";
 import type { Disk } from "./disk.ts";
 import { Events } from "../events.ts";
@@ -9,7 +9,7 @@ import { Merging } from "../checks/merging.ts";
 import type { Plan } from "../plan.ts";
 import { Prng } from "../prng.ts";
 
-/** A broken promise. `check` names the promise: while shrinking, failures are the same when their checks are. */
+/** A violated invariant. The shrinker treats two failures as the same if their `check` is equal. */
 export interface Failure {
   readonly check: string;
   readonly detail: string;
@@ -26,11 +26,11 @@ export class World {
   readonly lifetimes: Lifetimes;
   readonly leaves: Leaves = new Leaves(this);
   readonly disks = new Map<string, Disk>();
-  /** Where machines are that have moved. */
+  /** The current addresses of machines that have moved. */
   readonly addresses = new Map<string, string>();
-  /** For each id of a cluster: whether the node that drew it had met all that it was told of. */
+  /** For each cluster id: whether the node that generated it had met all its configured peers. */
   readonly clusterIds = new Map<string, boolean>();
-  /** Undefined when nobody will read it: composing the lines takes longer than what they tell of. */
+  /** Undefined unless requested, because formatting the lines takes longer than the simulation itself. */
   readonly transcript: string[] | undefined;
   /** When a write or a deletion last became durable, or a disk lost something. */
   lastChangeMs = 0;
@@ -41,7 +41,7 @@ export class World {
   /** Called when a node refuses a peer as a member of another cluster. */
   onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
   failure: Failure | undefined;
-  /** A promise was resolved: what awaits it must run before the next event. */
+  /** A promise was resolved, and its continuations must run before the next event. */
   hasPromisesToRun = false;
 
   constructor(plan: Plan, withTranscript: boolean) {
@@ -58,14 +58,14 @@ export class World {
     this.transcript?.push(`${(this.events.nowMs / 1000).toFixed(3).padStart(8)} ${line()}`);
   }
 
-  /** The first failure counts: whatever comes after it may be its consequence. Never throws, because the product would catch it. */
+  /** Records only the first failure, since later ones may follow from it. Never throws, because the product would catch the error. */
   fail(check: string, detail: string): void {
     if (this.failure !== undefined) return;
     this.failure = { check, detail, atMs: this.events.nowMs };
     this.say(() => `FAILED ${check}: ${detail}`);
   }
 
-  /** A disk lost records, and its folder has been opened again. */
+  /** Call this after a disk has lost records and its store has been reopened. */
   recomputeFates(): void {
     const holdings = [...this.disks.values()].filter((disk) => !disk.damaged && !disk.isRetired);
     const { lost, returned } = this.ledger.recompute(holdings);
@@ -75,7 +75,7 @@ export class World {
     this.lastChangeMs = this.events.nowMs;
     this.say(() => {
       const names = (records: typeof lost) => records.map(({ dot }) => this.ledger.label(dot)).join(" ") || "nothing";
-      return `the disks together have lost ${names(lost)}, and no longer know as gone ${names(returned)}`;
+      return `writes lost on all disks: ${names(lost)}; deletions forgotten: ${names(returned)}`;
     });
   }
 }

@@ -144,7 +144,7 @@ for (const [type, change] of Object.entries(TYPES)) {
 }
 
 /** Runs `shared` on the first node and replicates it, then each node's own commands without contact, and converges. */
-async function apart(shared: readonly string[], ...sides: (readonly string[])[]): Promise<CommandNodes> {
+async function runPartitioned(shared: readonly string[], ...sides: (readonly string[])[]): Promise<CommandNodes> {
   const nodes = await CommandNodes.create(sides.length);
   for (const line of shared) await nodes.run(0, line);
   await nodes.converge();
@@ -154,14 +154,14 @@ async function apart(shared: readonly string[], ...sides: (readonly string[])[])
 }
 
 test("an increment made before the old deadline lives as long as the extended counter", async (t) => {
-  const nodes = await apart(["INCRBY k 100", "EXPIRE k 5"], ["INCR k"], ["EXPIRE k 100", "INCRBY k 10"]);
+  const nodes = await runPartitioned(["INCRBY k 100", "EXPIRE k 5"], ["INCR k"], ["EXPIRE k 100", "INCRBY k 10"]);
   await nodes.wait(8_000);
   await nodes.converge();
   t.deepEqual(nodes.texts(), ["111", "111"]);
 });
 
 test("a counter that expired and started again adds to the one that was extended elsewhere", async (t) => {
-  const nodes = await apart(["INCRBY k 100", "EXPIRE k 5"], [], []);
+  const nodes = await runPartitioned(["INCRBY k 100", "EXPIRE k 5"], [], []);
   await nodes.run(1, "EXPIRE k 100");
   await nodes.wait(8_000);
   t.is(await nodes.run(0, "INCR k"), 1);
@@ -172,7 +172,7 @@ test("a counter that expired and started again adds to the one that was extended
 
 test("a SET that clears the TTL beats an increment that only kept it", async (t) => {
   for (const start of [["SET k 5 EX 60"], ["INCRBY k 5", "EXPIRE k 60"]]) {
-    const nodes = await apart(start, ["SET k 7", "SET k 8"], ["INCR k"]);
+    const nodes = await runPartitioned(start, ["SET k 7", "SET k 8"], ["INCR k"]);
     await nodes.wait(100_000);
     t.deepEqual(nodes.texts(), ["9", "9"]);
   }
@@ -180,17 +180,17 @@ test("a SET that clears the TTL beats an increment that only kept it", async (t)
 
 test("a deletion beats a concurrent extension, for every type", async (t) => {
   for (const change of Object.values(TYPES))
-    t.deepEqual((await apart([change(1), "EXPIRE k 5"], [change(2), "DEL k"], ["EXPIRE k 100"])).texts(), [undefined, undefined]);
+    t.deepEqual((await runPartitioned([change(1), "EXPIRE k 5"], [change(2), "DEL k"], ["EXPIRE k 100"])).texts(), [undefined, undefined]);
 });
 
 test("a deleted counter returns whole with a concurrent increment, and GETSET resets it exactly", async (t) => {
-  t.deepEqual((await apart(["INCRBY k 100"], ["GETDEL k"], ["INCR k"])).texts(), ["101", "101"]);
-  t.deepEqual((await apart(["INCRBY k 100"], ["GETSET k 0"], ["INCR k"])).texts(), ["1", "1"]);
+  t.deepEqual((await runPartitioned(["INCRBY k 100"], ["GETDEL k"], ["INCR k"])).texts(), ["101", "101"]);
+  t.deepEqual((await runPartitioned(["INCRBY k 100"], ["GETSET k 0"], ["INCR k"])).texts(), ["1", "1"]);
 });
 
 test("a number that is set while another node deletes it keeps its value", async (t) => {
-  t.deepEqual((await apart(["INCRBY k 100"], ["DEL k", "INCR k"], ["SET k 5"])).texts(), ["6", "6"]);
-  t.deepEqual((await apart(["HINCRBY k n 100"], ["HDEL k n"], ["HSET k n 5"])).texts(), ['{"n":5}', '{"n":5}']);
+  t.deepEqual((await runPartitioned(["INCRBY k 100"], ["DEL k", "INCR k"], ["SET k 5"])).texts(), ["6", "6"]);
+  t.deepEqual((await runPartitioned(["HINCRBY k n 100"], ["HDEL k n"], ["HSET k n 5"])).texts(), ['{"n":5}', '{"n":5}']);
 });
 
 test("counters stored by earlier versions merge with a SET and with each other", (t) => {
@@ -207,5 +207,5 @@ test("counters stored by earlier versions merge with a SET and with each other",
   t.is(shown(start), "110");
   t.is(shown(counted, sibling(increment([start], next().dot, 5))), "118");
   t.is(shown(set(start, "5"), set(start, "7"), counted), "10");
-  t.is(shown(old(`"${a}":[2,1],"${a}:1":[1,5]`), old(`"${c}":[2,1],"${c}:1":[1,7]`)), "9", "of two starting numbers one counts");
+  t.is(shown(old(`"${a}":[2,1],"${a}:1":[1,5]`), old(`"${c}":[2,1],"${c}:1":[1,7]`)), "9", "only one of two starting numbers counts");
 });

@@ -1,18 +1,18 @@
-/** Parts of objects and sets: what a write makes of them when its writer has read more than is held where it writes. */
+/** Writes to sets and objects by a client that has seen more than the replica that it writes to. */
 import test from "ava";
 import { joinParts, writeParts, type Parts } from "../../../lib/core/policy/parts.ts";
 
 const [HERE, ELSEWHERE] = ["aaaaaaaa", "bbbbbbbb"];
 const stamp = { ms: 1, tick: 0 };
 
-/** The same element, by another write on each side. */
+/** The same element, added by a different write on each replica. */
 const heldBy = (incarnation: string, seen: Record<string, number>): Parts => ({
   seen: new Map(Object.entries(seen)),
   parts: [{ name: '"x"', value: '"x"', dot: { incarnation, counter: seen[incarnation]! }, stamp }],
   taken: [],
 });
 
-test("an element that was read elsewhere, and given back where it is held by another write, stays when both meet", (t) => {
+test("an element that is read on one replica and written back to another, which holds it under a different dot, survives the merge", (t) => {
   const here = heldBy(HERE, { [HERE]: 2 });
   const there = heldBy(ELSEWHERE, { [HERE]: 2, [ELSEWHERE]: 6 });
   const written = writeParts({
@@ -20,7 +20,7 @@ test("an element that was read elsewhere, and given back where it is held by ano
     ...{ value: [{ name: '"x"', value: '"x"' }], dot: { incarnation: HERE, counter: 3 }, stamp },
   });
   t.deepEqual([...new Set(joinParts([written, there]).map(({ name }) => name))], ['"x"']);
-  // Who has read no more than is held writes nothing anew: what somebody takes out meanwhile stays out.
+  // A writer that has seen no more than the replica adds nothing again, so a concurrent removal wins.
   const again = writeParts({
     ...{ held: [here], sight: { seen: here.seen, isWhole: true } },
     ...{ value: [{ name: '"x"', value: '"x"' }], dot: { incarnation: HERE, counter: 3 }, stamp },

@@ -1,7 +1,7 @@
 /**
- * Merge policies: what each shows, and their laws: the same on every replica that holds the same siblings; what was added is there and
- * what was removed is gone, unless someone put it there again without knowing. Replicas here are entries and contexts that
- * merge by entry.ts, under random histories; a model that keeps every write says what must be shown.
+ * The merge policies and their laws: replicas with the same siblings show the same value, additions are kept, and removed parts stay
+ * removed unless they were added concurrently. The property tests run random histories and compare the result with a model that keeps every
+ * write.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -29,7 +29,7 @@ import { createSibling } from "../../support/states.ts";
 const json = (value: unknown): Stored => ({ contentType: "", value: Buffer.from(JSON.stringify(value)) });
 
 /** One key on one replica. */
-class Held {
+class KeyReplica {
   siblings: Siblings = NO_SIBLINGS;
   readonly context = new Context();
   readonly #incarnation: string;
@@ -53,7 +53,7 @@ class Held {
     return this.#write(dot, stamp.ms, increment(this.siblings, dot, by), undefined);
   }
 
-  /** To properties of an object. */
+  /** Increments properties of an object. */
   addTo(increments: Readonly<Record<string, number | string>>): Dot {
     const { dot, stamp } = this.#next();
     const by = new Map(Object.entries(increments).map(([name, one]) => [name, String(one)]));
@@ -71,7 +71,7 @@ class Held {
     return this.#ms;
   }
 
-  hear(other: Held): void {
+  hear(other: KeyReplica): void {
     this.siblings = merge(this.siblings, this.context, other.siblings, other.context);
     this.context.join(other.context);
     this.#ms = Math.max(this.#ms, other.#ms);
@@ -95,61 +95,61 @@ class Held {
   }
 }
 
-function pair(policy: PolicyName): [Held, Held] {
-  return [new Held("a", policy), new Held("b", policy)];
+function pair(policy: PolicyName): [KeyReplica, KeyReplica] {
+  return [new KeyReplica("a", policy), new KeyReplica("b", policy)];
 }
 
-function meet(a: Held, b: Held): void {
+function sync(a: KeyReplica, b: KeyReplica): void {
   b.hear(a);
   a.hear(b);
 }
 
-test("latest: of concurrent values the one with the latest stamp is shown, then that of the greater node name", (t) => {
+test("latest: shows the sibling with the latest timestamp; the greater node name breaks ties", (t) => {
   const [a, b] = pair("latest");
   a.put("first", { ms: 5 });
   b.put("second", { ms: 4 });
-  meet(a, b);
+  sync(a, b);
   t.is(a.shown(), "first");
   const [c, d] = pair("latest");
   c.put("of a", { ms: 5 });
   d.put("of b", { ms: 5 });
-  meet(c, d);
+  sync(c, d);
   t.is(c.shown(), "of b");
 });
 
-test("max and min: the extreme among concurrent numbers, and a write that has seen them all replaces them", (t) => {
+test("max and min: show the greatest or least sibling, and a write that has seen all siblings replaces them", (t) => {
   for (const [policy, expected] of [["max", 10] as const, ["min", 9] as const]) {
     const [a, b] = pair(policy);
     a.put(9);
     b.put(10);
-    meet(a, b);
+    sync(a, b);
     t.is(a.shown(), expected);
     a.put(9.5);
-    meet(a, b);
+    sync(a, b);
     t.is(b.shown(), 9.5);
   }
 });
 
-test("max: a value that is no number, written before the policy was given, leaves the choice to the latest", (t) => {
+test("max: falls back to the latest value if a sibling is not a number", (t) => {
   const [a, b] = pair("max");
   a.put("many", { ms: 9 });
   b.put(10, { ms: 5 });
-  meet(a, b);
+  sync(a, b);
   t.is(a.shown(), "many");
 });
 
-test("fields: properties that were changed apart are both there, of one property the later, and a removed one stays removed", (t) => {
+test("fields: concurrent changes to different properties are kept, the later change to one property wins, and removals persist", (t) => {
   const [a, b] = pair("fields");
   a.put({ name: "hub", port: 1, old: true });
-  meet(a, b);
+  sync(a, b);
   a.put({ name: "hub", port: 2 }, { ms: 10 });
   b.put({ name: "hub2", port: 3, old: true }, { ms: 11 });
-  meet(a, b);
+  sync(a, b);
   t.deepEqual(a.shown(), { name: "hub2", port: 3 });
   t.deepEqual(b.shown(), a.shown());
 });
 
-test("fields: a value keeps its form to the letter, and odd names are names", (t) => {
+test("fields: values keep their exact text, and unusual property names work", (t) => {
   const [a, b] = pair("fields");
   const { dot, stamp } = { dot: { incarnation: "aaaaaaaa", counter: 1 }, stamp: { ms: 1, tick: 0 } };
   const text = '{"__proto__":1.0,"a,\\"b":[1,{"c":"}"}],"big":12345678901234567890}';
@@ -157,12 +157,12 @@ test("fields: a value keeps its form to the letter, and odd names are names", (t
   a.siblings = [createSibling(dot, what)];
   t.is(Buffer.from(show("fields", a.siblings, 0)!.value).toString(), text);
   b.put({ other: 1 });
-  meet(a, b);
+  sync(a, b);
   t.is(Object.keys(b.shown() as object).length, 4);
 });
 
-test("union and fields: parts may be spaced in any way, and are equal all the same", (t) => {
-  /** JSON.stringify with this for an indent puts white space wherever it may stand, but before colons. */
+test("union and fields: parts that differ only in white space are equal", (t) => {
+  /** With this indent, JSON.stringify puts white space everywhere that it is allowed, except before colons. */
   const anySpace = fc.constantFrom("", " ", "\t", "\n ");
   const anyValue = fc.array(fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constant({ a: [1, '} "'] })), { maxLength: 4 });
   const spaced = (value: unknown, space: string): Uint8Array => Buffer.from(JSON.stringify(value, undefined, space));
@@ -173,7 +173,7 @@ test("union and fields: parts may be spaced in any way, and are equal all the sa
     anySpace,
     (policy, list, first, second) => {
       const value = policy === "union" ? list : Object.fromEntries(list.map((element, i) => [`p ${i}`, element]));
-      const replica = new Held("a", policy);
+      const replica = new KeyReplica("a", policy);
       const put = (space: string, counter: number): void => {
         const [dot, stamp] = [
           { incarnation: "aaaaaaaa", counter },
@@ -191,75 +191,75 @@ test("union and fields: parts may be spaced in any way, and are equal all the sa
   holds(t, twice, { numRuns: 300 });
 });
 
-test("union: what was read and is held no more was read all the same, and goes when it is left out", (t) => {
-  const a = new Held("a", "union");
+test("union: a writer can remove an element that it read, even after the version that it read was replaced", (t) => {
+  const a = new KeyReplica("a", "union");
   a.put(["milk"]);
   const read = dotsOf(a.siblings);
   a.put(["milk", "bread"], { read });
   a.put(["tea"], { read });
   t.deepEqual(a.shown(), ["bread", "tea"], "milk was read, bread was not");
   a.put(["milk", "tea"], { read: dotsOf(a.siblings) });
-  t.deepEqual(new Set(a.shown() as string[]), new Set(["tea", "milk"]), "put in anew");
+  t.deepEqual(new Set(a.shown() as string[]), new Set(["tea", "milk"]), "added again");
 });
 
-test("union: who leaves out an element that two have put in, and has read of one, takes out that one alone", (t) => {
+test("union: removing an element that two writers added removes only the addition that was seen", (t) => {
   const [a, b] = pair("union");
   a.put(["milk"]);
   b.put(["milk"]);
   const read = dotsOf(a.siblings);
-  meet(a, b);
+  sync(a, b);
   a.put([], { read });
   t.deepEqual(a.shown(), ["milk"]);
   a.put([], { read: dotsOf(a.siblings) });
   t.deepEqual(a.shown(), []);
 });
 
-test("fields: a writer who read an old state leaves alone what it had not read", (t) => {
+test("fields: a write based on a stale read keeps the properties that it had not seen", (t) => {
   const [a, b] = pair("fields");
   a.put({ x: 1 });
   const read = dotsOf(a.siblings);
   b.put({ y: 1 });
-  meet(a, b);
+  sync(a, b);
   a.put({ x: 2 }, { read });
   t.deepEqual(a.shown(), { y: 1, x: 2 });
 });
 
-test("union: what was added apart is there, what was removed by one who had seen it is gone, an equal element is one", (t) => {
+test("union: concurrent additions are kept, observed removals apply, and duplicates collapse", (t) => {
   const [a, b] = pair("union");
   a.put(["milk", "bread"]);
-  meet(a, b);
+  sync(a, b);
   a.put(["bread", "eggs"]);
   b.put(["milk", "bread", "tea", "eggs"]);
-  meet(a, b);
+  sync(a, b);
   t.deepEqual(a.shown(), ["bread", "eggs", "tea"]);
   t.deepEqual(b.shown(), a.shown());
 });
 
-test("counter: increments of all sides add up, also those that begin from one plain number", (t) => {
+test("counter: increments from all replicas add up, also when they start from a plain number", (t) => {
   const [a, b] = pair("counter");
-  const plain = new Held("c", "latest");
+  const plain = new KeyReplica("c", "latest");
   plain.put(100);
-  meet(plain, a);
-  meet(plain, b);
+  sync(plain, a);
+  sync(plain, b);
   a.increment(5);
   b.increment(-2);
   b.increment(1);
-  meet(a, b);
+  sync(a, b);
   t.is(a.shown(), 104);
-  t.is(b.shown("latest"), 104, "a counter says itself what it is");
+  t.is(b.shown("latest"), 104, "the stored format identifies a counter");
 });
 
-test("counter: to write a number is to add the difference", (t) => {
+test("counter: setting a number is equivalent to adding the difference", (t) => {
   const [a, b] = pair("counter");
   a.put(10);
-  meet(a, b);
+  sync(a, b);
   a.put(3);
   b.increment(1);
-  meet(a, b);
+  sync(a, b);
   t.is(a.shown(), 4);
 });
 
-test("counter: what is no whole number, or too large, cannot be incremented", (t) => {
+test("counter: a value that is not an integer, or is too large, cannot be incremented", (t) => {
   const [a] = pair("latest");
   a.put("text");
   t.regex(incrementProblem(a.siblings, 1)!, /something else/);
@@ -269,55 +269,55 @@ test("counter: what is no whole number, or too large, cannot be incremented", (t
   t.is(incrementProblem(NO_SIBLINGS, 1), undefined);
 });
 
-test("fields: what is added to a property on both sides adds up, beside what they set", (t) => {
+test("fields: concurrent increments of a property add up, together with concurrent sets", (t) => {
   const [a, b] = pair("fields");
   a.put({ name: "hub", visits: 10, price: "1.50" });
-  meet(a, b);
+  sync(a, b);
   a.addTo({ visits: 5, price: "0.1" });
   b.addTo({ visits: -2, fresh: 1 });
   a.put({ ...(a.shown() as object), name: "hub2" });
-  meet(a, b);
+  sync(a, b);
   t.deepEqual(b.shown(), { name: "hub2", visits: 13, price: 1.6, fresh: 1 });
   b.put({ ...(b.shown() as object), visits: 100 });
   a.addTo({ visits: 1 });
-  meet(a, b);
-  t.like(a.shown(), { visits: 101 }, "what is added while somebody sets it comes to the new number");
+  sync(a, b);
+  t.like(a.shown(), { visits: 101 }, "a concurrent increment is added to the newly set number");
   const { visits: _, ...others } = a.shown() as Record<string, unknown>;
   a.put(others);
-  meet(a, b);
-  t.deepEqual(b.shown(), others, "who leaves it out removes it with all that was added");
-  t.regex(incrementFieldsProblem(a.siblings, new Map([["name", "1"]]), 0)!, /name is no number/);
+  sync(a, b);
+  t.deepEqual(b.shown(), others, "omitting the property removes it with all its increments");
+  t.regex(incrementFieldsProblem(a.siblings, new Map([["name", "1"]]), 0)!, /name is not a number/);
 });
 
-test("fields: a property expires with the write that put it there, on both sides, and what is added later begins anew", (t) => {
+test("fields: a property expires on all replicas with the write that set it, and later increments start from zero", (t) => {
   const [a, b] = pair("fields");
   a.put({ code: 7, name: "Ann" }, { expiries: new Map([["code", 2_000]]) });
-  meet(a, b);
+  sync(a, b);
   b.put({ ...(b.shown() as object), name: "Eve" }, { ms: 10 });
   a.addTo({ code: 1 });
-  meet(a, b);
+  sync(a, b);
   for (const one of [a, b]) {
     t.deepEqual(one.shown("fields", 1_999), { code: 8, name: "Eve" });
     t.deepEqual(one.shown("fields", 2_001), { name: "Eve" });
-    t.deepEqual([...expiriesIn(one.siblings, 0)], [["code", 2_001]], "to a tenth of a second from the write on");
+    t.deepEqual([...expiriesIn(one.siblings, 0)], [["code", 2_001]], "rounded to tenths of a second after the write");
     t.deepEqual([endedIn(one.siblings, 2_000).length, endedIn(one.siblings, 2_001).length > 0], [0, true]);
   }
-  const [later, never] = [new Held("c", "fields"), new Held("d", "fields")];
+  const [later, never] = [new KeyReplica("c", "fields"), new KeyReplica("d", "fields")];
   for (const one of [later, never]) one.hear(a);
   later.put({ ...(later.shown() as object), code: 8 }, { ms: 20, expiries: new Map([["code", 9_000]]) });
   never.put({ ...(never.shown() as object), code: 8 }, { ms: 30, expiries: new Map([["code", 0]]) });
-  meet(later, never);
-  t.deepEqual(later.shown("fields", 99_999), { name: "Eve", code: 8 }, "of two times the later write decides");
+  sync(later, never);
+  t.deepEqual(later.shown("fields", 99_999), { name: "Eve", code: 8 }, "the later write decides the expiry");
   a.put({ name: "Ann" }, { ms: 3_000 });
   a.addTo({ code: 1 });
   t.deepEqual(a.shown("fields", 3_002), { name: "Ann", code: 1 });
   b.put(b.shown("fields", 2_500), { ms: 2_500 });
-  meet(a, b);
+  sync(a, b);
   t.deepEqual(b.shown("fields", 3_002), a.shown("fields", 3_002));
 });
 
-test("fields: who gives back a number that has been counted up since changes nothing of it", (t) => {
-  const a = new Held("a", "fields");
+test("fields: writing back a number unchanged keeps the increments made since the read", (t) => {
+  const a = new KeyReplica("a", "fields");
   a.addTo({ visits: 5 });
   const read = dotsOf(a.siblings);
   a.addTo({ visits: 2 });
@@ -325,14 +325,14 @@ test("fields: who gives back a number that has been counted up since changes not
   t.deepEqual(a.shown(), { visits: 7, name: "hub" });
 });
 
-test("counter: fractions add up to the same in every order, and a number that two nodes have touched is one", (t) => {
+test("counter: fractions add up exactly in any order, and a number that two nodes touched counts once", (t) => {
   const [a, b] = pair("latest");
   a.increment("0.1");
   b.increment("0.2");
   a.increment("0.3");
-  meet(a, b);
+  sync(a, b);
   t.deepEqual([a.shown(), b.shown()], [0.6, 0.6]);
-  t.regex(incrementProblem(a.siblings, 1)!, /something else than a whole number/);
+  t.regex(incrementProblem(a.siblings, 1)!, /does not hold a whole number/);
   t.is(incrementProblem(a.siblings, "1"), undefined);
   const original = { incarnation: "cccccccc", counter: 1 };
   const copies = ["aaaaaaaa", "bbbbbbbb"].map((incarnation) => ({
@@ -343,7 +343,7 @@ test("counter: fractions add up to the same in every order, and a number that tw
   t.is(Buffer.from(show("latest", [added], 0)!.value).toString(), "11");
 });
 
-test("values that a policy cannot merge are refused, and so are the store's own media types", (t) => {
+test("values that a policy cannot merge are rejected, and so are reserved media types", (t) => {
   t.is(policyProblem("latest", json("x")), undefined);
   t.is(policyProblem("fields", json({ a: 1 })), undefined);
   t.regex(policyProblem("fields", json([1]))!, /fields.*must be a JSON object/);
@@ -354,7 +354,7 @@ test("values that a policy cannot merge are refused, and so are the store's own 
   t.regex(policyProblem("latest", { contentType: "application/vnd.concord.counter", value: Buffer.from("{}") })!, /own/);
 });
 
-test("bytes that claim to be a stored form and are not are shown as they are", (t) => {
+test("a value with a reserved media type but invalid content is shown unchanged", (t) => {
   for (const name of ["fields", "union", "counter"])
     for (const text of ["", "{", '"', '{"seen":{},"by":[["x",1,1,1,{}]]}', '{"shares":{"a":[1]}}', '{"by":[],"seen":{}}', "[[[["]) {
       const sibling = createSibling(
@@ -369,7 +369,7 @@ test("a rule is PREFIX=POLICY, and the longest prefix decides", (t) => {
   t.deepEqual(parsePolicyRule("cart:=union"), { prefix: "cart:", policy: "union" });
   t.deepEqual(parsePolicyRule("a=b=max"), { prefix: "a=b", policy: "max" });
   t.regex(parsePolicyRule("cart") as string, /PREFIX=POLICY/);
-  t.regex(parsePolicyRule("cart:=merge") as string, /"merge" is no merge policy; there are latest/);
+  t.regex(parsePolicyRule("cart:=merge") as string, /"merge" is not a merge policy; use one of latest/);
   const policies = new Policies([
     { prefix: "", policy: "siblings" },
     { prefix: "cart:", policy: "union" },
@@ -381,7 +381,7 @@ test("a rule is PREFIX=POLICY, and the longest prefix decides", (t) => {
   );
 });
 
-// Random histories of three replicas, beside a model.
+// Random histories of three replicas, compared with a model.
 
 type Step =
   | { readonly do: "put"; readonly by: number; readonly value: readonly number[]; readonly ms: number }
@@ -398,10 +398,10 @@ const anyPut: fc.Arbitrary<Step> = fc.record({
 });
 const anyAdd: fc.Arbitrary<Step> = fc.record({ do: fc.constant("add" as const), by: replica, amount: fc.integer({ min: -9, max: 9 }) });
 const anyDelete: fc.Arbitrary<Step> = fc.record({ do: fc.constant("delete" as const), by: replica });
-const anyHear: fc.Arbitrary<Step> = fc.record({ do: fc.constant("hear" as const), by: replica, from: replica });
+const anyMerge: fc.Arbitrary<Step> = fc.record({ do: fc.constant("hear" as const), by: replica, from: replica });
 
-function run(policy: PolicyName, steps: readonly Step[], valueOf: (value: readonly number[]) => unknown): Held[] {
-  const replicas = ["a", "b", "c"].map((name) => new Held(name, policy));
+function run(policy: PolicyName, steps: readonly Step[], valueOf: (value: readonly number[]) => unknown): KeyReplica[] {
+  const replicas = ["a", "b", "c"].map((name) => new KeyReplica(name, policy));
   for (const step of steps) {
     const one = replicas[step.by]!;
     if (step.do === "put") one.put(valueOf(step.value), { ms: step.ms });
@@ -412,7 +412,7 @@ function run(policy: PolicyName, steps: readonly Step[], valueOf: (value: readon
   return replicas;
 }
 
-function meetAll(replicas: readonly Held[], order: readonly number[]): void {
+function syncAll(replicas: readonly KeyReplica[], order: readonly number[]): void {
   for (let round = 0; round < 3; round++) for (const i of order) for (const j of order) if (i !== j) replicas[i]!.hear(replicas[j]!);
 }
 
@@ -426,27 +426,27 @@ const VALUES: { readonly [name in PolicyName]: (value: readonly number[]) => unk
   fields: (value) => Object.fromEntries(value.map((name) => [`p${name}`, value.length])),
 };
 
-test("under every policy, replicas that have met show the same, in whatever order they met", (t) => {
+test("under every policy, replicas show the same value after merging in any order", (t) => {
   for (const policy of POLICY_NAMES)
     holds(
       t,
-      fc.property(fc.array(fc.oneof(anyPut, anyPut, anyHear, anyDelete), { maxLength: 25 }), (steps) => {
+      fc.property(fc.array(fc.oneof(anyPut, anyPut, anyMerge, anyDelete), { maxLength: 25 }), (steps) => {
         const one = run(policy, steps, VALUES[policy]);
         const other = run(policy, steps, VALUES[policy]);
-        meetAll(one, [0, 1, 2]);
-        meetAll(other, [2, 1, 0]);
+        syncAll(one, [0, 1, 2]);
+        syncAll(other, [2, 1, 0]);
         for (const held of [...one, ...other]) assert.deepEqual(held.shown(), one[0]!.shown());
       }),
       { numRuns: 300 },
     );
 });
 
-test("counter: the total is the sum of all increments, however replicas met", (t) => {
+test("counter: the total is the sum of all increments, in any merge order", (t) => {
   holds(
     t,
-    fc.property(fc.array(fc.oneof(anyAdd, anyAdd, anyHear), { minLength: 1, maxLength: 40 }), (steps) => {
+    fc.property(fc.array(fc.oneof(anyAdd, anyAdd, anyMerge), { minLength: 1, maxLength: 40 }), (steps) => {
       const replicas = run("counter", steps, () => 0);
-      meetAll(replicas, [0, 1, 2]);
+      syncAll(replicas, [0, 1, 2]);
       const adds = steps.flatMap((step) => (step.do === "add" ? [step.amount] : []));
       assert.equal(replicas[0]!.shown(), adds.length === 0 ? undefined : adds.reduce((sum, amount) => sum + amount, 0));
     }),
@@ -454,13 +454,13 @@ test("counter: the total is the sum of all increments, however replicas met", (t
   );
 });
 
-test("fields: a property is what was set last, and all that was added by those whom its writer had not heard", (t) => {
+test("fields: a property is the last value set plus the increments which that write had not seen", (t) => {
   const anySet = fc.record({ do: fc.constant("set" as const), by: replica, amount: fc.integer({ min: -9, max: 9 }) });
   holds(
     t,
-    fc.property(fc.array(fc.oneof(anySet, anyAdd, anyAdd, anyHear), { minLength: 1, maxLength: 40 }), (steps) => {
-      const replicas = ["a", "b", "c"].map((name) => new Held(name, "fields"));
-      // Of each replica the steps that it has heard of; of each setting those that it had.
+    fc.property(fc.array(fc.oneof(anySet, anyAdd, anyAdd, anyMerge), { minLength: 1, maxLength: 40 }), (steps) => {
+      const replicas = ["a", "b", "c"].map((name) => new KeyReplica(name, "fields"));
+      // The steps that each replica has seen, and those that each set operation had seen.
       const heard = replicas.map(() => new Set<number>());
       const seenBySet = new Map<number, ReadonlySet<number>>();
       const placed = new Map<number, readonly [ms: number, by: number]>();
@@ -473,14 +473,14 @@ test("fields: a property is what was set last, and all that was added by those w
         else if (step.do === "set") {
           const before = one.shown() as { readonly n?: number } | undefined;
           one.put({ ...before, n: step.amount });
-          // Who gives a property back as it is has not set it.
+          // Writing a property back unchanged does not set it.
           if (before?.n === step.amount) return;
           seenBySet.set(i, new Set(heard[step.by]));
           placed.set(i, [one.ms, step.by]);
         }
         if (step.do !== "hear") heard[step.by]!.add(i);
       });
-      meetAll(replicas, [0, 1, 2]);
+      syncAll(replicas, [0, 1, 2]);
       const last = [...placed].sort(([, a], [, b]) => a[0] - b[0] || a[1] - b[1]).at(-1)?.[0];
       const [start, before] =
         last === undefined ? [0, new Set<number>()] : [(steps[last] as { amount: number }).amount, seenBySet.get(last)!];
@@ -497,19 +497,19 @@ test("fields: a property is what was set last, and all that was added by those w
   );
 });
 
-test("union: after all met, an element is there exactly when some adding of it was seen by no removal", (t) => {
+test("union: after convergence, an element is present exactly if no removal had seen one of its additions", (t) => {
   holds(
     t,
-    fc.property(fc.array(fc.oneof(anyPut, anyPut, anyHear), { maxLength: 25 }), (steps) => {
+    fc.property(fc.array(fc.oneof(anyPut, anyPut, anyMerge), { maxLength: 25 }), (steps) => {
       const replicas = run("union", steps, (value) => value);
-      meetAll(replicas, [0, 1, 2]);
+      syncAll(replicas, [0, 1, 2]);
       assert.deepEqual(sorted(replicas[0]!.shown()), sorted(modelUnion(steps)));
     }),
     { numRuns: 500 },
   );
 });
 
-/** Every adding by name; a replica knows some of them as added and some as removed. */
+/** Gives each addition an id. A replica tracks which ids it has seen added and removed. */
 function modelUnion(steps: readonly Step[]): number[] | undefined {
   const replicas = [0, 1, 2].map(() => ({ added: new Map<string, number>(), removed: new Set<string>(), written: false }));
   const hear = (one: (typeof replicas)[number], other: (typeof replicas)[number]) => {

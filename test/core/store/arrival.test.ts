@@ -1,4 +1,4 @@
-/** The short way of a merge: for what is plain, with the same end as the general one; for nothing else. */
+/** The fast path for merges: it applies only to simple entries, and gives the same result as the general path. */
 import test from "ava";
 import { arrivalOf } from "../../../lib/core/store/arrival.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -10,7 +10,7 @@ import { contradictions, json, openTestStore, stateOf, textsOf } from "../../sup
 const NOW = START_MS;
 const NOTHING_SEEN = new Context();
 
-test("what comes to a key that holds nothing is there at once, durable after the batch, and decoded when it is looked at", async (t) => {
+test("a new key is visible immediately, durable after the batch, and decoded lazily", async (t) => {
   const { store: a } = await openTestStore("a");
   const { store: b, persist, reopen } = await openTestStore("b");
   for (const key of ["x", "y", "z"]) {
@@ -26,7 +26,7 @@ test("what comes to a key that holds nothing is there at once, durable after the
   t.deepEqual(stateOf((await reopen()).store), stateOf(a));
 });
 
-test("everything else takes the general way", async (t) => {
+test("all other entries take the general path", async (t) => {
   const { store: a } = await openTestStore("a");
   const { store: b } = await openTestStore("b");
   const plain = a.put("k", json("1"), NOW).entry;
@@ -43,7 +43,7 @@ test("everything else takes the general way", async (t) => {
   t.false(isPlain(a.wireEntry("s", [])), "it was seen before");
 });
 
-test("a value that was removed here does not come back from a peer that has not heard of it", async (t) => {
+test("a stale peer does not resurrect a value that was removed here", async (t) => {
   const { store: a } = await openTestStore("a");
   const { store: b } = await openTestStore("b");
   const { entry } = a.put("k", json("1"), NOW);

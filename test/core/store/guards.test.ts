@@ -1,4 +1,4 @@
-/** The breaker: what counts against it, what does not, and what stays when it has stopped something. */
+/** The removal guard: which removals count against its limit, and what is kept when it rejects one. */
 import test from "ava";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -8,23 +8,23 @@ import type { Store } from "../../../lib/core/store/store.ts";
 import { START_MS as NOW } from "../../support/chance.ts";
 import { contradictions, json, openTestStore, stateOf } from "../../support/stores.ts";
 
-test("a share of what is held, or what is always allowed, in one window; all of a request or nothing", (t) => {
+test("one window allows a share of the store or a fixed minimum, and each request is all or nothing", (t) => {
   const guard = new RemovalGuard();
   guard.limit({ dropShareMax: 0.5, dropsAllowed: 10 });
   guard.setTime(0);
   t.true(guard.allowsWithoutProof(40, 100));
-  t.false(guard.allowsWithoutProof(11, 60), "the share is that of the window's beginning: 50");
+  t.false(guard.allowsWithoutProof(11, 60), "the limit is based on the size at the start of the window: 50");
   t.true(guard.allowsWithoutProof(10, 60));
   t.false(guard.allowsWithoutProof(1, 50));
   t.is(guard.refused, 12);
   guard.setTime(REMOVALS_WINDOW_MS - 1);
   t.false(guard.allowsWithoutProof(1, 50));
   guard.setTime(REMOVALS_WINDOW_MS);
-  t.true(guard.allowsWithoutProof(10, 12), "a new window, and what is always allowed");
+  t.true(guard.allowsWithoutProof(10, 12), "a new window allows the fixed minimum");
   t.false(guard.allowsWithoutProof(1, 2));
 });
 
-test("a repair that removes nothing begins no window, and a store that has grown may lose a share of what it holds now", (t) => {
+test("a repair without removals starts no window, and the limit grows with the store", (t) => {
   const guard = new RemovalGuard();
   guard.limit({ dropShareMax: 0.5, dropsAllowed: 10 });
   guard.setTime(0);
@@ -36,13 +36,13 @@ test("a repair that removes nothing begins no window, and a store that has grown
   t.true(guard.allowsWithoutProof(99, 600));
 });
 
-test("evidence decides alone where there is some", (t) => {
+test("removal accounting overrides the limit when it is available", (t) => {
   const guard = new RemovalGuard();
   guard.limit({ dropShareMax: 0, dropsAllowed: 0 });
-  t.true(guard.allows(1_000_000, 1_000_000, { unaccounted: 0, goneNews: 0 }), "its books balance");
+  t.true(guard.allows(1_000_000, 1_000_000, { unaccounted: 0, goneNews: 0 }), "all dots are accounted for");
   t.false(guard.allows(1, 1_000_000, { unaccounted: 1, goneNews: 1_000 }), "it has lost a value");
-  t.false(guard.allows(1, 10, { unaccounted: -1, goneNews: 10 }), "books that claim more than was seen are none");
-  t.true(guard.allows(10, 10, { unaccounted: undefined, goneNews: 10 }), "it keeps none, and each deletion has taken a dot");
+  t.false(guard.allows(1, 10, { unaccounted: -1, goneNews: 10 }), "a negative balance is invalid");
+  t.true(guard.allows(10, 10, { unaccounted: undefined, goneNews: 10 }), "no accounting, but one new dot for each deletion");
   t.false(guard.allows(10, 10, { unaccounted: undefined, goneNews: 9 }));
   guard.limit({ dropShareMax: 0.5, dropsAllowed: 0 });
   t.true(guard.allows(5, 10, { unaccounted: undefined, goneNews: 0 }), "within the limits");
@@ -51,7 +51,7 @@ test("evidence decides alone where there is some", (t) => {
 
 const NOTHING = new Uint8Array(0);
 
-/** A store of `count` keys of its own and the context of somebody who has seen all of it. */
+/** A store with `count` keys, and the context of a peer that has seen all of them. */
 async function openFilled(count: number): Promise<{ readonly store: Store; readonly all: Context; readonly dots: readonly Dot[] }> {
   const { store } = await openTestStore("a");
   const dots = Array.from({ length: count }, (_, i) => store.put(`k${i}`, json(String(i)), NOW).dot);
@@ -65,7 +65,7 @@ const removalsWithoutReason: Record<string, (all: Context, dot: Dot) => { readon
 };
 
 for (const [what, claim] of Object.entries(removalsWithoutReason)) {
-  test(`nothing vanishes on an entry's word alone: ${what}`, async (t) => {
+  test(`an entry without a new write removes nothing: ${what}`, async (t) => {
     const { store, all, dots } = await openFilled(10);
     const before = stateOf(store);
     for (let i = 0; i < 10; i++) {
@@ -74,11 +74,11 @@ for (const [what, claim] of Object.entries(removalsWithoutReason)) {
     }
     t.deepEqual(stateOf(store), before);
     t.is(store.removals.refused, 10);
-    t.not(store.remove("k8", undefined, NOW), undefined, "clients may go on");
+    t.not(store.remove("k8", undefined, NOW), undefined, "clients can still delete");
   });
 }
 
-test("what a write or a deletion explains is not bounded: each shows a dot that is news", async (t) => {
+test("removals that come with a new write or delete are not limited", async (t) => {
   const { store, all, dots } = await openFilled(20);
   const { store: peer } = await openTestStore("b");
   for (let i = 0; i < 20; i++) peer.merge(store.wireEntry(`k${i}`, []), all, NOW);
@@ -91,7 +91,7 @@ test("what a write or a deletion explains is not bounded: each shows a dot that 
   t.true(dots.every((dot) => store.context.has(dot)));
 });
 
-test("a dot explains one key: shown again it is no news", async (t) => {
+test("a new dot justifies a removal for only one key", async (t) => {
   const { store, dots } = await openFilled(10);
   const news: Dot = { incarnation: "hostile!", counter: 1 };
   for (let i = 0; i < 10; i++) store.merge({ key: `k${i}`, record: NOTHING, gone: [dots[i]!, news] }, new Context(), NOW);
@@ -99,7 +99,7 @@ test("a dot explains one key: shown again it is no news", async (t) => {
   t.deepEqual(contradictions(store), []);
 });
 
-test("another content under a dot that is held here is refused, also under the dot of another node", async (t) => {
+test("different content for a stored dot is rejected, also for another node's dot", async (t) => {
   const { store } = await openTestStore("a");
   const { store: other } = await openTestStore("b");
   const { store: liar } = await openTestStore("c");
@@ -111,7 +111,7 @@ test("another content under a dot that is held here is refused, also under the d
     const [forged] = liar.put(key, json("forged"), NOW).after;
     const record = encodeSiblings([{ ...forged!, dot: held!.dot }]);
     const before = stateOf(store);
-    t.throws(() => store.merge({ key, record, gone: [] }, new Context(), NOW), { message: /another content/ });
+    t.throws(() => store.merge({ key, record, gone: [] }, new Context(), NOW), { message: /different content/ });
     t.deepEqual(stateOf(store), before);
   }
 });

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { NewKeys } from "../../../lib/core/store/new-keys.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
 
-test("a key that was noted is never new again", (t) => {
+test("a key that was added is never reported as new", (t) => {
   holds(
     t,
     fc.property(fc.array(fc.string({ unit: anyCharacter, minLength: 1 }), { maxLength: 50 }), (keys) => {
@@ -17,7 +17,7 @@ test("a key that was noted is never new again", (t) => {
   );
 });
 
-test("nearly all other keys are new, also when one filter after the other is full", (t) => {
+test("nearly all other keys are reported as new, also after several filters have filled up", (t) => {
   const newKeys = new NewKeys();
   let wrong = 0;
   for (let i = 0; i < 300_000; i++) {
@@ -28,7 +28,7 @@ test("nearly all other keys are new, also when one filter after the other is ful
   for (let i = 0; i < 300_000; i += 101) if (newKeys.isNew(`key${i}`)) t.fail(`key${i} was noted`);
 });
 
-test("beyond the last filter every key has to be looked up", (t) => {
+test("once the last filter is full, no key is reported as new", (t) => {
   const newKeys = new NewKeys([2 ** 8, 2 ** 10, 2 ** 12]);
   for (let i = 0; i < 5_000; i++) newKeys.note(`key${i}`);
   t.true(newKeys.isNew("a") || newKeys.isNew("b") || newKeys.isNew("c"));

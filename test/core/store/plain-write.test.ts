@@ -1,4 +1,4 @@
-/** The quick way of a write beside the general one: two stores are given the same, and nothing tells them apart. */
+/** The fast path for writes must be indistinguishable from the general path. Two stores get the same writes, one by each path. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -31,7 +31,7 @@ const step = fc.record({
   nowMs: fc.constantFrom(1_000, 2 ** 41 + 2 ** 31 + 5),
 });
 
-/** What listeners are told, and how many keys the store counts at that moment. */
+/** Records each listener call, with the store's key count at that moment. */
 function listenTo(store: Store): unknown[] {
   const heard: unknown[] = [];
   store.listen((...told) => heard.push(told));
@@ -41,7 +41,7 @@ function listenTo(store: Store): unknown[] {
 
 const removalsOf = (store: Store) => KEYS.flatMap((key) => store.recentRemovals.of(key).map(({ dot, by, written }) => [dot, by, written]));
 
-test("the rows are the same to the byte, and so is all that is told and remembered", async (t) => {
+test("both paths produce identical rows, notifications and recent removals", async (t) => {
   let [replaced, declined] = [0, 0];
   await holdsAsync(
     t,
@@ -77,7 +77,7 @@ test("the rows are the same to the byte, and so is all that is told and remember
   t.true(replaced > 20 && declined > 20, `${replaced} replaced, ${declined} declined`);
 });
 
-test("writes of one millisecond, whose ticks take up to three bytes", async (t) => {
+test("many writes in one millisecond, with ticks of up to three bytes", async (t) => {
   const { store } = await openTestStore("n");
   for (let i = 0; i <= 2 ** 14 + 1; i++) assert.equal(store.putPlain("a", json("1"), 1_000)?.after[0]?.stamp.tick, i);
   t.deepEqual(contradictions(store), []);

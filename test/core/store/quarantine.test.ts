@@ -1,6 +1,6 @@
 /**
- * Quarantine: a record that a disk has damaged is never read as a value and never as a deletion. Its dots leave the context, so that peers
- * send them again and keep their own; until then the key is marked, through restarts too.
+ * Quarantine: a damaged record is never read as a value or as a deletion. Its dots leave the context, so that peers keep their copies and
+ * send them again. Until then the key is marked, also across restarts.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -54,7 +54,7 @@ for (const key of ["k", "l", "both"]) {
   });
 }
 
-test("an entry that is missing without a trace is found by the index alike", async (t) => {
+test("the index also reveals an entry that is missing entirely", async (t) => {
   const side = await createFilled();
   await side.storage.write([{ key: entryAt("both"), value: undefined }]);
   const again = await side.reopen();
@@ -73,7 +73,7 @@ test("a mark survives restarts, also when nothing else is changed", async (t) =>
   t.deepEqual(stateOf(second.store), stateOf(first.store));
 });
 
-test("what was replaced or deleted elsewhere meanwhile is not waited for", async (t) => {
+test("a key leaves quarantine if a peer has replaced or deleted its value", async (t) => {
   const side = await createFilled();
   const peer = await peerOf(side);
   peer.store.remove("k", undefined, NOW);
@@ -88,7 +88,7 @@ test("what was replaced or deleted elsewhere meanwhile is not waited for", async
   t.deepEqual([textsOf(again.store, "k"), textsOf(again.store, "both")], [[], ["6"]]);
 });
 
-test("a new write stands beside what was lost, and ends the wait", async (t) => {
+test("a new write becomes a sibling of the lost value and ends the quarantine", async (t) => {
   const side = await createFilled();
   const peer = await peerOf(side);
   damage(side.storage, entryAt("k"));
@@ -99,7 +99,7 @@ test("a new write stands beside what was lost, and ends the wait", async (t) => 
   t.deepEqual(textsOf(again.store, "k").sort(), ["1", "7"]);
 });
 
-test("a deletion means the lost values, wherever they are", async (t) => {
+test("a delete also removes the lost values on peers", async (t) => {
   const side = await createFilled();
   const peer = await peerOf(side);
   damage(side.storage, entryAt("both"));
@@ -113,7 +113,7 @@ test("a deletion means the lost values, wherever they are", async (t) => {
   t.deepEqual(textsOf(again.store, "both"), []);
 });
 
-test("a loss ends this life of the data: the next write takes a new incarnation", async (t) => {
+test("after a loss, the next write uses a new incarnation", async (t) => {
   const side = await createFilled();
   const { store } = side;
   const [last] = store.read("both").slice(-1);
@@ -128,7 +128,7 @@ test("a loss ends this life of the data: the next write takes a new incarnation"
   t.is((await side.reopen()).healed, undefined);
 });
 
-test("a record turns up under another key: it is removed there, and lost where it was", async (t) => {
+test("a record found under the wrong key is removed, and its real key is quarantined", async (t) => {
   const side = await createFilled();
   const record = side.storage.records.get(entryAt("k"))!;
   side.storage.records.set(entryAt("j"), record);
@@ -139,7 +139,7 @@ test("a record turns up under another key: it is removed there, and lost where i
   t.deepEqual(contradictions(again.store), []);
 });
 
-test("an entry and its row in the index: the row's own key still names the dot", async (t) => {
+test("if an entry and its index row are both damaged, the row's key still identifies the dot", async (t) => {
   const side = await createFilled();
   damage(side.storage, entryAt("k"));
   damage(side.storage, indexAt(side.store.incarnation!, 1));
@@ -147,11 +147,11 @@ test("an entry and its row in the index: the row's own key still names the dot",
   t.is(again.rebuilt, undefined);
   t.deepEqual(marked(again), ["k"]);
   t.false(again.store.context.has({ incarnation: side.store.incarnation!, counter: 1 }));
-  t.deepEqual(again.store.quarantine.lostDots("k"), [], "a deletion must not name it: it may be of any key that was hit");
+  t.deepEqual(again.store.quarantine.lostDots("k"), [], "the dot may belong to any damaged key, so a delete must not use it");
   t.deepEqual(contradictions(again.store), []);
 });
 
-test("a deletion names no dot that may be another key's", async (t) => {
+test("a delete never removes a dot that may belong to another key", async (t) => {
   const side = await createFilled();
   const peer = await peerOf(side);
   const kept = liveDots(peer.store);
@@ -175,7 +175,7 @@ test("a deletion names no dot that may be another key's", async (t) => {
   t.deepEqual([liveDots(peer.store), liveDots(again.store), again.store.quarantine.size], [kept, kept, 0]);
 });
 
-test("a damaged mark still marks its key, and a deletion there is refused: nobody can say what it would delete", async (t) => {
+test("a damaged mark still quarantines its key, and a delete is rejected because the lost dots are unknown", async (t) => {
   const side = await createFilled();
   damage(side.storage, entryAt("k"));
   const first = await side.reopen();
@@ -183,16 +183,16 @@ test("a damaged mark still marks its key, and a deletion there is refused: nobod
   const second = await first.reopen();
   t.deepEqual(marked(second), ["k"]);
   t.deepEqual([second.store.quarantine.size, second.store.quarantine.lostDots("k").length], [1, 0]);
-  t.throws(() => second.store.quarantine.checkRemove("k"), { code: "damaged", message: /write it anew, then delete it/ });
+  t.throws(() => second.store.quarantine.checkRemove("k"), { code: "damaged", message: /write the key again, then delete it/ });
   second.store.put("k", json("7"), NOW);
   second.store.quarantine.checkRemove("k");
   t.is(second.store.quarantine.size, 0);
 });
 
-/** Which rows of a filled store are hit, and by which bit. */
+/** The rows and bits to damage. */
 const hits = fc.array(fc.record({ row: fc.nat({ max: 1_000 }), bit: fc.nat({ max: 4_000 }) }), { minLength: 1, maxLength: 4 });
 
-test("whatever is hit: no wrong value, nothing deleted by it anywhere, and a peer makes it whole", async (t) => {
+test("random damage never yields a wrong value or a deletion, and a peer restores everything", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(hits, fc.boolean(), async (some, peerWrites) => {
@@ -218,7 +218,7 @@ test("whatever is hit: no wrong value, nothing deleted by it anywhere, and a pee
         for (let tries = 0; pullToEnd(one.store, other.store) !== "joined"; tries++) assert.ok(tries < 3);
       }
       again.store.quarantine.reviewSome();
-      assert.deepEqual(liveDots(peer.store), kept, "the peer holds what it held");
+      assert.deepEqual(liveDots(peer.store), kept, "the peer is unchanged");
       assert.deepEqual(stateOf(again.store), stateOf(peer.store));
       assert.equal(again.store.quarantine.size, 0);
       assert.deepEqual(contradictions(again.store), []);

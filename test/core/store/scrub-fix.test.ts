@@ -1,4 +1,4 @@
-/** What a scrub puts right in place: rows that can be computed from the entries, and sums that are counted while writes go on. */
+/** Damage that a scrub fixes in place: rows that can be derived from the entries, and totals, even while writes continue. */
 import test from "ava";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -9,14 +9,14 @@ import { contradictions, damage, json, openTestStore, rowsOf, stateOf, type Test
 
 const NOW = START_MS;
 
-/** Which record is hit, and what of it. */
+/** The rows to damage. */
 const rowKinds: Record<string, (side: TestStore) => string> = {
   "a row of the index": ({ store }) => indexAt(store.incarnation!, 1),
   "a row of the expiries": ({ storage }) => [...rowsOf(storage, EXPIRY)][0]![0],
 };
 
 for (const [what, keyOf] of Object.entries(rowKinds)) {
-  test(`${what} is damaged: it is made anew, and nothing is lost`, async (t) => {
+  test(`${what} is damaged: it is rebuilt, and nothing is lost`, async (t) => {
     const side = await createFilled();
     const before = stateOf(side.store);
     damage(side.storage, keyOf(side), 30);
@@ -29,7 +29,7 @@ for (const [what, keyOf] of Object.entries(rowKinds)) {
   });
 }
 
-test("the list of keys with several siblings: missing rows, stray ones and damaged ones are put right, and nothing else is touched", async (t) => {
+test("missing, stray and damaged rows in the index of keys with several siblings are fixed, and nothing else changes", async (t) => {
   const side = await createFilled();
   const before = stateOf(side.store);
   await side.storage.write([
@@ -37,21 +37,21 @@ test("the list of keys with several siblings: missing rows, stray ones and damag
     { key: severalAt("k"), value: Buffer.from("k") },
   ]);
   const again = await side.reopen();
-  t.deepEqual([again.rebuilt, again.healed], [undefined, "the list of keys with several siblings is not that of the entries"]);
+  t.deepEqual([again.rebuilt, again.healed], [undefined, "the index of keys with several siblings does not match the entries"]);
   t.deepEqual(stateOf(again.store), before);
   t.deepEqual(contradictions(again.store), []);
   damage(side.storage, severalAt("both"), 3);
   const third = await again.reopen();
   t.deepEqual(
     [third.rebuilt, third.healed],
-    [undefined, "1 records are damaged, the list of keys with several siblings is not that of the entries"],
+    [undefined, "1 records are damaged, the index of keys with several siblings does not match the entries"],
   );
   t.deepEqual(stateOf(third.store), before);
   t.deepEqual(contradictions(third.store), []);
   t.is((await third.reopen()).healed, undefined);
 });
 
-test("an entry whose content is not what its hash says is lost, and leaves no row behind", async (t) => {
+test("an entry that does not match its hash is lost and leaves no row behind", async (t) => {
   const side = await createFilled();
   const siblings = side.store.read("both").map((sibling) => ({ ...sibling, value: Buffer.from("6") }));
   await side.storage.write([{ key: entryAt("both"), value: encodeSiblings(siblings) }]);
@@ -62,7 +62,7 @@ test("an entry whose content is not what its hash says is lost, and leaves no ro
   t.is((await again.reopen()).healed, undefined);
 });
 
-test("the same sums when the store is scrubbed as it serves, in slices", async (t) => {
+test("an incremental scrub of a store in use computes the same totals", async (t) => {
   const side = await openTestStore("a");
   for (let i = 0; i < 3_000; i++) side.store.put(`key${i}`, json(`${i}`), NOW);
   await side.persist();
@@ -75,7 +75,7 @@ test("the same sums when the store is scrubbed as it serves, in slices", async (
   for (let step = scrub.step(); ; step = scrub.step()) {
     if (step.done) {
       if (step.finding.kind !== "damaged") return t.fail(JSON.stringify(step.finding));
-      t.is(step.finding.damaged, 4, "what is known of the whole has been written anew meanwhile");
+      t.is(step.finding.damaged, 4, "the metadata record has been rewritten in the meantime");
       side.store.applyFix(step.finding.fix);
       break;
     }
@@ -93,9 +93,9 @@ test("the same sums when the store is scrubbed as it serves, in slices", async (
   t.is([...rowsOf(again.storage, INDEX)].length, again.store.count);
 });
 
-test("a part of the context is damaged: what is put in its place is what has been seen by then, also when somebody writes before the walk ends", async (t) => {
+test("a damaged context record is replaced by the current context, including writes made during the scrub", async (t) => {
   let writesBehind = 0;
-  // The first step of the walk ends at another row with each of these.
+  // Each of these makes the first slice end at a different row.
   for (let keys = 5; keys < 25; keys++) {
     const side = await openTestStore("a");
     const { store, storage } = side;

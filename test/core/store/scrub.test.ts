@@ -1,4 +1,4 @@
-/** Audits: they find every disagreement between a store and its entries, and none while writes go on before, behind and under their walk. */
+/** A scrub finds every inconsistency between a store and its entries, and reports none because of concurrent writes. */
 import test from "ava";
 import fc from "fast-check";
 import assert from "node:assert/strict";
@@ -15,7 +15,7 @@ import { Store } from "../../../lib/core/store/store.ts";
 import { decodeMeta, loadContext } from "../../../lib/core/rows/store-records.ts";
 
 const NOW = START_MS;
-/** Three pages of the walk. */
+/** Enough for three slices. */
 const KEYS = 1500;
 
 const nameOf = (n: number): string => `key${String(n).padStart(4, "0")}`;
@@ -69,10 +69,10 @@ test("a scrub finds nothing wrong while writes, deletions and batches go on", as
   );
 });
 
-/** What was done behind the store's back, and what its scrub says. */
+/** Changes made directly to the storage, and the problem that the scrub must report. */
 const damages: Record<string, readonly [damage: (side: TestStore) => StorageChange[], problem: RegExp]> = {
   "an entry is missing": [() => [{ key: entryAt("key0007"), value: undefined }], /^damaged: 1 values are lost/],
-  "a value is another": [
+  "a value was altered": [
     ({ store }) => [{ key: entryAt("key0007"), value: encodeSiblings([{ ...store.read("key0007")[0]!, value: Buffer.from("1") }]) }],
     /^damaged: 1 records are damaged, 1 values are lost$/,
   ],
@@ -90,14 +90,14 @@ const damages: Record<string, readonly [damage: (side: TestStore) => StorageChan
 };
 
 for (const [what, [damage, problem]] of Object.entries(damages)) {
-  test(`a scrub tells that ${what}`, async (t) => {
+  test(`a scrub detects that ${what}`, async (t) => {
     const side = await createFilled(10);
     await side.storage.write(damage(side));
     t.regex(problemOf(new Scrub(side.store)) ?? "nothing", problem);
   });
 }
 
-test("a scrub tells that a live dot was never seen, and that keys were miscounted", async (t) => {
+test("a scrub detects a live dot that is not in the context, and a wrong key count", async (t) => {
   const side = await createFilled(10);
   await side.storage.write([{ key: contextAt(side.store.incarnation!), value: Buffer.from([1, 0, 6]) }]);
   const meta = decodeMeta(side.storage.get(META)!);
@@ -107,7 +107,7 @@ test("a scrub tells that a live dot was never seen, and that keys were miscounte
   t.is(problemIn(new Scrub(miscounted).runToEnd()), "damaged: the keys were miscounted");
 });
 
-test("a scrub that is over, or was stopped, listens no more", async (t) => {
+test("a finished or stopped scrub stops listening", async (t) => {
   const { store } = await createFilled(KEYS);
   const done = new Scrub(store);
   t.is(problemOf(done), undefined);
@@ -115,10 +115,10 @@ test("a scrub that is over, or was stopped, listens no more", async (t) => {
   stopped.step();
   stopped.stop();
   store.put(nameOf(0), json("0"), NOW);
-  t.regex(problemOf(stopped) ?? "nothing", /the dots do not sum up/, "what it does not hear of is missing in its sums");
+  t.regex(problemOf(stopped) ?? "nothing", /the dots do not sum up/, "its totals lack the later changes");
 });
 
-test("the scrub at the open is the same scrub", async (t) => {
+test("opening a store runs the same scrub", async (t) => {
   const side = await createFilled(10);
   await side.storage.write([{ key: entryAt("key0007"), value: undefined }]);
   t.like(await openStore(side.storage, side.store.options), { rebuilt: undefined, healed: "1 values are lost" });

@@ -1,6 +1,6 @@
 /**
- * Opening a store: what agrees with its entries is loaded as it is. What does not is made anew from the entries (rule 5), because absence and
- * context together read as "deleted": entries that were lost must be unknown afterwards, not deleted.
+ * Opening a store. A consistent store is loaded unchanged; any other is rebuilt from its entries (rule 5). A dot in the context without a
+ * value means "deleted", so lost entries must leave the context.
  */
 import test from "ava";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -38,7 +38,7 @@ test("an empty folder is an empty store", async (t) => {
   t.deepEqual([store.count, store.keyCount, store.incarnation], [0, 0, undefined]);
 });
 
-test("what was closed is opened again, with nothing made anew", async (t) => {
+test("a closed store reopens without a rebuild", async (t) => {
   const side = await createFilled();
   const again = await side.reopen();
   t.is(again.rebuilt, undefined);
@@ -47,7 +47,7 @@ test("what was closed is opened again, with nothing made anew", async (t) => {
   t.deepEqual(contradictions(again.store), []);
 });
 
-test("what was not made durable is not there", async (t) => {
+test("changes that were not durable are gone after a reopen", async (t) => {
   const side = await createFilled();
   side.store.put("k", json("lost"), NOW);
   const again = await side.reopen();
@@ -64,17 +64,17 @@ test("the clock does not run backwards over a restart", async (t) => {
   t.true(after!.stamp.ms >= before!.stamp.ms);
 });
 
-/** Each way in which the parts may come to disagree, and what the store says of it. */
+/** Each kind of inconsistency, and the problem that the store reports. */
 const disagreements: Record<string, readonly [spoil: (side: TestStore) => StorageChange[], why: RegExp]> = {
   "an entry and its row in the index are lost": [
     ({ store }) => [entryAt("k"), indexAt(store.incarnation!, 1)].map((key) => ({ key, value: undefined })),
     /3 values are there where 4 should be/,
   ],
-  "everything is lost but what is known of the whole": [
+  "everything but the metadata record is lost": [
     ({ storage }) => [...rowsOf(storage, ENTRY), ...rowsOf(storage, INDEX)].map(([key]) => ({ key, value: undefined })),
     /0 values are there where 4/,
   ],
-  "an entry is an older one": [
+  "an entry is outdated": [
     ({ store }) => {
       const [sibling] = store.read("k");
       return [{ key: entryAt("k"), value: encodeSiblings([{ ...sibling!, dot: { ...sibling!.dot, counter: 3 } }]) }];
@@ -86,9 +86,9 @@ const disagreements: Record<string, readonly [spoil: (side: TestStore) => Storag
     /the context does not know a live dot/,
   ],
   "the context is malformed": [({ store }) => [{ key: contextAt(store.incarnation!), value: Buffer.from([9]) }], /malformed/],
-  "the store's own record is lost": [() => [{ key: META, value: undefined }], /its own record is missing/],
-  "the store's own record is malformed": [() => [{ key: META, value: Buffer.from([1, 2, 3]) }], /malformed/],
-  "the sums are another time's": [
+  "the metadata record is lost": [() => [{ key: META, value: undefined }], /its own record is missing/],
+  "the metadata record is malformed": [() => [{ key: META, value: Buffer.from([1, 2, 3]) }], /malformed/],
+  "the totals are outdated": [
     ({ storage }) => {
       const meta = Buffer.from(storage.get(META)!);
       meta[0]! ^= 1;
@@ -110,15 +110,15 @@ for (const [what, [spoil, why]] of Object.entries(disagreements)) {
     t.true(again.store.context.equals(Context.of(live)), "nothing else has been seen");
     t.not(again.store.put("new", json("1"), NOW).dot.incarnation, before!);
     await again.persist();
-    t.is((await again.reopen()).rebuilt, undefined, "and it is whole again");
+    t.is((await again.reopen()).rebuilt, undefined, "the store is consistent again");
   });
 }
 
 for (const [what, keyOf] of Object.entries({
-  "its own record": () => META,
+  "its metadata record": () => META,
   "a row of its context": ({ store }: TestStore) => contextAt(store.incarnation!),
 })) {
-  test(`rule 5: a store of which ${what} cannot be read is rebuilt from its entries`, async (t) => {
+  test(`rule 5: a store is rebuilt from its entries if ${what} is unreadable`, async (t) => {
     const side = await createFilled();
     damage(side.storage, keyOf(side));
     const again = await side.reopen();
@@ -142,7 +142,7 @@ test("rule 5: entries that were lost come back from a peer, and the peer keeps t
   t.deepEqual([textsOf(again.store, "k"), textsOf(again.store, "gone"), textsOf(again.store, "both")], [["1"], [], ["4", "5"]]);
 });
 
-test("a folder of another cluster's key is hashed anew: the same data has the digests of this cluster", async (t) => {
+test("data written under another cluster key is rehashed with the current key", async (t) => {
   const side = await createFilled();
   const moved = await openTestStore("a", { storage: await copyOf(side.storage), digestKey: OTHER_KEY });
   t.regex(moved.rebuilt ?? "", /another cluster key/);
@@ -161,7 +161,7 @@ test("a rebuild finds the expiries again", async (t) => {
   t.deepEqual(textsOf(again.store, "l"), []);
 });
 
-/** Writes so many batches, then refuses. */
+/** Accepts `batches` writes, then fails. */
 function failingAfter(storage: MemoryStorage, batches: number): Storage {
   let left = batches;
   return {
@@ -175,7 +175,7 @@ function failingAfter(storage: MemoryStorage, batches: number): Storage {
   };
 }
 
-test("a rebuild that is interrupted at any batch is begun again at the next open", async (t) => {
+test("a rebuild that is interrupted at any batch restarts at the next open", async (t) => {
   const side = await createFilled();
   const damagedCopy = async (): Promise<MemoryStorage> => {
     const storage = await copyOf(side.storage);
@@ -197,26 +197,26 @@ test("a rebuild that is interrupted at any batch is begun again at the next open
   t.true(interrupted >= 4, `${interrupted} batches`);
 });
 
-test("a rebuild that is interrupted is begun again also where the store is too large to be compared at the open", async (t) => {
+test("an interrupted rebuild also restarts if the store is too large to be scrubbed at open", async (t) => {
   const side = await openTestStore("a");
   for (let i = 0; i <= SCRUB_AT_OPEN_MAX; i++) side.store.put(`key${i}`, json("1"), NOW);
   await side.persist();
   const otherCluster = { ...side.store.options, digestKey: OTHER_KEY };
   await t.throwsAsync(openStore(failingAfter(side.storage, 2), otherCluster), { code: "storage-failed" });
   const again = await side.reopen();
-  t.is(again.rebuilt, "its own record is missing");
+  t.is(again.rebuilt, "its metadata record is missing");
   t.deepEqual(contradictions(again.store), []);
   t.is(again.store.count, SCRUB_AT_OPEN_MAX + 1);
 });
 
-test("entries that no store could have written are refused at the open, with the reason", async (t) => {
+test("opening fails with a reason if an entry is malformed", async (t) => {
   const side = await createFilled();
   const [first, second] = side.store.read("both");
   await side.storage.write([{ key: entryAt("both"), value: encodeSiblings([second!, first!]) }]);
   await t.throwsAsync(side.reopen(), { code: "malformed", message: /out of order/ });
 });
 
-test("a large store opens without being read; what it believes is compared while it serves", async (t) => {
+test("a large store opens without a scrub and is checked while in use", async (t) => {
   const side = await openTestStore("a");
   for (let i = 0; i <= SCRUB_AT_OPEN_MAX; i++) side.store.put(`key${i}`, json("1"), NOW);
   await side.persist();
@@ -227,6 +227,6 @@ test("a large store opens without being read; what it believes is compared while
   large.store.invalidate();
   await large.persist();
   const again = await large.reopen();
-  t.is(again.rebuilt, "its own record is missing", "a scrub that found something asks for this");
+  t.is(again.rebuilt, "its metadata record is missing", "a failed scrub forces a rebuild");
   t.is(again.store.count, SCRUB_AT_OPEN_MAX);
 });

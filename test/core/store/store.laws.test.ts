@@ -1,6 +1,6 @@
 /**
- * Whatever happens to a few stores, each of them agrees with its own entries at any time: digests, counts and indexes, kept up to date
- * change by change, equal those that are computed anew. And what is made durable is all that there is.
+ * Property tests: after any sequence of operations, a store's incrementally updated digests, counts and indexes equal those recomputed from
+ * its entries, and its durable state is complete.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -29,7 +29,7 @@ for (const { sides, repairs } of [
   });
 }
 
-test("a store that is opened again is the store that was closed", async (t) => {
+test("a reopened store equals the store that was closed", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(histories({ sides: 2, steps: 30, repairs: true }), async (steps) => {

@@ -1,6 +1,6 @@
 /**
- * The store and the rules of causality, one rule a group: each test here fails when its rule is broken. (Rule 3 is entry.test.ts, the second
- * half of rule 4 is pull.test.ts, rule 5 is store-open.test.ts, the durability in rule 1 is node.test.ts.)
+ * The store's rules of causality. Each test fails if its rule is broken. (Rule 3 is in entry.test.ts, the second half of rule 4 in
+ * pull.test.ts, rule 5 in store-open.test.ts, and the durability part of rule 1 in node.test.ts.)
  */
 import test from "ava";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
@@ -37,19 +37,19 @@ test("rule 1: after every open the first write begins a fresh incarnation, also 
   const before = first.store.put("k", json("1"), NOW).dot;
   await first.persist();
   const { store } = await first.reopen();
-  t.is(store.incarnation, undefined, "an open alone takes none");
+  t.is(store.incarnation, undefined, "opening alone creates no incarnation");
   const after = store.put("k", json("2"), NOW).dot;
   t.not(after.incarnation, before.incarnation);
   t.is(after.counter, 1);
 });
 
-test("rule 1: a folder that is copied back from a backup never issues a dot again", async (t) => {
+test("rule 1: a store restored from a backup never reuses a dot", async (t) => {
   const original = await openTestStore("a");
   original.store.put("k", json("1"), NOW);
   await original.persist();
   const backup = await copyOf(original.storage);
   const issued = new Set<string>();
-  // Every process draws its own numbers.
+  // Each process has its own random numbers.
   const restore = async (seed: number) => openTestStore("a", { storage: await copyOf(backup), random: createRandom(seed) });
   let lives = [original, await restore(1), await restore(2)];
   for (let round = 0; round < 5; round++) {
@@ -68,16 +68,16 @@ const waysToSee: Record<string, (store: Store, dot: Dot) => unknown> = {
   "as gone in an entry": (store, dot) => store.merge({ key: "x", record: new Uint8Array(), gone: [dot] }, new Context(), NOW),
   "in a joined context": (store, dot) => store.joinContext(Context.of([dot])),
   "in a token": (store, dot) => store.remove("x", [dot], NOW),
-  "by being told": (store) => store.renounceIncarnation(),
+  "by an explicit call": (store) => store.renounceIncarnation(),
 };
 
-/** The key "k" as it is, but for its dot. */
+/** The entry of key "k" with a different dot. */
 function entryWith(store: Store, dot: Dot): WireEntry {
   return { key: "k", record: encodeSiblings([{ ...store.read("k")[0]!, dot }]), gone: [] };
 }
 
 for (const [way, see] of Object.entries(waysToSee)) {
-  test(`rule 1: dots of our own that we did not issue end the incarnation, however we come to see them: ${way}`, async (t) => {
+  test(`rule 1: seeing an own dot that was never issued rotates the incarnation: ${way}`, async (t) => {
     const { store } = await openTestStore("a");
     const { incarnation } = store.put("k", json("1"), NOW).dot;
     try {
@@ -109,9 +109,9 @@ test("rule 2: a write with a token supersedes exactly what the token names", asy
   store.put("k", json("4", { observed: [first, third] }), NOW);
   t.deepEqual(textsOf(store, "k"), ["2", "4"]);
   store.put("k", json("5", { observed: [] }), NOW);
-  t.deepEqual(textsOf(store, "k"), ["2", "4", "5"], "a token of nothing supersedes nothing");
+  t.deepEqual(textsOf(store, "k"), ["2", "4", "5"], "an empty token supersedes nothing");
   store.remove("k", [second], NOW);
-  t.deepEqual(textsOf(store, "k"), ["4", "5"], "and so does a deletion");
+  t.deepEqual(textsOf(store, "k"), ["4", "5"], "the same applies to a delete");
 });
 
 test("rule 2: what a token names counts as seen, also when this node never held it", async (t) => {
@@ -120,13 +120,13 @@ test("rule 2: what a token names counts as seen, also when this node never held 
   b.put("k", json("new", { observed: [elsewhere] }), NOW);
   t.true(b.context.has(elsewhere));
   const late = b.merge(a.wireEntry("k", []), a.context, NOW);
-  t.is(late.after, late.before, "what was superseded before it came stays away");
+  t.is(late.after, late.before, "a value that was superseded before it arrived is ignored");
   t.deepEqual(textsOf(b, "k"), ["new"]);
   b.remove("l", [{ ...elsewhere, counter: 9 }], NOW);
-  t.true(b.context.has({ ...elsewhere, counter: 9 }), "and so does what was deleted before it came");
+  t.true(b.context.has({ ...elsewhere, counter: 9 }), "the same applies to a value that was deleted before it arrived");
 });
 
-test("rule 2: a deletion of nothing takes no dot and changes nothing", async (t) => {
+test("rule 2: deleting a missing key issues no dot and changes nothing", async (t) => {
   const { store, persist } = await openTestStore("a");
   const { dot } = store.put("k", json("1"), NOW);
   store.remove("k", undefined, NOW);
@@ -149,17 +149,17 @@ test("rule 4: an entry received adds only its own dots to the context, not its s
   t.deepEqual(textsOf(b, "k"), ["2"]);
 });
 
-test("rule 5: entries, context, digests and indexes leave together, in one batch", async (t) => {
+test("rule 5: entries, context, digests and indexes are written in one batch", async (t) => {
   const { store, persist } = await openTestStore("a");
   store.put("k", json("1", { expiresAtMs: NOW + 1 }), NOW);
   const kinds = (await persist()).map((key) => key.charAt(0));
   t.deepEqual(kinds.sort(), ["c", "e", "i", "m", "x"]);
   store.joinContext(Context.of(dots("bbbbbbbb", 1, 2)));
-  t.deepEqual(await persist(), ["cbbbbbbbb", META], "and of the context only what changed");
+  t.deepEqual(await persist(), ["cbbbbbbbb", META], "only the changed part of the context is written");
   t.deepEqual(await persist(), []);
 });
 
-test("rule 6: no incarnation ever leaves the context, though nothing of it is live", async (t) => {
+test("rule 6: an incarnation stays in the context even if none of its writes is live", async (t) => {
   let side = await openTestStore("a");
   const incarnations: string[] = [];
   for (let life = 0; life < 50; life++) {
@@ -173,7 +173,7 @@ test("rule 6: no incarnation ever leaves the context, though nothing of it is li
   t.is(side.store.count, 0);
 });
 
-test("no tombstones: after 100,000 deletions nothing of them is left but one range and bounded caches", async (t) => {
+test("no tombstones: 100,000 deletions leave only one range and bounded caches", async (t) => {
   const { store, storage, persist } = await openTestStore("a", { recentDeletionsMax: 500 });
   for (let i = 0; i < 100_000; i++) {
     store.put(`key${i}`, json("1", { expiresAtMs: i % 10 === 0 ? NOW + 1 : 0 }), NOW);
@@ -184,7 +184,7 @@ test("no tombstones: after 100,000 deletions nothing of them is left but one ran
     store.remove(`key${i}`, undefined, NOW);
     if (i % 10_000 === 9_999) await persist();
   }
-  // Of the values that were to expire later the last deletions are remembered (touches.ts).
+  // Recent deletions of values with a TTL are recorded (touches.ts).
   const remembered = [...rowsOf(storage, DELETED)].length;
   t.true(remembered <= EARLY_DELETIONS_MAX);
   t.deepEqual(rowCounts(storage), { entries: 0, index: 0, expiry: 0, context: 1, several: 0, all: 2 + remembered });
@@ -205,12 +205,12 @@ test("the store's hash depends on neither the order of writes nor that of a JSON
   b.remove("gone", undefined, NOW);
   b.put("k", json('{"y":[{"q":2,"p":1}],"x":1}'), NOW);
   t.is(storeHash(a.root, a.count), storeHash(b.root, b.count));
-  t.false(a.dotRoot.equals(b.dotRoot), "though the writes are others");
+  t.false(a.dotRoot.equals(b.dotRoot), "although the dots differ");
   b.put("k", json('{"y":[{"q":2,"p":1}],"x":2}'), NOW);
   t.not(storeHash(a.root, a.count), storeHash(b.root, b.count));
 });
 
-test("two stores that merged the same entries in another order agree to the byte", async (t) => {
+test("two stores that merge the same entries in different orders are byte for byte equal", async (t) => {
   const [a, b, c, d] = (await Promise.all(["a", "b", "c", "d"].map((name) => openTestStore(name)))).map(({ store }) => store);
   for (const [store, text] of [
     [a!, "1"],
@@ -225,7 +225,7 @@ test("two stores that merged the same entries in another order agree to the byte
   t.deepEqual(textsOf(c!, "k").sort(), ["1", "2"]);
 });
 
-test("a merge that is refused changes nothing: content that does not match its hash, bytes that are no record, text that is no JSON", async (t) => {
+test("a rejected merge changes nothing: wrong hash, malformed record, or invalid JSON", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   a.put("k", json("1"), NOW);
   const [sibling] = a.read("k");
@@ -244,7 +244,7 @@ test("a merge that is refused changes nothing: content that does not match its h
   t.deepEqual(b.takeChanges(), []);
 });
 
-test("what an entry names as gone goes, also when the context that comes with it is too small to say so", async (t) => {
+test("dots that an entry lists as gone are removed, even if the accompanying context lacks them", async (t) => {
   const { store } = await openTestStore("a");
   const { dot } = store.put("k", json("1"), NOW);
   store.put("k", json("2", { observed: [] }), NOW);
@@ -253,7 +253,7 @@ test("what an entry names as gone goes, also when the context that comes with it
   t.deepEqual(contradictions(store), []);
 });
 
-test("the clock follows the stamps that are merged, and never runs backwards by them", async (t) => {
+test("the clock follows merged timestamps and never runs backwards", async (t) => {
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   a.put("late", json("1"), NOW + 5000);
   b.put("early", json("1"), NOW);
@@ -265,7 +265,7 @@ test("the clock follows the stamps that are merged, and never runs backwards by 
   t.deepEqual(b.read("k")[0]!.stamp, { ms: NOW + 5000, tick: 2 });
 });
 
-test("a merge that brings nothing new says so, and writes nothing", async (t) => {
+test("a merge with nothing new reports no change and writes nothing", async (t) => {
   const [a, b] = [await openTestStore("a"), await openTestStore("b")];
   a.store.put("k", json("1"), NOW);
   const entry = a.store.wireEntry("k", []);
@@ -276,18 +276,18 @@ test("a merge that brings nothing new says so, and writes nothing", async (t) =>
   t.deepEqual(b.store.takeChanges(), []);
 });
 
-test("room: a merge that would leave more in one key than a frame or a record can hold is refused, and changes nothing", async (t) => {
+test("limits: a merge that would make a key too large for a frame or record is rejected and changes nothing", async (t) => {
   const large = { contentType: "text/plain", value: Buffer.alloc(7 * 1024 * 1024), expiresAtMs: 0 };
   const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
   for (const store of [a, b]) store.put("k", large, NOW);
   const before = stateOf(a);
-  t.throws(() => a.merge(b.wireEntry("k", []), b.context, NOW), { code: "overloaded", message: /14680064 bytes, 12582912 are the most/ });
+  t.throws(() => a.merge(b.wireEntry("k", []), b.context, NOW), { code: "overloaded", message: /14680064 bytes; the limit is 12582912/ });
   t.deepEqual(stateOf(a), before);
   b.put("k", json("small"), NOW);
   t.is(a.merge(b.wireEntry("k", []), b.context, NOW).after.length, 2);
 });
 
-test("room: a key takes so many siblings and so many bytes from old tokens, and says so before it changes", async (t) => {
+test("limits: writes with stale tokens are rejected once a key has too many siblings or bytes", async (t) => {
   const { store } = await openTestStore("a");
   for (let i = 0; i < SIBLINGS_WRITE_MAX; i++) store.put("k", json(`${i}`, { observed: [] }), NOW);
   const check = (key: string, input: LocalWrite): void => checkWrite(store.planWrite(key, input, NOW));

@@ -1,4 +1,4 @@
-/** Values that were deleted before they expired: remembered through a restart, and only the last ones. */
+/** The record of values deleted before their expiry: it is bounded and survives a restart. */
 import test from "ava";
 import { EarlyDeletions } from "../../../lib/core/store/touches.ts";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
@@ -8,17 +8,17 @@ import { createSibling } from "../../support/states.ts";
 const at = (ms: number) => ({ stamp: { ms, tick: 0 }, expiresAtMs: 1_000 });
 const dot = { incarnation: "aaaaaaaa", counter: 1 };
 
-test("what was deleted before its time is known by its time, and what had expired is not", (t) => {
+test("a value deleted before its expiry is recorded by timestamp, and an expired one is not", (t) => {
   const deletions = new EarlyDeletions(new Overlay(createMemoryStorage()));
   deletions.onDeleted("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
-  t.deepEqual([5, 7, 8].map((ms) => deletions.has("k", { ms, tick: 0 })), [true, true, false]); // prettier-ignore
+  t.deepEqual([5, 7, 8].map((ms) => deletions.has("k", { ms, tick: 0 })), [true, true, false]);
   deletions.onDeleted("k", [createSibling(dot, at(6))], 999);
   t.true(deletions.has("k", { ms: 7, tick: 0 }), "a late copy of an older value was deleted after it");
   deletions.onDeleted("l", [createSibling(dot, at(5))], 1_000);
   t.false(deletions.has("l", { ms: 5, tick: 0 }));
 });
 
-test("the last so many are remembered, through a restart as well", async (t) => {
+test("only the most recent deletions are kept, also across a restart", async (t) => {
   const storage = createMemoryStorage();
   let overlay = new Overlay(storage);
   let deletions = new EarlyDeletions(overlay, 3);
@@ -29,7 +29,7 @@ test("the last so many are remembered, through a restart as well", async (t) => 
   };
   const known = (): string => ["a", "b", "c", "d", "e"].filter((key) => deletions.has(key, { ms: 1, tick: 0 })).join("");
   for (const [i, key] of ["a", "b", "a", "c"].entries()) deletions.onDeleted(key, [createSibling(dot, at(i + 1))], 0);
-  t.is(known(), "abc", "a was deleted once more, later");
+  t.is(known(), "abc", "a was deleted again later");
   await restart();
   t.is(known(), "abc");
   deletions.onDeleted("d", [createSibling(dot, at(8))], 0);

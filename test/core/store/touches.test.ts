@@ -1,6 +1,6 @@
 /**
- * The outcome of writes depends on what each writer had seen, never on where or when its write arrived: the same writes are placed on nodes and
- * told to the others in two ways, and must come to the same.
+ * The outcome of writes depends only on what each writer had seen, not on where or when they arrive. Each test distributes and replicates
+ * the same writes in two ways and expects the same result.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -17,32 +17,32 @@ type Act =
   | { readonly do: "delete" }
   | { readonly do: "touch" };
 
-/** Where each act is taken, and who tells whom before it. */
+/** The node that executes each action, and the replication steps before it. */
 interface Way {
   readonly at: readonly number[];
-  readonly tells: readonly (readonly (readonly [number, number])[])[];
+  readonly syncs: readonly (readonly (readonly [number, number])[])[];
 }
 
 const node = fc.nat({ max: NODES - 1 });
 const anyWay = (acts: number): fc.Arbitrary<Way> =>
   fc.record({
     at: fc.array(node, { minLength: acts, maxLength: acts }),
-    tells: fc.array(fc.array(fc.tuple(node, node), { maxLength: 6 }), { minLength: acts, maxLength: acts }),
+    syncs: fc.array(fc.array(fc.tuple(node, node), { maxLength: 6 }), { minLength: acts, maxLength: acts }),
   });
 
 const anyPut: fc.Arbitrary<Act> = fc.record({
   do: fc.constant("put" as const),
-  // A touch that has seen a write sets its time, also to a shorter one: here touches are for longer than anything else.
+  // A touch that has seen a write can also shorten its TTL, so touches here use the longest TTL.
   ttlMs: fc.constantFrom(5_000, 9_000),
   adds: fc.nat({ max: 5 }),
   drops: fc.nat({ max: 3 }),
 });
-/** Its writer shows no token: it replaces what its node holds. */
+/** A write without a token, which replaces whatever its node holds. */
 const blindPut: fc.Arbitrary<Act> = anyPut.map((act) => ({ ...act, isBlind: true }));
 const touch: fc.Arbitrary<Act> = fc.constant({ do: "touch" });
 const anyAct = {
   latest: fc.oneof(anyPut, touch, fc.constant<Act>({ do: "delete" })),
-  // Of a deleted value nobody knows the parts, so that who gives them back puts them in anew.
+  // The parts of a deleted value are forgotten, so writing them back adds them again.
   union: fc.oneof(anyPut, anyPut, touch),
   fields: fc.oneof(anyPut, anyPut, touch),
   anything: fc.oneof(anyPut, blindPut, touch, fc.constant<Act>({ do: "delete" })),
@@ -68,8 +68,8 @@ interface Played {
   readonly expiresAtMs: number | undefined;
 }
 
-/** All have read the first value, and write by what they have read. */
-async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readonly Act[], { at, tells }: Way): Promise<Played> {
+/** Every writer has read the first value and bases its write on that read. */
+async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readonly Act[], { at, syncs }: Way): Promise<Played> {
   const nodes = await Placement.create(NODES, parts === undefined ? policy : "latest");
   const form = (elements: readonly number[]): unknown =>
     policy === "fields" ? Object.fromEntries(elements.map((e) => [`p${e}`, e])) : elements;
@@ -78,7 +78,7 @@ async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readon
   const observed = nodes.sight(0);
   acts.forEach((act, i) => {
     nodes.nowMs += 100;
-    for (const [from, to] of tells[i]!) if (from !== to) nodes.tell(from, to);
+    for (const [from, to] of syncs[i]!) if (from !== to) nodes.tell(from, to);
     if (act.do === "delete") nodes.act(at[i]!, { write: undefined, observed });
     else if (act.do === "touch") nodes.act(at[i]!, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
     else {
@@ -95,7 +95,7 @@ async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readon
   return { nodes, value: Array.isArray(value) ? (value as number[]).toSorted((a, b) => a - b) : value, expiresAtMs };
 }
 
-/** `parts`: the key has no policy, and each write says itself by which it merges. */
+/** `parts`: the key has no configured policy, and each write requests this one. */
 interface Merging {
   readonly policy: "latest" | PartsPolicy;
   readonly parts?: PartsPolicy;
@@ -111,7 +111,7 @@ const MERGING: readonly Merging[] = [
 
 for (const merging of MERGING) {
   const { policy, parts } = merging;
-  test(`${policy}${parts === undefined ? "" : ", said by the writes"}: the same writes come to the same, wherever and whenever they arrive`, async (t) => {
+  test(`${policy}${parts === undefined ? "" : ", requested by the writes"}: the same writes give the same result, wherever and whenever they arrive`, async (t) => {
     await holdsAsync(
       t,
       fc.asyncProperty(anyCase(policy), async ({ firstTtlMs, acts, one, other }) => {
@@ -123,7 +123,7 @@ for (const merging of MERGING) {
           }
         }
         assert.deepEqual(a.value, b.value);
-        // A deletion may take the touch with it before the new value has heard of that.
+        // A delete may remove the touch before the new value's node has seen it.
         const isTimed = policy === "latest" && acts.every((act) => act.do !== "delete");
         if (isTimed) assert.equal(a.expiresAtMs, b.expiresAtMs);
       }),
@@ -132,16 +132,16 @@ for (const merging of MERGING) {
   });
 }
 
-/** One node deletes the key and writes it anew; another one touches what it still holds. */
+/** One node deletes and rewrites the key, while another touches the old value. */
 const TOUCHED_WHILE_REPLACED = {
   firstTtlMs: 0 as const,
   acts: [{ do: "delete" }, { do: "put", ttlMs: 5_000, adds: 4, drops: 1, isBlind: true }, { do: "touch" }] satisfies Act[],
-  one: { at: [1, 1, 0], tells: [[], [], []] },
-  other: { at: [0, 0, 0], tells: [[], [], []] },
+  one: { at: [1, 1, 0], syncs: [[], [], []] },
+  other: { at: [0, 0, 0], syncs: [[], [], []] },
 };
 
 for (const policy of ["union", "fields"] as const)
-  test(`${policy}: on a key without a policy, writes that say how they merge come to the same as under that policy`, async (t) => {
+  test(`${policy}: writes that request the policy give the same result as a configured policy`, async (t) => {
     await holdsAsync(
       t,
       fc.asyncProperty(anyCase("anything"), async ({ firstTtlMs, acts, one }) => {
@@ -155,7 +155,7 @@ for (const policy of ["union", "fields"] as const)
     );
   });
 
-test("a touch that crosses a deletion brings nothing back, whichever arrives first", async (t) => {
+test("a touch that is concurrent with a delete resurrects nothing, whichever arrives first", async (t) => {
   for (const ttlMs of [0, 30_000])
     for (const order of [
       [0, 1],
@@ -168,12 +168,12 @@ test("a touch that crosses a deletion brings nothing back, whichever arrives fir
       nodes.act(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
       nodes.tell(order[0], order[1]);
       nodes.meet();
-      t.deepEqual([0, 1].map((at) => nodes.shown(at)), [undefined, undefined]); // prettier-ignore
+      t.deepEqual([0, 1].map((at) => nodes.shown(at)), [undefined, undefined]);
       t.deepEqual(nodes.stores[0]!.read(KEY), []);
     }
 });
 
-test("a value that was deleted beside a sibling is not brought back by a touch, also after a restart", async (t) => {
+test("a touch does not resurrect a deleted sibling, even after a restart", async (t) => {
   const nodes = await Placement.create(2, "latest");
   nodes.put(0, "stays");
   const observed = nodes.put(0, "deleted", { observed: [], expiresAtMs: nodes.nowMs + 5_000 });
