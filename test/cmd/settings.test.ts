@@ -90,5 +90,5 @@ test("merge policies are comma-separated, and an error names the flag and the va
     { prefix: "a=b", policy: "min" },
   ]);
   t.throws(() => readMerge("merge", "cart:"), { message: /^--merge: .*PREFIX=POLICY/ });
-  t.throws(() => readMerge("merge", "cart:=onion"), { message: /^--merge: "onion" is no merge policy; there are latest, siblings/ });
+  t.throws(() => readMerge("merge", "cart:=onion"), { message: /^--merge: "onion" is not a merge policy; use one of latest, siblings/ });
 });

@@ -20,7 +20,7 @@ const BROKEN: Readonly<Record<string, readonly [MergeRule, RegExp]>> = {
     beginning,
     /^node\d holds \w+ = \w+ again\. It was written in \d and (replaced|deleted) in \d, and node\d knew of that\.$/,
   ],
-  "mine alone": [{ ...beginning, merge: (mine) => mine }, /^node\d has lost \w+ = \w+\. It was written in \d, and nobody who knew/],
+  "mine alone": [{ ...beginning, merge: (mine) => mine }, /^node\d has lost \w+ = \w+\. It was written in \d, and no later write replaced/],
   "theirs alone": [{ ...beginning, merge: (_, theirs) => theirs }, /^node\d has lost/],
   "the higher count": [
     {
@@ -39,7 +39,7 @@ const BROKEN: Readonly<Record<string, readonly [MergeRule, RegExp]>> = {
   ],
   "what nobody wrote": [
     { ...beginning, merge: (mine) => ({ entries: [...mine.entries, { key: "door", value: "open", dot: { by: "x", count: 1 } }] }) },
-    /^node\d holds door = open\. Nobody has written that/,
+    /^node\d holds door = open\. That value was never written/,
   ],
   "one that throws": [
     {

@@ -60,7 +60,7 @@ function checkedGet(world: World, { name, disk }: Machine, kv: Pick<Kv, "get">, 
   try {
     const shown = kv.get(key);
     if (shown === undefined && isLost)
-      world.fail("${name} reports ${key} as not found, but its disk lost the value", `${name} says that ${key} is not there, and its disk has lost it`);
+      world.fail("lost-said-to-be-missing", `${name} reports ${key} as not found, but its disk lost the value`);
     return { shown };
   } catch (error) {
     if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;

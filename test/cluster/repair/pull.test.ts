@@ -292,7 +292,7 @@ test("one dot with different contents is reported, each side keeps its own, and 
   const before = textsOf(b, "k");
   const pull = new Pull(b, "full", PULL_OPTIONS, true);
   t.is(run(pull, broken), "differs");
-  t.regex(pull.refused?.message ?? "", /another content/);
+  t.regex(pull.refused?.message ?? "", /different content/);
   t.deepEqual([textsOf(b, "k"), textsOf(b, "l")], [before, ["3"]], "the other entries are merged");
   b.put("k", json("4"), NOW);
   t.is(pullToEnd(broken, b), "joined");

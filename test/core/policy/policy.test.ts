@@ -71,7 +71,7 @@ class KeyReplica {
     return this.#ms;
   }
 
-  hear(other: KeyReplica): void {
+  mergeFrom(other: KeyReplica): void {
     this.siblings = merge(this.siblings, this.context, other.siblings, other.context);
     this.context.join(other.context);
     this.#ms = Math.max(this.#ms, other.#ms);
@@ -100,8 +100,8 @@ function pair(policy: PolicyName): [KeyReplica, KeyReplica] {
 }
 
 function sync(a: KeyReplica, b: KeyReplica): void {
-  b.hear(a);
-  a.hear(b);
+  b.mergeFrom(a);
+  a.mergeFrom(b);
 }
 
 test("latest: shows the sibling with the latest timestamp; the greater node name breaks ties", (t) => {
@@ -303,7 +303,7 @@ test("fields: a property expires on all replicas with the write that set it, and
     t.deepEqual([endedIn(one.siblings, 2_000).length, endedIn(one.siblings, 2_001).length > 0], [0, true]);
   }
   const [later, never] = [new KeyReplica("c", "fields"), new KeyReplica("d", "fields")];
-  for (const one of [later, never]) one.hear(a);
+  for (const one of [later, never]) one.mergeFrom(a);
   later.put({ ...(later.shown() as object), code: 8 }, { ms: 20, expiries: new Map([["code", 9_000]]) });
   never.put({ ...(never.shown() as object), code: 8 }, { ms: 30, expiries: new Map([["code", 0]]) });
   sync(later, never);
@@ -387,7 +387,7 @@ type Step =
   | { readonly do: "put"; readonly by: number; readonly value: readonly number[]; readonly ms: number }
   | { readonly do: "add"; readonly by: number; readonly amount: number }
   | { readonly do: "delete"; readonly by: number }
-  | { readonly do: "hear"; readonly by: number; readonly from: number };
+  | { readonly do: "merge"; readonly by: number; readonly from: number };
 
 const replica = fc.nat({ max: 2 });
 const anyPut: fc.Arbitrary<Step> = fc.record({
@@ -398,7 +398,7 @@ const anyPut: fc.Arbitrary<Step> = fc.record({
 });
 const anyAdd: fc.Arbitrary<Step> = fc.record({ do: fc.constant("add" as const), by: replica, amount: fc.integer({ min: -9, max: 9 }) });
 const anyDelete: fc.Arbitrary<Step> = fc.record({ do: fc.constant("delete" as const), by: replica });
-const anyMerge: fc.Arbitrary<Step> = fc.record({ do: fc.constant("hear" as const), by: replica, from: replica });
+const anyMerge: fc.Arbitrary<Step> = fc.record({ do: fc.constant("merge" as const), by: replica, from: replica });
 
 function run(policy: PolicyName, steps: readonly Step[], valueOf: (value: readonly number[]) => unknown): KeyReplica[] {
   const replicas = ["a", "b", "c"].map((name) => new KeyReplica(name, policy));
@@ -407,13 +407,13 @@ function run(policy: PolicyName, steps: readonly Step[], valueOf: (value: readon
     if (step.do === "put") one.put(valueOf(step.value), { ms: step.ms });
     else if (step.do === "add") one.increment(step.amount);
     else if (step.do === "delete") one.delete();
-    else one.hear(replicas[step.from]!);
+    else one.mergeFrom(replicas[step.from]!);
   }
   return replicas;
 }
 
 function syncAll(replicas: readonly KeyReplica[], order: readonly number[]): void {
-  for (let round = 0; round < 3; round++) for (const i of order) for (const j of order) if (i !== j) replicas[i]!.hear(replicas[j]!);
+  for (let round = 0; round < 3; round++) for (const i of order) for (const j of order) if (i !== j) replicas[i]!.mergeFrom(replicas[j]!);
 }
 
 const VALUES: { readonly [name in PolicyName]: (value: readonly number[]) => unknown } = {
@@ -466,8 +466,8 @@ test("fields: a property is the last value set plus the increments which that wr
       const placed = new Map<number, readonly [ms: number, by: number]>();
       steps.forEach((step, i) => {
         const one = replicas[step.by]!;
-        if (step.do === "hear") {
-          one.hear(replicas[step.from]!);
+        if (step.do === "merge") {
+          one.mergeFrom(replicas[step.from]!);
           for (const known of heard[step.from]!) heard[step.by]!.add(known);
         } else if (step.do === "add") one.addTo({ n: step.amount, [`of ${step.by}`]: "0.1" });
         else if (step.do === "set") {
@@ -478,7 +478,7 @@ test("fields: a property is the last value set plus the increments which that wr
           seenBySet.set(i, new Set(heard[step.by]));
           placed.set(i, [one.ms, step.by]);
         }
-        if (step.do !== "hear") heard[step.by]!.add(i);
+        if (step.do !== "merge") heard[step.by]!.add(i);
       });
       syncAll(replicas, [0, 1, 2]);
       const last = [...placed].sort(([, a], [, b]) => a[0] - b[0] || a[1] - b[1]).at(-1)?.[0];
@@ -487,7 +487,7 @@ test("fields: a property is the last value set plus the increments which that wr
       const wanted = steps.reduce((sum, step, i) => (step.do === "add" && !before.has(i) ? sum + step.amount : sum), start);
       const shown = replicas.map((one) => one.shown() as Record<string, number> | undefined);
       for (const one of shown) assert.deepEqual(one, shown[0]);
-      if (steps.some((step) => step.do !== "hear")) assert.equal(shown[0]!["n"], wanted);
+      if (steps.some((step) => step.do !== "merge")) assert.equal(shown[0]!["n"], wanted);
       for (const by of [0, 1, 2]) {
         const count = steps.filter((step) => step.do === "add" && step.by === by).length;
         assert.equal(shown[0]?.[`of ${by}`], count === 0 ? undefined : count / 10);
@@ -519,7 +519,7 @@ function modelUnion(steps: readonly Step[]): number[] | undefined {
   };
   steps.forEach((step, i) => {
     const one = replicas[step.by]!;
-    if (step.do === "hear") hear(one, replicas[step.from]!);
+    if (step.do === "merge") mergeFrom(one, replicas[step.from]!);
     if (step.do !== "put") return;
     const present = new Set<number>();
     for (const [name, element] of one.added) {
@@ -531,7 +531,7 @@ function modelUnion(steps: readonly Step[]): number[] | undefined {
     for (const element of step.value) if (!present.has(element)) one.added.set(`${i} ${element}`, element);
   });
   const all = replicas[0]!;
-  for (const other of replicas) hear(all, other);
+  for (const other of replicas) mergeFrom(all, other);
   if (!all.written) return undefined;
   return [...new Set([...all.added].filter(([name]) => !all.removed.has(name)).map(([, element]) => element))];
 }

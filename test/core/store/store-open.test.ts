@@ -86,7 +86,7 @@ const disagreements: Record<string, readonly [spoil: (side: TestStore) => Storag
     /the context does not know a live dot/,
   ],
   "the context is malformed": [({ store }) => [{ key: contextAt(store.incarnation!), value: Buffer.from([9]) }], /malformed/],
-  "the metadata record is lost": [() => [{ key: META, value: undefined }], /its own record is missing/],
+  "the metadata record is lost": [() => [{ key: META, value: undefined }], /its metadata record is missing/],
   "the metadata record is malformed": [() => [{ key: META, value: Buffer.from([1, 2, 3]) }], /malformed/],
   "the totals are outdated": [
     ({ storage }) => {
