@@ -117,7 +117,7 @@ test("removals: packed removals behave like decoded ones, for any key and value 
     t,
     fc.property(fc.nat(6), fc.array(step, { maxLength: 25, size: "max" }), (max, steps) => {
       const [packed, plain] = [new RecentRemovals(max), new RecentRemovals(max)];
-      const heard = new Context();
+      const peerContext = new Context();
       for (const [i, [key, length, choice]] of steps.entries()) {
         const [dot, by] = [
           { ...a1, counter: 2 * i + 1 },
@@ -129,9 +129,9 @@ test("removals: packed removals behave like decoded ones, for any key and value 
         else packed.addStored({ dot, record, digestAt: digestAfter(record, lastingTypeAt(record)) }, key, by);
         plain.add(dot, key, [by], written);
         if (choice === 1) for (const removals of [packed, plain]) removals.forget([by]);
-        if (choice < 8) heard.add(choice < 6 ? dot : by);
-        const told = (removals: RecentRemovals) => [removals.of(key), removals.keys(), removals.unheardBy(heard, new Set(["k"]))];
-        assert.deepEqual(told(packed), told(plain));
+        if (choice < 8) peerContext.add(choice < 6 ? dot : by);
+        const resultsOf = (removals: RecentRemovals) => [removals.of(key), removals.keys(), removals.unheardBy(peerContext, new Set(["k"]))];
+        assert.deepEqual(resultsOf(packed), resultsOf(plain));
       }
     }),
   );

@@ -54,7 +54,7 @@ export function checkEntry(
   checkSameContents(before, theirs);
   if (store.incarnation !== undefined && hasUnissuedDot(entry, theirs, store.incarnation, store.counter)) {
     if (store.renouncing.allows()) store.renounceIncarnation();
-    throw new PeerFault("an entry contains a write that this node never made", "an entry shows a write of this node that it never made");
+    throw new PeerFault("dot", "an entry contains a write that this node never made");
   }
   checkContent(store.options.digestKey, entry.key, before, merged);
   const unexplained = removedUnexplained(entry, before, theirs, merged, store.context);
@@ -79,7 +79,7 @@ function checkSameContents(before: Siblings, theirs: Siblings): void {
   for (let i = 0, j = 0; i < before.length && j < theirs.length;) {
     const order = compareDots(before[i]!.dot, theirs[j]!.dot);
     if (order === 0 && before[i]!.digest !== theirs[j]!.digest) {
-      throw new PeerFault("an entry has different content for a write that is already stored here", "an entry shows another content for a write that is known here");
+      throw new PeerFault("dot", "an entry has different content for a write that is already stored here");
     }
     if (order <= 0) i++;
     if (order >= 0) j++;

@@ -461,24 +461,24 @@ test("fields: a property is the last value set plus the increments which that wr
     fc.property(fc.array(fc.oneof(anySet, anyAdd, anyAdd, anyMerge), { minLength: 1, maxLength: 40 }), (steps) => {
       const replicas = ["a", "b", "c"].map((name) => new KeyReplica(name, "fields"));
       // The steps that each replica has seen, and those that each set operation had seen.
-      const heard = replicas.map(() => new Set<number>());
+      const seenSteps = replicas.map(() => new Set<number>());
       const seenBySet = new Map<number, ReadonlySet<number>>();
       const placed = new Map<number, readonly [ms: number, by: number]>();
       steps.forEach((step, i) => {
         const one = replicas[step.by]!;
         if (step.do === "merge") {
           one.mergeFrom(replicas[step.from]!);
-          for (const known of heard[step.from]!) heard[step.by]!.add(known);
+          for (const known of seenSteps[step.from]!) seenSteps[step.by]!.add(known);
         } else if (step.do === "add") one.addTo({ n: step.amount, [`of ${step.by}`]: "0.1" });
         else if (step.do === "set") {
           const before = one.shown() as { readonly n?: number } | undefined;
           one.put({ ...before, n: step.amount });
           // Writing a property back unchanged does not set it.
           if (before?.n === step.amount) return;
-          seenBySet.set(i, new Set(heard[step.by]));
+          seenBySet.set(i, new Set(seenSteps[step.by]));
           placed.set(i, [one.ms, step.by]);
         }
-        if (step.do !== "merge") heard[step.by]!.add(i);
+        if (step.do !== "merge") seenSteps[step.by]!.add(i);
       });
       syncAll(replicas, [0, 1, 2]);
       const last = [...placed].sort(([, a], [, b]) => a[0] - b[0] || a[1] - b[1]).at(-1)?.[0];
@@ -512,7 +512,7 @@ test("union: after convergence, an element is present exactly if no removal had 
 /** Gives each addition an id. A replica tracks which ids it has seen added and removed. */
 function modelUnion(steps: readonly Step[]): number[] | undefined {
   const replicas = [0, 1, 2].map(() => ({ added: new Map<string, number>(), removed: new Set<string>(), written: false }));
-  const hear = (one: (typeof replicas)[number], other: (typeof replicas)[number]) => {
+  const mergeFrom = (one: (typeof replicas)[number], other: (typeof replicas)[number]) => {
     for (const [name, element] of other.added) one.added.set(name, element);
     for (const name of other.removed) one.removed.add(name);
     one.written ||= other.written;

@@ -24,7 +24,7 @@ test("nearly all other keys are reported as new, also after several filters have
     if (!newKeys.isNew(`key${i}`)) wrong++;
     newKeys.note(`key${i}`);
   }
-  t.true(wrong < 300, `${wrong} new keys of 300,000 were not told`);
+  t.true(wrong < 300, `${wrong} new keys of 300,000 were not recognised`);
   for (let i = 0; i < 300_000; i += 101) if (newKeys.isNew(`key${i}`)) t.fail(`key${i} was noted`);
 });
 

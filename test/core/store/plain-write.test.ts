@@ -33,10 +33,10 @@ const step = fc.record({
 
 /** Records each listener call, with the store's key count at that moment. */
 function listenTo(store: Store): unknown[] {
-  const heard: unknown[] = [];
-  store.listen((...told) => heard.push(told));
-  store.listenToSiblings((...told) => heard.push([...told, store.keyCount]));
-  return heard;
+  const calls: unknown[] = [];
+  store.listen((...args) => calls.push(args));
+  store.listenToSiblings((...args) => calls.push([...args, store.keyCount]));
+  return calls;
 }
 
 const removalsOf = (store: Store) => KEYS.flatMap((key) => store.recentRemovals.of(key).map(({ dot, by, written }) => [dot, by, written]));
@@ -46,10 +46,10 @@ test("both paths produce identical rows, notifications and recent removals", asy
   await holdsAsync(
     t,
     fc.asyncProperty(fc.constantFrom("n", "nöde", "n".repeat(60)), fc.array(step, { maxLength: 30, size: "max" }), async (name, steps) => {
-      const [quick, general] = [await openTestStore(name, { policies }), await openTestStore(name, { policies })];
-      const heard = [listenTo(quick.store), listenTo(general.store)];
+      const [fast, general] = [await openTestStore(name, { policies }), await openTestStore(name, { policies })];
+      const calls = [listenTo(fast.store), listenTo(general.store)];
       for (const { key, input, before, nowMs } of steps) {
-        for (const { store, persist } of [quick, general]) {
+        for (const { store, persist } of [fast, general]) {
           const [held] = store.read(key);
           if (before === "persist") await persist();
           if (before === "remove") store.remove(key, undefined, nowMs);
@@ -58,20 +58,20 @@ test("both paths produce identical rows, notifications and recent removals", asy
             store.put(key, { ...held, expiresAtMs: 0, observed: [held.dot], isStored: true, touches: [held] }, nowMs);
         }
         const expected = general.store.put(key, input, nowMs);
-        const got = quick.store.putPlain(key, input, nowMs);
+        const got = fast.store.putPlain(key, input, nowMs);
         if (got === undefined) {
           declined++;
-          quick.store.put(key, input, nowMs);
+          fast.store.put(key, input, nowMs);
           continue;
         }
         replaced += got.gone.length;
         assert.deepEqual([got.before, got.after, got.dots, got.gone], [expected.before, expected.after, expected.dot, expected.entry.gone]);
       }
-      await Promise.all([quick.persist(), general.persist()]);
-      assert.deepEqual(quick.storage.range("", "\xff", 1_000), general.storage.range("", "\xff", 1_000));
-      assert.deepEqual(heard[0], heard[1]);
-      assert.deepEqual(removalsOf(quick.store), removalsOf(general.store));
-      assert.deepEqual(contradictions(quick.store), []);
+      await Promise.all([fast.persist(), general.persist()]);
+      assert.deepEqual(fast.storage.range("", "\xff", 1_000), general.storage.range("", "\xff", 1_000));
+      assert.deepEqual(calls[0], calls[1]);
+      assert.deepEqual(removalsOf(fast.store), removalsOf(general.store));
+      assert.deepEqual(contradictions(fast.store), []);
     }),
   );
   t.true(replaced > 20 && declined > 20, `${replaced} replaced, ${declined} declined`);

@@ -145,11 +145,11 @@ for (const policy of ["union", "fields"] as const)
     await holdsAsync(
       t,
       fc.asyncProperty(anyCase("anything"), async ({ firstTtlMs, acts, one }) => {
-        const [configured, said] = [
+        const [configured, requested] = [
           await play({ policy }, firstTtlMs, acts, one),
           await play({ policy, parts: policy }, firstTtlMs, acts, one),
         ];
-        assert.deepEqual([said.value, said.expiresAtMs], [configured.value, configured.expiresAtMs]);
+        assert.deepEqual([requested.value, requested.expiresAtMs], [configured.value, configured.expiresAtMs]);
       }),
       { numRuns: 300, examples: [[TOUCHED_WHILE_REPLACED]] },
     );
