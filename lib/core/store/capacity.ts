@@ -17,7 +17,7 @@ export function checkMergingRoom(held: Siblings, value: Uint8Array, alongside: r
   const values = [...held.map((sibling) => sibling.value), ...alongside];
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
   if (bytes <= ENTRY_BYTES_MAX) return;
-  const message = `the key's values and the new value total ${bytes} bytes; the limit is ${ENTRY_BYTES_MAX} (delete the key to start again)`;
+  const message = `the key's values and the new value take ${bytes} bytes together; the limit is ${ENTRY_BYTES_MAX} (delete the key to start again)`;
   throw new ConcordError("too-large", message);
 }
 

@@ -262,7 +262,7 @@ test("counter: setting a number is equivalent to adding the difference", (t) => 
 test("counter: a value that is not an integer, or is too large, cannot be incremented", (t) => {
   const [a] = pair("latest");
   a.put("text");
-  t.regex(incrementProblem(a.siblings, 1)!, /something else/);
+  t.regex(incrementProblem(a.siblings, 1)!, /does not hold/);
   a.put(Number.MAX_SAFE_INTEGER);
   t.regex(incrementProblem(a.siblings, 1)!, /2\^53/);
   t.is(incrementProblem(a.siblings, -1), undefined);
@@ -351,7 +351,7 @@ test("values that a policy cannot merge are rejected, and so are reserved media 
   t.regex(policyProblem("counter", json(1.5))!, /must be a whole number/);
   t.regex(policyProblem("max", json("1"))!, /must be a number/);
   t.regex(policyProblem("union", { contentType: "text/plain", value: Buffer.from("[]") })!, /must be a JSON array/);
-  t.regex(policyProblem("latest", { contentType: "application/vnd.concord.counter", value: Buffer.from("{}") })!, /own/);
+  t.regex(policyProblem("latest", { contentType: "application/vnd.concord.counter", value: Buffer.from("{}") })!, /reserved/);
 });
 
 test("a value with a reserved media type but invalid content is shown unchanged", (t) => {
