@@ -131,7 +131,7 @@ test("with no peer that has them, lost keys are refused, through restarts, until
   t.deepEqual([answer.status, answer.headers.get("retry-after")], [503, "1"]);
   t.regex(
     await answer.text(),
-    /"error":"the value of \\"key3\\" was damaged on this node's disk and waits for a peer that has it; ask another node, or write it anew"/,
+    /"error":"the value of \\"key3\\" was damaged on this node's disk and waits for a peer that has it; use another node, or write it again"/,
   );
   const modern = await fetch(`${node.url}/v1/kv/${first}`);
   t.deepEqual([modern.status, modern.headers.get("retry-after")], [503, "1"]);
