@@ -15,9 +15,20 @@ const [a1, a2, a3, a4, a5, a6] = dots("aaaaaaaa", 1, 2, 3, 4, 5, 6) as [Dot, Dot
 
 test("deletions: the list is bounded and evicts the oldest first", (t) => {
   const deletions = new RecentDeletions(2, new Context());
-  for (const [dot, key] of [[a1, "k"], [a2, "l"], [a3, "k"]] as const) deletions.add(dot, key);
+  for (const [dot, key] of [
+    [a1, "k"],
+    [a2, "l"],
+    [a3, "k"],
+  ] as const)
+    deletions.add(dot, key);
   t.is(deletions.size, 2);
-  t.deepEqual([...deletions], [{ dot: a2, key: "l" }, { dot: a3, key: "k" }]);
+  t.deepEqual(
+    [...deletions],
+    [
+      { dot: a2, key: "l" },
+      { dot: a3, key: "k" },
+    ],
+  );
 });
 
 test("deletions: a range of counters is returned in order, also after evictions", (t) => {
@@ -130,7 +141,11 @@ test("removals: packed removals behave like decoded ones, for any key and value 
         plain.add(dot, key, [by], written);
         if (choice === 1) for (const removals of [packed, plain]) removals.forget([by]);
         if (choice < 8) peerContext.add(choice < 6 ? dot : by);
-        const resultsOf = (removals: RecentRemovals) => [removals.of(key), removals.keys(), removals.unheardBy(peerContext, new Set(["k"]))];
+        const resultsOf = (removals: RecentRemovals) => [
+          removals.of(key),
+          removals.keys(),
+          removals.unheardBy(peerContext, new Set(["k"])),
+        ];
         assert.deepEqual(resultsOf(packed), resultsOf(plain));
       }
     }),

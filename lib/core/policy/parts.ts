@@ -197,7 +197,9 @@ export function writeParts({ held, sight, value, expiries, dot, stamp }: PartsWr
   }
   // Consider all concurrent parts of a name, not only the latest: a writer that removes one may not have seen the others.
   const stays = (part: Part): boolean => kept.has(part.name) || !wasSeen(part) || (part.isShare === true && set.has(part.name));
-  const left = joined.filter((part) => !stays(part)).map((part) => removalOf(dot, part, counted.has(part.name) ? asRead.get(part.name) : part));
+  const left = joined
+    .filter((part) => !stays(part))
+    .map((part) => removalOf(dot, part, counted.has(part.name) ? asRead.get(part.name) : part));
   const seen = highest([{ seen: heldSeen }, sight]).set(dot.incarnation, dot.counter);
   return { seen, parts: [...joined.filter(stays), ...own], taken: [...left, ...taken].slice(0, TAKEN_MAX) };
 }

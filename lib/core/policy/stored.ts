@@ -133,8 +133,7 @@ export function incrementProblem(held: Siblings, by: number | string): string | 
   const counter = counterOf(held);
   const total = counter && totalOf(counter);
   const isWhole = typeof by === "number";
-  if (total === undefined || (isWhole && total.places > 0))
-    return `the key does not hold ${isWhole ? "a whole number" : "a number"}`;
+  if (total === undefined || (isWhole && total.places > 0)) return `the key does not hold ${isWhole ? "a whole number" : "a number"}`;
   return sumProblem(total, by);
 }
 

@@ -76,7 +76,8 @@ export class RecentRemovals {
 
   /** The removals of one key, oldest first. Scans the whole list. */
   of(wanted: EntryKey): Removal[] {
-    const isWanted = (item: Removal | number): boolean => (typeof item === "number" ? this.#packed.isOf(item, wanted) : item.key === wanted);
+    const isWanted = (item: Removal | number): boolean =>
+      typeof item === "number" ? this.#packed.isOf(item, wanted) : item.key === wanted;
     return [...this.#removals].filter(isWanted).map((item) => this.#unpack(item));
   }
 

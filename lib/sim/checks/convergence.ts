@@ -23,10 +23,7 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
     const theirs = sharedRows(other.disk);
     const differing = [...new Set([...rows.keys(), ...theirs.keys()])].find((key) => !sameBytes(rows.get(key), theirs.get(key)));
     if (differing !== undefined) {
-      world.fail(
-        "not-byte-equal",
-        `${first.name} and ${other.name} report the same summary but differ in ${JSON.stringify(differing)}`,
-      );
+      world.fail("not-byte-equal", `${first.name} and ${other.name} report the same summary but differ in ${JSON.stringify(differing)}`);
     }
   }
   checkLedger(world, first);
@@ -65,7 +62,8 @@ function checkLedger(world: World, { disk }: Machine): void {
     const { dot, key, fate, uncertain, state, node } = record;
     const name = `${ledger.label(dot)} of ${key}, written at ${node}`;
     const live = disk.isLive(dot);
-    if (state !== "durable" && (live || disk.knows(dot))) fail("left-before-durable", `${name}, was never durable but has reached all nodes`);
+    if (state !== "durable" && (live || disk.knows(dot)))
+      fail("left-before-durable", `${name}, was never durable but has reached all nodes`);
     if (uncertain || state !== "durable") continue;
     if (fate === "live" && !live) fail("write-lost", `${name}, is missing, but no write replaced or deleted it`);
     if (fate === "gone" && live) fail("deleted-returned", `${name}, was replaced or deleted but is still live`);

@@ -54,7 +54,12 @@ export function seenIn(siblings: readonly Sibling[]): Dot[] {
 }
 
 /** A key that the disk has lost must be rejected as damaged until it is restored. No other read may be rejected. */
-function checkedGet(world: World, { name, disk }: Machine, kv: Pick<Kv, "get">, key: string): { readonly shown: KvValue | undefined } | "refused" {
+function checkedGet(
+  world: World,
+  { name, disk }: Machine,
+  kv: Pick<Kv, "get">,
+  key: string,
+): { readonly shown: KvValue | undefined } | "refused" {
   const bytes = keyToBytes(key);
   const isLost = disk.damage.lostOf(bytes).some((dot) => !disk.knows(dot));
   try {

@@ -82,7 +82,9 @@ export class View {
       const outputs = step(input, now);
       const rejection = outputs.find((output) => output.type === "answer-client" && output.ticket === input.ticket && !output.result.ok);
       const code =
-        rejection?.type === "answer-client" && !rejection.result.ok && rejection.result.copies === 0 ? rejection.result.error.code : undefined;
+        rejection?.type === "answer-client" && !rejection.result.ok && rejection.result.copies === 0
+          ? rejection.result.error.code
+          : undefined;
       if (code === "condition-failed" && isMet === true)
         this.#fail("demand-refused", "an operation was rejected although its condition was met");
       if (code === undefined && isMet === false)
@@ -259,7 +261,8 @@ export class View {
     const record = ledger.issue({ dot, key, node: this.#node, life: this, sibling, observed, isClients });
     if (record === undefined) return this.#fail("dot-issued-twice", `${this.#name(dot)} was issued before`);
     if (ledger.name(dot.incarnation, this.#node)) coverage.count("new-incarnation");
-    if (submitted.shunned === dot.incarnation) this.#fail("incarnation-kept", `${this.#name(dot)} uses an incarnation that is in use elsewhere`);
+    if (submitted.shunned === dot.incarnation)
+      this.#fail("incarnation-kept", `${this.#name(dot)} uses an incarnation that is in use elsewhere`);
     submitted.records.push(record);
     this.#issued.push(record);
     const expected = before.filter((other) => !observed.some((seen) => sameDot(seen, other.dot))).length + (sibling === undefined ? 0 : 1);

@@ -108,7 +108,11 @@ function expectedLive(operations: readonly Operation[], seen: ReadonlySet<number
     .map(([, operation]) => operation);
 }
 
-function compare(entries: readonly Entry[], operations: readonly Operation[], seen: ReadonlySet<number>): Omit<Flaw, "node" | "step"> | undefined {
+function compare(
+  entries: readonly Entry[],
+  operations: readonly Operation[],
+  seen: ReadonlySet<number>,
+): Omit<Flaw, "node" | "step"> | undefined {
   const expected = expectedLive(operations, seen);
   const found = new Set<Operation>();
   for (const entry of entries) {
@@ -119,7 +123,12 @@ function compare(entries: readonly Entry[], operations: readonly Operation[], se
     found.add(operation);
     if (expected.includes(operation)) continue;
     const end = [...seen].map((other) => operations[other]!).find((other) => other.key === operation.key && other.seen.has(number))!;
-    return { kind: "back", entry, written: operation.step, ended: { step: end.step, how: end.entry === undefined ? "deleted" : "replaced" } };
+    return {
+      kind: "back",
+      entry,
+      written: operation.step,
+      ended: { step: end.step, how: end.entry === undefined ? "deleted" : "replaced" },
+    };
   }
   const lost = expected.find((operation) => !found.has(operation));
   return lost === undefined ? undefined : { kind: "lost", entry: lost.entry!, written: lost.step };

@@ -102,7 +102,8 @@ export class Network {
     if (this.#isBlocked(from, to)) return events.after(1, () => end("failed"));
     events.after(VISIT_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
     const answer: Heard = (result) => {
-      if (typeof result === "object") return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));
+      if (typeof result === "object")
+        return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));
       if (this.#cutOf(to, from) === undefined) events.at(this.#arrivalOf(this.#linkOf(to, from)), () => end(result));
     };
     this.#transmit(from, to, message, false, (arrived) => {

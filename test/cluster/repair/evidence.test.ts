@@ -129,12 +129,7 @@ test("a store that cannot account for a write when it opens trusts its entries",
   side.store.put("k2", json("new"), NOW);
   await side.persist();
   const again = await side.reopen();
-<<<<<<< HEAD
-  t.regex(again.rebuilt ?? "", /what became of 1 of the writes that it has seen is not known/);
-  t.is(again.store.context.dotCount(), again.store.count, "its context covers its entries");
-=======
   t.regex(again.rebuilt ?? "", /1 of the writes that it has seen are unaccounted for/);
-  t.is(again.store.context.dotCount(), again.store.count, "it has seen what it holds");
->>>>>>> ef3ff20 (Update tests for the reworded messages of the store)
+  t.is(again.store.context.dotCount(), again.store.count, "its context covers its entries");
   t.is(again.store.tally.unaccounted(again.store.context), 0);
 });

@@ -11,7 +11,10 @@ const dot = { incarnation: "aaaaaaaa", counter: 1 };
 test("a value deleted before its expiry is recorded by timestamp, and an expired one is not", (t) => {
   const deletions = new EarlyDeletions(new Overlay(createMemoryStorage()));
   deletions.onDeleted("k", [createSibling(dot, at(5)), createSibling(dot, at(7)), createSibling(dot, { stamp: { ms: 9, tick: 0 } })], 999);
-  t.deepEqual([5, 7, 8].map((ms) => deletions.has("k", { ms, tick: 0 })), [true, true, false]);
+  t.deepEqual(
+    [5, 7, 8].map((ms) => deletions.has("k", { ms, tick: 0 })),
+    [true, true, false],
+  );
   deletions.onDeleted("k", [createSibling(dot, at(6))], 999);
   t.true(deletions.has("k", { ms: 7, tick: 0 }), "a late copy of an older value was deleted after it");
   deletions.onDeleted("l", [createSibling(dot, at(5))], 1_000);

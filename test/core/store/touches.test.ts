@@ -168,7 +168,10 @@ test("a touch that is concurrent with a delete resurrects nothing, whichever arr
       nodes.act(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
       nodes.tell(order[0], order[1]);
       nodes.meet();
-      t.deepEqual([0, 1].map((at) => nodes.shown(at)), [undefined, undefined]);
+      t.deepEqual(
+        [0, 1].map((at) => nodes.shown(at)),
+        [undefined, undefined],
+      );
       t.deepEqual(nodes.stores[0]!.read(KEY), []);
     }
 });
