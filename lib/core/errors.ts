@@ -1,9 +1,8 @@
 /**
- * All the ways in which a request can be refused, as a closed list of codes. HTTP, the console and the client translate a code without
- * reading the message.
+ * The closed list of error codes for rejected requests. HTTP, the console and the client map the code and never parse the message.
  *
- * A refusal is expected: a key is too long, the disk is full, a record is damaged. A broken invariant is not, and goes through `assert`,
- * which ends what the node is doing, in production too. A node that went on with contradictory data would spread it to its peers.
+ * A ConcordError is an expected failure: a key is too long, the disk is full, a record is damaged. A broken invariant is a bug, and
+ * `assert` throws for it, also in production. A node that continued with inconsistent data would spread it to its peers.
  */
 
 export type ErrorCode =
@@ -11,40 +10,40 @@ export type ErrorCode =
   | "invalid"
   /** A key, value, frame, queue or batch is over its limit. */
   | "too-large"
-  /** A binary frame or record is not of the form that it claims. */
+  /** A binary frame or record does not match its format. */
   | "malformed"
   /** A stored record's checksum does not match its bytes. */
   | "damaged"
-  /** The disk has no room for the batch. */
+  /** The disk has too little free space for the batch. */
   | "disk-full"
-  /** The storage failed for another reason; the node stops taking writes. */
+  /** The storage failed for another reason; the node stops accepting writes. */
   | "storage-failed"
   /** The data folder is open in another process. */
   | "locked"
   /** The folder holds something that is not a Concord store. */
   | "foreign"
-  /** The folder was written by a newer format than this program reads. */
+  /** The folder has a newer format than this version can read. */
   | "newer-format"
   /** The node is stopping or has stopped. */
   | "stopping"
   /** A bounded queue is full; try again. */
   | "overloaded"
-  /** Fewer nodes than asked for hold the write durably, and the write stays; or fewer than asked for answered a read. */
+  /** A write is stored, but on fewer nodes than requested; or fewer nodes than requested replied to a read. */
   | "too-few-copies"
-  /** Who asks has not shown that they may: no token, or one for less. */
+  /** The caller has no access token, or its token lacks the permission. */
   | "not-allowed"
-  /** A client demanded something of a key that is not so; nothing was written. */
+  /** A condition on a key was not met; nothing was written. */
   | "condition-failed"
-  /** This node has not yet seen what the reader has seen elsewhere. */
+  /** This node has not yet received the writes that the client has seen on another node. */
   | "behind"
-  /** A peer did not answer, or answered outside the protocol. */
+  /** A peer did not reply, or its reply violated the protocol. */
   | "peer-failed";
 
 export class ConcordError extends Error {
   readonly code: ErrorCode;
-  /** Of several operations the one that was refused, from 0. */
+  /** The zero-based index of the rejected operation in a batch. */
   readonly operation: number | undefined;
-  /** Of a write that is stored all the same, for each operation: given with the same one, it says that this is the same. */
+  /** Set if the write was stored despite the error: one token per operation. Pass it with a retry to mark the retry as the same write. */
   readonly tokens: readonly string[] | undefined;
 
   constructor(code: ErrorCode, message: string, options: ErrorOptions & { operation?: number; tokens?: readonly string[] } = {}) {

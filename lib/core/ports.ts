@@ -1,18 +1,18 @@
 /**
- * Everything that a node may use of the world outside: a clock, chance, a storage, a log, and the way to its peers (wire/transport.ts).
- * They are handed in, and there is no other way out.
+ * The ports through which a node reaches the outside world: clock, randomness, storage, log and transport (lib/core/wire/transport.ts). All
+ * of them are injected.
  *
- * The simulator hands in its own, made from one number, so that a run can be repeated exactly. That works only if nothing uses Date,
- * Math.random, a timer or a socket directly; test/tidy.test.ts refuses those names. (A hash table draws its own seed, on which no result depends.)
+ * The simulator injects its own, derived from one seed, so that a run is exactly reproducible. Core code must therefore not use Date,
+ * Math.random, timers or sockets directly; a test enforces this. (Hash tables pick their own seeds, but no result depends on them.)
  */
 /** One reading of the clock. */
 export interface Now {
   /**
-   * Milliseconds since 1970, for stamps and expiry. A machine's own clock may be wrong, and may be set; what a node gets is the time that all nodes
-   * share (cluster-time.ts).
+   * Milliseconds since 1970, for timestamps and expiry. This is cluster time (lib/core/time/cluster-time.ts), because a machine's own clock
+   * may be wrong or may jump.
    */
   readonly wallMs: number;
-  /** Milliseconds since some start; never runs backwards. For timeouts and intervals. */
+  /** Milliseconds since an arbitrary start; never runs backwards. For timeouts and intervals. */
   readonly monotonicMs: number;
 }
 
@@ -20,13 +20,13 @@ export interface Clock {
   now(): Now;
 }
 
-/** What a machine knows of the time since it was started; a process that starts again meanwhile finds the same count. */
+/** Clocks that count from the machine's boot, and so continue across process restarts. */
 export interface BootReading {
-  /** Another after each start of the machine; undefined where the system does not tell. */
+  /** Changes with each boot; undefined if the operating system does not provide it. */
   readonly id: string | undefined;
-  /** With the time that the machine has slept. */
+  /** Includes the time that the machine was suspended. */
   readonly uptimeMs: number;
-  /** Without it: the monotonic clock of the whole machine. */
+  /** The system-wide monotonic clock, which excludes that time. */
   readonly countedMs: number;
 }
 
@@ -37,18 +37,18 @@ export interface Random {
 }
 
 /**
- * A storage key: one character a byte (char codes 0–255), 1 to 1,900 of them, compared byte by byte, which for such strings is
- * what `<` does. A string because a Map cannot be keyed by bytes; bytes because every engine then has the same order.
+ * A storage key: a string of 1 to 1,900 characters, each representing one byte (char codes 0–255), so `<` compares bytewise. It is a string
+ * because a Map cannot be keyed by bytes. Bytewise order makes all engines sort alike.
  */
 export type StorageKey = string;
 
-/** One change in a batch: `value` undefined removes the key. Whoever hands a value over does not modify it afterwards. */
+/** One change in a batch. An undefined `value` removes the key. The caller must not modify the value afterwards. */
 export interface StorageChange {
   readonly key: StorageKey;
   readonly value: Uint8Array | undefined;
 }
 
-/** The changes of one batch: a list, or what is told one by one as a list is (row-pack.ts). */
+/** The changes of one batch: an array, or any iterable with a length, such as a RowPack. */
 export interface StorageBatch extends Iterable<StorageChange> {
   readonly length: number;
 }
@@ -66,33 +66,33 @@ export interface StorageCount {
 }
 
 export interface StorageReader {
-  /** The durable value, or undefined; not to be modified, valid for as long as it is held. Throws ConcordError `damaged` when its checksum does not match. */
+  /** The durable value, or undefined. It stays valid and must not be modified. Throws `damaged` if its checksum does not match. */
   get(key: StorageKey): Uint8Array | undefined;
-  /** Keys k with `from <= k < to`, in order, `limit` of them at most. Throws `damaged` as `get` does. */
+  /** Up to `limit` keys k with `from <= k < to`, in order. Throws `damaged` as `get` does. */
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage;
 }
 
 /**
- * An ordered map of byte strings. Reads are synchronous and see only durable batches. A batch is atomic: after a crash all of it is
- * there or none. `write` resolves when the batch is durable; until it does, reads do not show it. It rejects with ConcordError
- * `disk-full` or `storage-failed`, and from then on the engine refuses every write: what the batch left behind is decided by the next open.
+ * An ordered map of byte strings. Reads are synchronous and see only durable batches. A batch is atomic, also across a crash. `write`
+ * resolves when the batch is durable. It rejects with `disk-full` or `storage-failed`, and the engine then rejects all further writes.
+ * Whether the failed batch was stored is known only after reopening.
  */
 export interface Storage extends StorageReader {
-  /** As `range`, from the end: the last of the keys first. Undefined where nobody lists backwards. */
+  /** Like `range`, in reverse order. Optional: only reverse listings need it. */
   rangeBack?(from: StorageKey, to: StorageKey, limit: number): StoragePage;
   /**
-   * How many keys a first part of the range holds, some `limit` of them, and where the next part begins. It does not look at values. Undefined where that is no
-   * quicker than `range`.
+   * Counts about `limit` keys from the start of the range, without reading values, and returns where to continue. An engine omits this if
+   * it is no faster than `range`.
    */
   count?(from: StorageKey, to: StorageKey, limit: number): StorageCount;
   write(batch: StorageBatch): Promise<void>;
-  /** Waits for writes under way, then releases the folder. Idempotent. */
+  /** Waits for pending writes, then releases the folder. Idempotent. */
   close(): Promise<void>;
 }
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** One line for a person. Fields are for machines and carry no secrets. */
+/** `line` is for people. `fields` are for machines and must not contain secrets. */
 export interface Log {
   write(level: LogLevel, line: string, fields?: Readonly<Record<string, string | number | boolean>>): void;
 }

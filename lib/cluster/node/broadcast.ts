@@ -1,8 +1,8 @@
 /**
- * Takes what is published at this node to those who listen at other nodes (redis/channels.ts).
+ * Forwards pub/sub messages from this node to the subscribers on other nodes.
  *
- * To each peer one message is under way at a time: so what is published comes in its order, and what comes meanwhile goes together. Nobody keeps a
- * publication: it does not reach a peer that is down, nor one that takes so little that too much waits for it.
+ * One message per peer is in flight at a time. This keeps publications in order, and those that arrive meanwhile are sent together.
+ * Delivery is best effort: a peer misses publications while it is down or its queue is full.
  */
 import { MESSAGES, PUBLICATIONS_MAX, type Publication, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
@@ -12,37 +12,37 @@ export interface BroadcastDeps {
   readonly transport: Transport;
   readonly members: () => readonly Pick<Member, "address" | "route" | "isUp" | "reads">[];
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
-  /** From other nodes. The bytes are those of the message, and are not kept. */
+  /** Publications from other nodes. The bytes are views into the message, valid only during the call. */
   readonly onPublished: (publications: readonly Publication[]) => void;
-  /** Too much waits for this peer: from now on until it has caught up it misses publications. */
+  /** The queue for this peer is full. The peer misses publications until it catches up. */
   readonly onLost: (peer: string) => void;
-  /** A number to begin with, so that an answer to this node as it was before a restart is none to a new message. */
+  /** The first exchange number. It differs after a restart, so that a late reply is not matched to a new message. */
   readonly firstExchange: number;
 }
 
-/** Of one message between nodes; a larger publication goes alone. */
+/** Size limit of one message between nodes. A larger publication is sent alone. */
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 
-/** What may wait for one peer. */
+/** Limits of the queue for one peer. */
 export const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const WAITING_MAX = 100_000;
 
-/** A message that nobody answers for so long is lost, and the next one goes. */
+/** A message without a reply after this time counts as lost, and the next one is sent. */
 export const LOST_AFTER_MS = 5_000;
 
-/** Nodes that are remembered, to tell a message that has come twice. */
+/** The number of senders tracked to detect duplicate messages. */
 const SENDERS_MAX = 256;
 
-interface Line {
+interface PeerQueue {
   readonly waiting: Publication[];
   bytes: number;
-  underWay: { readonly exchange: number; readonly timer: { cancel(): void } } | undefined;
-  isLosing: boolean;
+  inFlight: { readonly exchange: number; readonly timer: { cancel(): void } } | undefined;
+  isDropping: boolean;
 }
 
 export class Broadcast {
   readonly #deps: BroadcastDeps;
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, PeerQueue>();
   readonly #lastFrom = new Map<string, number>();
   #exchange: number;
 
@@ -51,71 +51,71 @@ export class Broadcast {
     this.#exchange = deps.firstExchange;
   }
 
-  /** The bytes are not to be changed afterwards. */
+  /** The caller must not modify the bytes afterwards. */
   publish(publication: Publication): void {
     const peers = this.#deps.members().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
-    for (const address of this.#lines.keys()) if (!peers.some((peer) => peer.address === address)) this.#drop(address);
+    for (const address of this.#queues.keys()) if (!peers.some((peer) => peer.address === address)) this.#drop(address);
     const bytes = sizeOf(publication);
     for (const { address } of peers) {
-      const line = this.#lineTo(address);
-      const hasRoom = line.waiting.length === 0 || (line.bytes + bytes <= WAITING_BYTES_MAX && line.waiting.length < WAITING_MAX);
-      if (hasRoom) {
-        line.waiting.push(publication);
-        line.bytes += bytes;
-      } else if (!line.isLosing) this.#deps.onLost(address);
-      line.isLosing = !hasRoom;
-      this.#sendNext(address, line);
+      const queue = this.#queueFor(address);
+      const fits = queue.waiting.length === 0 || (queue.bytes + bytes <= WAITING_BYTES_MAX && queue.waiting.length < WAITING_MAX);
+      if (fits) {
+        queue.waiting.push(publication);
+        queue.bytes += bytes;
+      } else if (!queue.isDropping) this.#deps.onLost(address);
+      queue.isDropping = !fits;
+      this.#sendNext(address, queue);
     }
   }
 
-  /** Returns the answer. */
+  /** Returns the reply. */
   receive(from: string, message: Publish | PublishAck): PublishAck | undefined {
     if (message.kind === "publish") {
-      // HTTP sends once more what a connection that has just closed may have taken with it.
+      // The HTTP transport retries when a connection closes, so a message can arrive twice.
       if (this.#lastFrom.get(from) !== message.exchange) this.#deps.onPublished(message.publications);
       this.#lastFrom.delete(from);
       this.#lastFrom.set(from, message.exchange);
       if (this.#lastFrom.size > SENDERS_MAX) this.#lastFrom.delete(this.#lastFrom.keys().next().value!);
       return { kind: "publish-ack", exchange: message.exchange };
     }
-    for (const [address, line] of this.#lines) if (line.underWay?.exchange === message.exchange) this.#goOn(address, line);
+    for (const [address, queue] of this.#queues) if (queue.inFlight?.exchange === message.exchange) this.#advance(address, queue);
     return undefined;
   }
 
-  #lineTo(address: string): Line {
-    let line = this.#lines.get(address);
-    if (line === undefined) this.#lines.set(address, (line = { waiting: [], bytes: 0, underWay: undefined, isLosing: false }));
-    return line;
+  #queueFor(address: string): PeerQueue {
+    let queue = this.#queues.get(address);
+    if (queue === undefined) this.#queues.set(address, (queue = { waiting: [], bytes: 0, inFlight: undefined, isDropping: false }));
+    return queue;
   }
 
   #drop(address: string): void {
-    this.#lines.get(address)?.underWay?.timer.cancel();
-    this.#lines.delete(address);
+    this.#queues.get(address)?.inFlight?.timer.cancel();
+    this.#queues.delete(address);
   }
 
-  #goOn(address: string, line: Line): void {
-    line.underWay?.timer.cancel();
-    line.underWay = undefined;
-    this.#sendNext(address, line);
+  #advance(address: string, queue: PeerQueue): void {
+    queue.inFlight?.timer.cancel();
+    queue.inFlight = undefined;
+    this.#sendNext(address, queue);
   }
 
-  #sendNext(address: string, line: Line): void {
+  #sendNext(address: string, queue: PeerQueue): void {
     const peer = this.#deps.members().find((member) => member.address === address);
-    if (line.underWay !== undefined || line.waiting.length === 0 || peer === undefined) return;
+    if (queue.inFlight !== undefined || queue.waiting.length === 0 || peer === undefined) return;
     let count = 0;
     let bytes = 0;
-    while (count < line.waiting.length && count < PUBLICATIONS_MAX && (count === 0 || bytes < MESSAGE_BYTES_MAX)) {
-      bytes += sizeOf(line.waiting[count++]!);
+    while (count < queue.waiting.length && count < PUBLICATIONS_MAX && (count === 0 || bytes < MESSAGE_BYTES_MAX)) {
+      bytes += sizeOf(queue.waiting[count++]!);
     }
-    const publications = line.waiting.splice(0, count);
-    line.bytes -= bytes;
+    const publications = queue.waiting.splice(0, count);
+    queue.bytes -= bytes;
     const exchange = (this.#exchange = (this.#exchange + 1) >>> 0);
-    line.underWay = { exchange, timer: this.#deps.later(() => this.#goOn(address, line), LOST_AFTER_MS) };
+    queue.inFlight = { exchange, timer: this.#deps.later(() => this.#advance(address, queue), LOST_AFTER_MS) };
     this.#deps.transport.send(peer.route, { kind: "publish", exchange, publications });
   }
 }
 
-/** With what it costs to keep it. */
+/** Includes an estimate of the memory overhead. */
 function sizeOf({ channel, message }: Publication): number {
   return channel.length + message.length + 100;
 }

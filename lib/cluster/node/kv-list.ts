@@ -1,8 +1,8 @@
 /**
- * One page of a list of keys, and the list of keys that hold several values.
+ * Paged listing of keys, and of keys with conflicting values.
  *
- * A page is limited in keys and in bytes, but how large the values are is known only when they are read. So it is read in steps, each as
- * large as the values so far suggest: ten thousand small values take one or two steps, and large ones never fill the memory.
+ * A page is limited in keys and in bytes, but the size of a value is unknown until it is read. A page is therefore read in steps, each
+ * sized from the values read so far. 10,000 small values take one or two steps, and large values never exhaust memory.
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
 import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions } from "../../core/interface/kv.ts";
@@ -12,19 +12,19 @@ import type { Storage, StorageCount, StorageKey, StoragePage } from "../../core/
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { show, type ShowOptions } from "./kv-view.ts";
 
-/** The most keys of one page. */
+/** The maximum number of keys per page. */
 const LIST_MAX = 10_000;
 
-/** So many keys are named whose value is lost. */
+/** The maximum number of damaged keys that a page names. */
 const WAITING_MAX = 100;
 
-/** So many rows are read first. Even with the largest values they fit into memory. */
+/** Rows in the first step. This many fit in memory even with the largest values. */
 const FIRST_ROWS = 16;
 
-export function listKeys(storage: Storage, showing: ShowOptions, options: KvRangeOptions): KvListing {
+export function listKeys(storage: Storage, showOptions: ShowOptions, options: KvRangeOptions): KvListing {
   const { bytesMax = Infinity, separator } = options;
   const folderOf = foldersBy(options);
-  let stretch = rangeLeft(ENTRY, options);
+  let range = remainingRange(ENTRY, options);
   let rowsLeft = Math.max(1, Math.min(options.limit, LIST_MAX));
   let bytesLeft = bytesMax;
   let step = bytesMax === Infinity && separator === undefined ? rowsLeft : FIRST_ROWS;
@@ -35,40 +35,40 @@ export function listKeys(storage: Storage, showing: ShowOptions, options: KvRang
     return folders === undefined ? page : { ...page, folders };
   };
   /** The last folder in the page. The rest of its keys is skipped. */
-  let told: EntryKey | undefined;
+  let lastFolder: EntryKey | undefined;
   for (;;) {
-    const { rows, more } = read(storage, stretch, Math.max(1, Math.min(step, rowsLeft)), options);
-    let passed: EntryKey = "";
+    const { rows, more } = read(storage, range, Math.max(1, Math.min(step, rowsLeft)), options);
+    let lastKey: EntryKey = "";
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i]!;
       const key = row.key.slice(ENTRY.length);
-      passed = key;
-      if (told !== undefined && key.startsWith(told)) continue;
-      const value = show(showing, key, decodeSiblings(row.value));
-      told = value === undefined ? undefined : folderOf(key);
-      if (told !== undefined) folders?.push(keyFromBytes(told));
+      lastKey = key;
+      if (lastFolder !== undefined && key.startsWith(lastFolder)) continue;
+      const value = show(showOptions, key, decodeSiblings(row.value));
+      lastFolder = value === undefined ? undefined : folderOf(key);
+      if (lastFolder !== undefined) folders?.push(keyFromBytes(lastFolder));
       else if (value !== undefined) entries.push({ key: keyFromBytes(key), value });
       rowsLeft--;
-      bytesLeft -= key.length + (told === undefined ? row.value.length : 0);
+      bytesLeft -= key.length + (lastFolder === undefined ? row.value.length : 0);
       const isLast = !more && i === rows.length - 1;
-      // A cursor that is a folder's name means that this folder was listed.
-      const isUntold = value === undefined && folderOf(key) === key;
-      if ((rowsLeft <= 0 || bytesLeft <= 0) && !isLast && !isUntold) return end(told ?? key);
+      // A cursor equal to a folder's name means that the folder has been listed.
+      const isUnlistedFolder = value === undefined && folderOf(key) === key;
+      if ((rowsLeft <= 0 || bytesLeft <= 0) && !isLast && !isUnlistedFolder) return end(lastFolder ?? key);
     }
     if (!more) return end(undefined);
-    const isInside = told !== undefined && passed.startsWith(told);
-    stretch = rangeBehind(stretch, ENTRY, isInside ? told! : passed, isInside, options);
+    const isInside = lastFolder !== undefined && lastKey.startsWith(lastFolder);
+    range = rangeAfter(range, ENTRY, isInside ? lastFolder! : lastKey, isInside, options);
     if (separator !== undefined) step = isInside ? FIRST_ROWS : step * 2;
-    // As many rows as will probably fill the rest of the page.
+    // Estimate the number of rows that fill the rest of the page.
     else step = Math.max(1, Math.min(rowsLeft, Math.ceil((step * bytesLeft) / Math.max(1, bytesMax - bytesLeft))));
   }
 }
 
-/** So many keys are passed in one go: some milliseconds where the storage counts by itself. */
+/** Keys counted per call. This takes a few milliseconds if the storage implements `count`. */
 const COUNTED_MAX = 20_000;
 
 export function countKeys(storage: Storage, { prefix = "", start }: KvCountOptions): KvCount {
-  const { from, to } = rangeLeft(ENTRY, { prefix, start, limit: COUNTED_MAX });
+  const { from, to } = remainingRange(ENTRY, { prefix, start, limit: COUNTED_MAX });
   if (from >= to) return { count: 0, next: undefined };
   const { count, next } = storage.count?.(from, to, COUNTED_MAX) ?? countByReading(storage, from, to);
   return { count, next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
@@ -79,10 +79,10 @@ function countByReading(storage: Storage, from: StorageKey, to: StorageKey): Sto
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
-/** Keys that are missing in the page because the disk has damaged their value. They must not be taken for deleted. */
+/** Keys that the page omits because their value is damaged on disk. Clients must not mistake them for deleted keys. */
 export function waitingIn(storage: Storage, options: KvRangeOptions, to: string | undefined): string[] | undefined {
-  const whole = rangeLeft(MARK, options);
-  const left = to === undefined ? undefined : rangeLeft(MARK, { ...options, after: to });
+  const whole = remainingRange(MARK, options);
+  const left = to === undefined ? undefined : remainingRange(MARK, { ...options, after: to });
   const page = left === undefined ? whole : options.reverse === true ? { ...whole, from: left.to } : { ...whole, to: left.from };
   if (page.from >= page.to) return undefined;
   const { rows, damaged } = readPastDamage(storage, page.from, page.to, WAITING_MAX);
@@ -90,33 +90,33 @@ export function waitingIn(storage: Storage, options: KvRangeOptions, to: string 
   return marks.length === 0 ? undefined : marks.map((mark) => keyFromBytes(mark.slice(MARK.length)));
 }
 
-/** The first key behind all that begin like this. */
+/** The first key after all keys with this prefix. */
 function endOf(start: string): string {
   return prefixEnd(start.replace(/\xff+$/, ""));
 }
 
-/** A range of rows, without the last key. */
+/** A range of rows; `to` is exclusive. */
 interface KeyRange {
   readonly from: StorageKey;
   readonly to: StorageKey;
 }
 
-/** The range that is left behind the cursor. `letter`: the kind of rows (data/layout.ts). */
-function rangeLeft(letter: string, options: KvRangeOptions): KeyRange {
+/** The part of the range after the cursor. `letter`: the row kind (lib/core/data/layout.ts). */
+function remainingRange(letter: string, options: KvRangeOptions): KeyRange {
   const { prefix = "", start = "", end, after: cursor } = options;
   const begin = letter + keyToBytes(prefix);
   const last = endOf(begin);
-  const stretch = {
+  const range = {
     from: laterKey(begin, letter + keyToBytes(start)),
     to: end === undefined ? last : earlierKey(last, letter + keyToBytes(end)),
   };
-  if (cursor === undefined) return stretch;
+  if (cursor === undefined) return range;
   const key = keyToBytes(cursor);
-  return rangeBehind(stretch, letter, key, foldersBy(options)(key) === key, options);
+  return rangeAfter(range, letter, key, foldersBy(options)(key) === key, options);
 }
 
-/** The range without the keys up to this one, or to the end of this folder. */
-function rangeBehind(
+/** The part of the range after this key, or after this whole folder. */
+function rangeAfter(
   { from, to }: KeyRange,
   letter: string,
   key: EntryKey,
@@ -135,7 +135,7 @@ function earlierKey(a: StorageKey, b: StorageKey): StorageKey {
   return a < b ? a : b;
 }
 
-/** The folder that a key lies in, with the prefix and the separator; undefined for one that lies in none. */
+/** Maps a key to its folder, including the prefix and the separator; undefined for a key that is in no folder. */
 function foldersBy({ prefix = "", separator = "" }: KvRangeOptions): (key: EntryKey) => EntryKey | undefined {
   const from = keyToBytes(prefix).length;
   const marks = (typeof separator === "string" ? [separator] : separator).filter((mark) => mark !== "").map(keyToBytes);
@@ -152,15 +152,15 @@ function foldersBy({ prefix = "", separator = "" }: KvRangeOptions): (key: Entry
 function read(storage: Storage, { from, to }: KeyRange, limit: number, { reverse = false }: KvRangeOptions): StoragePage {
   if (from >= to) return { rows: [], more: false };
   if (!reverse) return storage.range(from, to, limit);
-  if (storage.rangeBack === undefined) throw new ConcordError("invalid", "this node's storage cannot be listed from its end");
+  if (storage.rangeBack === undefined) throw new ConcordError("this node's storage does not support listing in reverse", "this node's storage cannot be listed from its end");
   return storage.rangeBack(from, to, limit);
 }
 
 /**
- * The keys that hold several values, since writes at different nodes did not know of each other. The store keeps a row for each such key,
- * so the others are not looked at. What a key shows whose values are equal, or have expired but for one, is no conflict and is left out.
+ * Lists the keys that hold concurrent values. The store keeps an index row for each, so other keys are not scanned. A key is omitted if its
+ * values are equal, or if only one of them has not expired.
  */
-export function listConflicts(storage: Storage, showing: ShowOptions, options: KvListOptions): KvListing {
+export function listConflicts(storage: Storage, showOptions: ShowOptions, options: KvListOptions): KvListing {
   const { prefix = "", after: cursor, bytesMax = Infinity } = options;
   const start = severalAt(keyToBytes(prefix));
   const from = cursor === undefined ? start : [start, `${severalAt(keyToBytes(cursor))}\0`].sort().pop()!;
@@ -171,7 +171,7 @@ export function listConflicts(storage: Storage, showing: ShowOptions, options: K
   for (let i = 0; i < rows.length; i++) {
     const key = rows[i]!.key.slice(SEVERAL.length);
     const record = storage.get(entryAt(key));
-    const value = record === undefined ? undefined : show(showing, key, decodeSiblings(record));
+    const value = record === undefined ? undefined : show(showOptions, key, decodeSiblings(record));
     if (value !== undefined && value.siblings > 1) entries.push({ key: keyFromBytes(key), value });
     bytesLeft -= record?.length ?? 0;
     const isLast = !more && i === rows.length - 1;

@@ -1,7 +1,7 @@
 /**
- * Repairs and comparisons that a person asks for, and what the status shows of the last repairs.
+ * Repairs and comparisons requested by an operator, and the repair history in the status.
  *
- * The replica tells the end of a repair as an event. The functions here wait for that event and return it to whoever asked.
+ * The replica reports the end of a repair as an event. These functions wait for that event and return its result to the caller.
  */
 import type { Comparison } from "../../core/interface/status.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -10,10 +10,10 @@ import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts
 import type { Input, Member, Replica } from "../replica/replica.ts";
 import type { Now } from "../../core/ports.ts";
 
-/** So many people can wait at the same time. */
+/** The maximum number of callers that wait at the same time. */
 const WAITING_MAX = 32;
 
-/** After this time the answer is that the repair is still running. The status tells its end. */
+/** After this time the caller is informed that the repair is still running. The result then appears in the status. */
 const WAIT_MS = 5_000;
 
 export interface RepairNode {
@@ -22,7 +22,7 @@ export interface RepairNode {
 }
 
 export interface OperatorRepairs {
-  /** Rejects with `invalid` for a peer that nobody knows, `peer-failed` for one that is down. */
+  /** Rejects with `invalid` for an unknown peer, and with `peer-failed` for a peer that is down. */
   repair(peer: string, options?: RepairOptions): Promise<RepairReceipt | RepairUnderWay>;
   compare(peer: string): Promise<Comparison>;
   onEvent(event: ReplicaEvent): void;
@@ -32,14 +32,14 @@ export type Later = (work: () => void, ms: number) => { cancel(): void };
 
 type Waiter = (event: ReplicaEvent | undefined) => boolean;
 
-/** `later`: runs something after so many milliseconds. */
+/** `later`: runs a task after a delay in milliseconds. */
 export function createOperatorRepairs(node: RepairNode, later: Later): OperatorRepairs {
   const waiters = new Set<Waiter>();
   let lastTicket = 0;
 
-  /** Waits for an event for which `find` returns something, and resolves with that, or with undefined after a while. */
+  /** Resolves with the first defined result of `find`, or with undefined after `WAIT_MS`. */
   const wait = <T>(find: (event: ReplicaEvent) => T | undefined): Promise<T | undefined> => {
-    if (waiters.size >= WAITING_MAX) throw new ConcordError("overloaded", `${WAITING_MAX} repairs are waited for already`);
+    if (waiters.size >= WAITING_MAX) throw new ConcordError("overloaded", `${WAITING_MAX} repair requests are already waiting; try again later`);
     return new Promise((resolve) => {
       const waiter: Waiter = (event) => {
         const found = event === undefined ? undefined : find(event);
@@ -56,15 +56,15 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
 
   return {
     async repair(name, options = {}) {
-      const peer = peerCalled(node.replica.membership.members(), name);
+      const peer = resolvePeer(node.replica.membership.members(), name);
       const after = node.replica.repairsEnded;
-      const isIt = (receipt: RepairReceipt): boolean => receipt.peer === peer && receipt.number > after;
-      const ended = wait((event) => (event.kind === "repair-ended" && isIt(event.receipt) ? event.receipt : undefined));
+      const matches = (receipt: RepairReceipt): boolean => receipt.peer === peer && receipt.number > after;
+      const ended = wait((event) => (event.kind === "repair-ended" && matches(event.receipt) ? event.receipt : undefined));
       node.operate({ type: "repair", peer, acceptsRemovals: options.acceptRemovals === true });
       return (await ended) ?? { underWay: true, peer, after };
     },
     async compare(name) {
-      const peer = peerCalled(node.replica.membership.members(), name);
+      const peer = resolvePeer(node.replica.membership.members(), name);
       const ticket = ++lastTicket;
       const compared = wait((event) => (event.kind === "compared" && event.ticket === ticket ? event.comparison : undefined));
       node.operate({ type: "compare", peer, ticket });
@@ -79,37 +79,34 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
   };
 }
 
-/** The address of a peer, by any of its addresses or its name. Only known peers can be asked for. */
-function peerCalled(members: readonly Member[], name: string): string {
+/** Resolves a peer's name, or any of its addresses, to its main address. Accepts only known peers. */
+function resolvePeer(members: readonly Member[], name: string): string {
   const member = members.find(({ routes }) => routes.includes(name)) ?? members.find((one) => one.name === name);
   if (member === undefined) {
     const known = members.map(({ address }) => address).join(", ");
-    throw new ConcordError("invalid", `${name} is no peer of this node; ${known === "" ? "it has none" : `its peers are ${known}`}`);
+    throw new ConcordError("invalid", `${name} is not a peer of this node; ${known === "" ? "it has none" : `its peers are ${known}`}`);
   }
   if (!member.isUp)
-    throw new ConcordError("peer-failed", `${member.address} does not answer now; a repair begins by itself when it is back`);
+    throw new ConcordError("peer-failed", `${member.address} is not responding; a repair starts automatically when it is back`);
   return member.address;
 }
 
-/** If a peer asks for pages within this time, they belong to the same repair. */
+/** Page requests from one peer that are at most this far apart count as one repair. */
 const SAME_REPAIR_MS = 10_000;
 
-/**
- * What the status shows of repairs: the last one that changed something, the last one with each peer, and what this node last sent to a
- * peer that repaired itself. A repair that found nothing to do is none worth showing, and does not hide one that did.
- */
+/** Chooses the status's `lastRepair`. A repair that changed nothing does not replace an earlier one that did. */
 export function newestUsefulRepair(receipt: RepairReceipt, last: RepairReceipt | undefined): RepairReceipt | undefined {
   const isEmpty = receipt.result === "joined" && receipt.entriesIn === 0 && receipt.dropped === 0;
   return isEmpty ? last : receipt;
 }
 
-/** Which repair is running, and which make no progress. */
+/** The running repair and the stalled ones. */
 export function repairsNow(replica: Replica, now: Now): Pick<NodeStatus, "repairingWith" | "repairing" | "stalledRepairs"> {
   const stalledRepairs = replica.stalledRepairs(now);
   return { repairingWith: replica.repairingWith, repairing: replica.repairing(now), ...(stalledRepairs.length > 0 && { stalledRepairs }) };
 }
 
-/** So many results are kept, the latest ones. */
+/** The number of recent receipts kept. */
 const RECEIPTS_MAX = 64;
 
 /** Keeps the last result for each peer. */
@@ -131,7 +128,7 @@ export function addSent(
   last: SentTotal | undefined,
   now: Now,
 ): SentTotal {
-  const goesOn = last?.peer === peer && now.monotonicMs - last.monotonicMs < SAME_REPAIR_MS;
-  const before = goesOn ? last : { entries: 0, bytes: 0 };
+  const isSameRepair = last?.peer === peer && now.monotonicMs - last.monotonicMs < SAME_REPAIR_MS;
+  const before = isSameRepair ? last : { entries: 0, bytes: 0 };
   return { peer, entries: before.entries + entries, bytes: before.bytes + bytes, atMs: now.wallMs, monotonicMs: now.monotonicMs };
 }

@@ -1,8 +1,8 @@
 /**
- * What clients are given: a value as it is read, and the receipt of a write.
+ * The results that clients receive: the value of a read, and the receipt of a write.
  *
- * Both are classes with getters, because one is made for every read and every write. A token takes a hash to make, and most readers never
- * look at it; a getter costs nothing until it is used.
+ * Both are classes with getters, because one is created for every read and write. A token costs a hash to compute and most callers never
+ * use it, so it is computed lazily.
  */
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
@@ -17,7 +17,7 @@ import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
 
-/** What decides how a value is shown. */
+/** The inputs that determine a key's visible value. */
 export interface ShowOptions {
   readonly digestKey: DigestKey;
   readonly policies: Policies;
@@ -25,24 +25,24 @@ export interface ShowOptions {
 }
 
 /**
- * The value that a key shows; undefined if there is none. Reads, lists and watchers all use this function, so the policy of the key is applied here
- * and nowhere else.
+ * The visible value of a key, or undefined. Reads, lists and watchers all call this, so it is the only place that applies the key's merge
+ * policy.
  */
-export function show(showing: ShowOptions, key: EntryKey, siblings: Siblings): KvView | undefined {
-  const shown = shownBy(showing.policies.of(key), siblings, showing.nowMs);
-  return shown === undefined ? undefined : new KvView(showing, key, siblings, shown);
+export function show(options: ShowOptions, key: EntryKey, siblings: Siblings): KvView | undefined {
+  const shown = shownBy(options.policies.of(key), siblings, options.nowMs);
+  return shown === undefined ? undefined : new KvView(options, key, siblings, shown);
 }
 
-/** Each value of the key as it would be shown alone, the latest one first. Equal ones are shown once. */
-export function showEach(showing: ShowOptions, key: EntryKey, siblings: Siblings): KvView[] {
-  const policy = showing.policies.of(key);
-  return distinct(siblings, showing.nowMs).map((sibling) => {
-    const shown = shownBy(policy, [sibling], showing.nowMs)!;
-    return new KvView(showing, key, siblings, shown);
+/** Each sibling as a separate value, latest first. Equal values appear once. */
+export function showEach(options: ShowOptions, key: EntryKey, siblings: Siblings): KvView[] {
+  const policy = options.policies.of(key);
+  return distinct(siblings, options.nowMs).map((sibling) => {
+    const shown = shownBy(policy, [sibling], options.nowMs)!;
+    return new KvView(options, key, siblings, shown);
   });
 }
 
-/** The values that have not expired, the latest one first. Equal ones count once. */
+/** The unexpired siblings, latest first, without duplicates. */
 function distinct(siblings: Siblings, nowMs: number): Sibling[] {
   const byDigest = new Map<string, Sibling>();
   for (const sibling of siblings) {
@@ -55,7 +55,7 @@ function distinct(siblings: Siblings, nowMs: number): Sibling[] {
   return latest === undefined ? [] : [latest, ...others];
 }
 
-/** The token for a client that was shown these values. */
+/** The token for a client that has read these siblings. */
 export function tokenOf(digestKey: DigestKey, key: EntryKey, siblings: Siblings): string {
   return encodeToken(digestKey, key, dotsSeenIn(siblings));
 }
@@ -69,41 +69,41 @@ export class KvView implements KvValue {
   readonly expiresInMs: number | undefined;
   readonly writer: string;
   readonly writtenMs: number;
-  readonly #showing: ShowOptions;
+  readonly #options: ShowOptions;
   readonly #key: EntryKey;
   readonly #held: Siblings;
   readonly #latest: Sibling;
 
-  constructor(showing: ShowOptions, key: EntryKey, held: Siblings, { contentType, value, rule, latest }: Shown) {
+  constructor(options: ShowOptions, key: EntryKey, held: Siblings, { contentType, value, rule, latest }: Shown) {
     this.contentType = contentType;
     this.value = value;
-    this.siblings = held.length === 1 ? 1 : distinct(held, showing.nowMs).length;
+    this.siblings = held.length === 1 ? 1 : distinct(held, options.nowMs).length;
     this.rule = rule;
     this.expiresAtMs = latest.expiresAtMs;
-    this.expiresInMs = latest.expiresAtMs === 0 ? undefined : Math.max(0, latest.expiresAtMs - showing.nowMs);
+    this.expiresInMs = latest.expiresAtMs === 0 ? undefined : Math.max(0, latest.expiresAtMs - options.nowMs);
     this.writer = latest.writer;
     this.writtenMs = latest.stamp.ms;
-    this.#showing = showing;
+    this.#options = options;
     this.#key = key;
     this.#held = held;
     this.#latest = latest;
   }
 
   get token(): string {
-    return tokenOf(this.#showing.digestKey, this.#key, this.#held);
+    return tokenOf(this.#options.digestKey, this.#key, this.#held);
   }
 
   get tag(): string {
-    const unexpired = this.#held.filter((sibling) => !isExpired(sibling, this.#showing.nowMs));
-    return tagOf(this.#showing.digestKey, this.#key, dotsShown(unexpired, this.#showing.nowMs));
+    const unexpired = this.#held.filter((sibling) => !isExpired(sibling, this.#options.nowMs));
+    return tagOf(this.#options.digestKey, this.#key, dotsShown(unexpired, this.#options.nowMs));
   }
 
   get partsExpireAtMs(): ReadonlyMap<string, number> {
-    return expiriesIn(this.#held, this.#showing.nowMs);
+    return expiriesIn(this.#held, this.#options.nowMs);
   }
 
   get partsExpireInMs(): ReadonlyMap<string, number> {
-    return new Map([...this.partsExpireAtMs].map(([name, atMs]) => [name, atMs - this.#showing.nowMs]));
+    return new Map([...this.partsExpireAtMs].map(([name, atMs]) => [name, atMs - this.#options.nowMs]));
   }
 
   get dot(): string {
@@ -115,10 +115,10 @@ export class KvView implements KvValue {
   }
 }
 
-/** The writes that the client has seen after one operation (data/token.ts). */
+/** The writes that the client has seen after one operation (lib/core/data/token.ts). */
 type Dots = Dot | readonly Dot[] | undefined;
 
-/** The answer to a write. */
+/** The result of a successful write. */
 export class WriteReceipt implements KvReceipt {
   readonly copies: number;
   readonly #digestKey: DigestKey;
@@ -145,7 +145,7 @@ export class WriteReceipt implements KvReceipt {
   }
 }
 
-/** The reason why a write was refused. If it is stored all the same, with its tokens, so that the client can repeat it safely. */
+/** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */
 export function refusalOf(result: Extract<WriteResult, { ok: false }>, digestKey: DigestKey, keys: readonly EntryKey[]): ConcordError {
   const { error, dots } = result;
   if (dots === undefined) return error;

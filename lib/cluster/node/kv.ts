@@ -1,8 +1,7 @@
 /**
- * The key-value interface of a node (face/kv.ts), which HTTP, the console and embedding programs call.
+ * Implements a node's key-value interface (lib/core/interface/kv.ts) for HTTP, the console and embedding programs.
  *
- * It checks keys, tokens and values where they come in. Reads go straight to the storage and show what is durable; writes go to the node's
- * inbox.
+ * Keys, tokens and values are validated here. Reads go directly to the storage and see only durable data. Writes go to the node's inbox.
  */
 import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, siblingsIn } from "../../core/data/codec.ts";
 import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -42,25 +41,25 @@ export interface KvDeps {
   readonly address: string;
   /** The largest value in bytes that a client may write here. Values from peers may be larger. */
   readonly valueBytesMax?: number;
-  /** Called when a watcher throws. Without it the error is thrown again as an uncaught one. */
+  /** Called when a watcher throws. By default the error is rethrown as an uncaught exception. */
   readonly onWatcherError?: (error: unknown) => void;
-  /** Runs something after so many milliseconds. Without it, who asks for a repair waits until it ends. */
+  /** Runs a task after a delay in milliseconds. Without it, `repair` waits until the repair ends. */
   readonly later?: Later;
-  /** Which side connects, if only one can. */
+  /** Which side opens the connection, if only one can. */
   readonly sideOf?: (peer: string) => MemberView["connects"];
 }
 
-/** The interface, and what the node has to tell it. */
+/** The interface, plus the callbacks that the node must call. */
 export interface NodeKv extends Kv, SeparateWrites {
   onChanges(changes: readonly Changed[]): void;
   onArrivals(keys: readonly EntryKey[]): void;
   onEvent(event: ReplicaEvent): void;
 }
 
-/** Values of so many bytes may wait to be stored: a second or two of a disk's work. One request is always taken. */
+/** Backpressure: the limit on value bytes waiting to be stored, about 1 to 2 s of disk work. A single request is always accepted. */
 const WAITING_BYTES_MAX = 128 * 1024 * 1024;
 
-const TOO_MUCH_WAITS = `writes of ${WAITING_BYTES_MAX} bytes wait for the disk or for other nodes already; try again`;
+const BACKLOG_FULL = `${WAITING_BYTES_MAX} bytes of writes are already waiting for the disk or for other nodes; try again`;
 
 export function createKv(deps: KvDeps): NodeKv {
   const { node, storage, clock, valueBytesMax = ENTRY_BYTES_MAX } = deps;
@@ -68,27 +67,27 @@ export function createKv(deps: KvDeps): NodeKv {
   const { policies } = store;
   const { digestKey } = store.options;
   const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
-  const desk = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));
+  const operatorRepairs = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));
   let waitingBytes = 0;
   const receipts = new Map<string, RepairReceipt>();
   let lastRepair: RepairReceipt | undefined;
   let lastAnswered: SentTotal | undefined;
 
   const read = (key: EntryKey): Siblings => {
-    const record = refuseDamaged(node, () => storage.get(entryAt(key)));
+    const record = rejectIfDamaged(node, () => storage.get(entryAt(key)));
     if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);
     return record === undefined ? NO_SIBLINGS : decodeSiblings(record);
   };
 
   const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs });
-  const showingLasting: ShowOptions = { digestKey, policies, nowMs: 0 };
+  const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0 };
 
   return {
     get(key) {
       const bytes = checkKey(key);
       const siblings = read(bytes);
-      // Most values never expire, and to read the clock takes as long as to decode one.
-      return show(siblings.some(expires) ? showing() : showingLasting, bytes, siblings);
+      // Skip the clock if nothing expires: reading it takes as long as decoding a value.
+      return show(siblings.some(expires) ? showing() : showWithoutClock, bytes, siblings);
     },
 
     siblings(key) {
@@ -109,14 +108,14 @@ export function createKv(deps: KvDeps): NodeKv {
     writeEach: (operations) => writeEach(write, operations),
 
     list: (options) =>
-      refuseDamaged(node, () => {
+      rejectIfDamaged(node, () => {
         const listing = listKeys(storage, showing(), options);
         return store.quarantine.isUsed ? { ...listing, waiting: waitingIn(storage, options, listing.cursor) } : listing;
       }),
 
-    count: (options) => refuseDamaged(node, () => countKeys(storage, options)),
+    count: (options) => rejectIfDamaged(node, () => countKeys(storage, options)),
 
-    conflicts: (options) => refuseDamaged(node, () => listConflicts(storage, showing(), options)),
+    conflicts: (options) => rejectIfDamaged(node, () => listConflicts(storage, showing(), options)),
 
     why(key) {
       const bytes = checkKey(key);
@@ -125,9 +124,9 @@ export function createKv(deps: KvDeps): NodeKv {
 
     async holders(key) {
       const bytes = checkKey(key);
-      const looked = await node.askHolders(bytes);
-      if (!looked.ok) throw looked.error;
-      return holdersOf(deps, read(bytes), node.replica.membership.members(), looked.held ?? []);
+      const result = await node.askHolders(bytes);
+      if (!result.ok) throw result.error;
+      return holdersOf(deps, read(bytes), node.replica.membership.members(), result.held ?? []);
     },
 
     watch(prefix, listener) {
@@ -157,21 +156,21 @@ export function createKv(deps: KvDeps): NodeKv {
       stopped: node.stopped?.message,
     }),
 
-    repair: (peer) => desk.repair(peer),
-    compare: (peer) => desk.compare(peer),
+    repair: (peer) => operatorRepairs.repair(peer),
+    compare: (peer) => operatorRepairs.compare(peer),
     scrub: () => node.scrub("asked"),
 
     hash: () => storeHash(store.durable.root, store.durable.count),
 
     onChanges(changes) {
-      if (watchers.size > 0) for (const change of changes) tellOf(change);
+      if (watchers.size > 0) for (const change of changes) notifyChange(change);
     },
 
     onArrivals(keys) {
       if (watchers.size === 0) return;
       for (const key of keys) {
         const record = valueAt(storage, entryAt(key));
-        if (record !== "damaged") tellOf({ key, before: NO_SIBLINGS, after: siblingsIn(record) });
+        if (record !== "damaged") notifyChange({ key, before: NO_SIBLINGS, after: siblingsIn(record) });
       }
     },
 
@@ -180,8 +179,8 @@ export function createKv(deps: KvDeps): NodeKv {
         keepReceipt(receipts, event.receipt);
         lastRepair = newestUsefulRepair(event.receipt, lastRepair);
       }
-      desk.onEvent(event);
-      if (event.kind === "lost-deleted") tell(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
+      operatorRepairs.onEvent(event);
+      if (event.kind === "lost-deleted") notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
     },
   };
@@ -191,7 +190,7 @@ export function createKv(deps: KvDeps): NodeKv {
     const translated = operations.map((operation, at) => translate(operation, at, wallMs));
     const keys = translated.map(({ key }) => key);
     const bytes = translated.reduce((sum, operation) => sum + (operation.write?.value.length ?? 0), 0);
-    if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", TOO_MUCH_WAITS);
+    if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);
     waitingBytes += bytes;
     try {
       const result = await node.write(translated, options.copies ?? 1, options.local);
@@ -202,17 +201,17 @@ export function createKv(deps: KvDeps): NodeKv {
     }
   }
 
-  function tellOf({ key, before, after }: Changed): void {
+  function notifyChange({ key, before, after }: Changed): void {
     if (after.length === 0 && before.length === 0) return;
     const nowMs = clock.now().wallMs;
     const value = show({ digestKey, policies, nowMs }, key, after);
-    // What came, had expired on its way, and replaced nothing, was never there for anybody.
+    // A value that arrived already expired and replaced nothing was never visible.
     if (value === undefined && before.length === 0) return;
     const kind = value !== undefined ? "put" : hasExpired(before, after, nowMs) ? "expire" : "delete";
-    tell(key, { kind, value, token: tokenOf(digestKey, key, after) });
+    notifyWatchers(key, { kind, value, token: tokenOf(digestKey, key, after) });
   }
 
-  function tell(key: EntryKey, about: Omit<KvEvent, "key">): void {
+  function notifyWatchers(key: EntryKey, about: Omit<KvEvent, "key">): void {
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
     for (const watcher of watchers) if (key.startsWith(watcher.prefix)) call(watcher.listener, event, deps.onWatcherError);
   }
@@ -229,10 +228,10 @@ export function createKv(deps: KvDeps): NodeKv {
     const contentType = operation.contentType ?? "";
     checkBytes(operation.value, contentType === "", valueBytesMax, at);
     if (contentType === "" && operation.validated !== true) checkJson(operation.value);
-    // A character takes three bytes at the most.
+    // A UTF-16 code unit takes at most three bytes in UTF-8.
     if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
-      throw new ConcordError("invalid", `a content type has ${NAME_BYTES_MAX} bytes at most`);
-    // What a peer of the base protocol holds is taken as it is; a client is told.
+      throw new ConcordError("a content type can have at most ${NAME_BYTES_MAX} bytes", `a content type has ${NAME_BYTES_MAX} bytes at most`);
+    // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
     const policy = operation.beside === true ? "latest" : policies.of(key);
     const { value, parts, writtenMs, keptExpiryMs } = operation;
     const problem = policyProblem(policy, { contentType, value }) ?? (parts && policyProblem(parts, { contentType, value }));
@@ -261,7 +260,7 @@ async function writeEach(write: Kv["write"], operations: readonly KvOperation[])
 }
 
 /** If a read finds a damaged record, starts a scrub and rejects the read. */
-function refuseDamaged<T>(node: Node, read: () => T): T {
+function rejectIfDamaged<T>(node: Node, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -279,7 +278,7 @@ function expires(sibling: Sibling): boolean {
 export function checkKey(key: string): EntryKey {
   if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
   const bytes = keyToBytes(key);
-  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; ${KEY_BYTES_MAX} are the most`);
+  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
   return bytes;
 }
 
@@ -295,16 +294,16 @@ function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyN
   if (problem !== undefined) throw new ConcordError("invalid", problem);
   for (const by of given!.values()) checkIncrement(by);
   const increments = new Map([...given!].map(([name, by]) => [name, String(by)]));
-  // So much room it may take.
+  // Placeholder value, used for the size check.
   const value = Buffer.from(JSON.stringify([...increments]), "utf8");
   return { contentType: "", value, expiresAtMs: expiryOf(ttlMs, nowMs), increments };
 }
 
 function checkIncrement(by: number | string | undefined): void {
   if (typeof by === "string" && decimalOf(by) === undefined)
-    throw new ConcordError("invalid", `what is added is a number with ${PLACES_MAX} places after the point at most`);
+    throw new ConcordError("an increment must be a number with at most ${PLACES_MAX} decimal places", `what is added is a number with ${PLACES_MAX} places after the point at most`);
   if (typeof by !== "string" && !Number.isSafeInteger(by))
-    throw new ConcordError("invalid", "what is added is a whole number, of 2^53 - 1 at most");
+    throw new ConcordError("an increment must be an integer of at most 2^53 - 1", "what is added is a whole number, of 2^53 - 1 at most");
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -324,7 +323,7 @@ function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
 
 const TTL_MAX_MS = 100 * 366 * 86_400_000;
 
-/** Whether the key shows nothing only because its values have expired. */
+/** Whether the key has no visible value only because its values have expired. */
 function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolean {
   return siblings.length > 0 || before.every((sibling) => isExpired(sibling, nowMs));
 }
@@ -337,7 +336,7 @@ function viewMember(member: Member, monotonicMs: number, connects: MemberView["c
   return { address, ...moved, name, status, listed, sinceMs, roundTripMs, inSync, lagMs: member.lagMs(monotonicMs), why, connects };
 }
 
-/** An error of a watcher must not disturb the node. It is reported as one of the program. */
+/** A watcher's exception must not disturb the node. It is reported to the embedding program instead. */
 function call(listener: (event: KvEvent) => void, event: KvEvent, onError = rethrowLater): void {
   try {
     listener(event);
@@ -355,5 +354,5 @@ function rethrowLater(error: unknown): void {
 function checkJson(value: Uint8Array): void {
   const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
   if (!checked.ok)
-    throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); give its content type when it is something else`);
+    throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
 }

@@ -135,7 +135,7 @@ export class Node {
     this.#notify({ type: "unreachable", to, why });
   }
 
-  /** A slow exchange is still making progress. `heard`: part of its answer has arrived. */
+  /** A slow exchange is still making progress. `heard`: part of its reply has arrived. */
   moving(to: string, exchange: number, heard: boolean): void {
     this.#notify({ type: "moving", to, exchange, heard });
   }
@@ -183,7 +183,7 @@ export class Node {
     if (this.#stopped instanceof ConcordError) return this.#stopped;
     if (this.#stopped !== undefined) return new ConcordError("storage-failed", this.#stopped.message);
     if (this.#inbox.length < INBOX_MAX) return undefined;
-    return new ConcordError("overloaded", `${INBOX_MAX} requests wait already; try again`);
+    return new ConcordError("${INBOX_MAX} requests are already waiting; try again", `${INBOX_MAX} requests wait already; try again`);
   }
 
   #notify(input: Input): void {

@@ -1,9 +1,8 @@
 /**
- * The key-value interface of a node. HTTP, the console and embedding programs all call this one. It knows strings and bytes, and nothing
- * of messages between nodes.
+ * The key-value interface of a node, used by HTTP, the console and embedding programs.
  *
- * Reads answer at once and show only what is safely stored. A write resolves when it is stored on this node, and on as many others as were
- * asked for. If it is refused, it rejects with a ConcordError.
+ * Reads are synchronous and return only durable data. A write resolves when it is durable on this node and on as many others as requested.
+ * A failed write rejects with a ConcordError.
  */
 import type { Comparison, MemberView, ScrubView } from "./status.ts";
 import type { Condition } from "../data/condition.ts";
@@ -12,31 +11,31 @@ import type { RepairProgress, RepairReceipt, StalledRepair } from "./output.ts";
 import type { PartsPolicy, PolicyName } from "../policy/names.ts";
 
 export interface KvValue {
-  /** "" for JSON text, else a media type. */
+  /** A media type, or "" for JSON text. */
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** Names all siblings that the key holds, for a write that has seen them. */
+  /** Identifies all values that this read has seen. Pass it to a write to replace exactly those values. */
   readonly token: string;
-  /** Names what the key shows and holds, for a condition: the same on all nodes that hold the same, another after each write. */
+  /** The version of the key, for conditions (like an ETag). It is equal on nodes that hold the same values, and changes with each write. */
   readonly tag: string;
-  /** The write that this value came by: the incarnation of the node that took it, and its counter. */
+  /** The id of the write that produced this value: the incarnation of the node that accepted it, and a counter. */
   readonly dot: string;
-  /** Different values of the key that have not expired; over 1 means that writes did not know of each other. */
+  /** The number of distinct, unexpired values of the key. More than 1 means that there were concurrent writes. */
   readonly siblings: number;
-  /** By which merge policy this value was made of them, or chosen; `latest` also where there was nothing to decide. */
+  /** The merge policy that produced this value; `latest` if there was nothing to merge. */
   readonly rule: PolicyName;
-  /** By the time that all nodes share; 0 when it never expires. */
+  /** When the value expires, in cluster time (milliseconds since 1970); 0 if it never expires. */
   readonly expiresAtMs: number;
-  /** What was left of that when it was read; undefined when it never expires. */
+  /** The remaining time to live when the value was read; undefined if it never expires. */
   readonly expiresInMs: number | undefined;
-  /** Of an object that merges by its parts: when properties expire, by their names, for those that do. */
+  /** For an object that merges by fields: the expiry time of each property that has one, by name. */
   readonly partsExpireAtMs?: ReadonlyMap<string, number>;
-  /** The same as what was left when it was read. */
+  /** The remaining time to live of those properties when the value was read. */
   readonly partsExpireInMs?: ReadonlyMap<string, number>;
-  /** The name of the node that took the write. */
+  /** The name of the node that accepted the write. */
   readonly writer: string;
   readonly writtenMs: number;
-  /** The order of several writes in the same millisecond. */
+  /** Orders writes within the same millisecond. */
   readonly writtenTick?: number;
 }
 
@@ -45,159 +44,162 @@ export interface KvOperation {
   /** Undefined deletes the key. */
   readonly value: Uint8Array | undefined;
   readonly contentType?: string;
-  /** The caller has validated the value as JSON, and it is not gone through again. */
+  /** Skips JSON validation, because the caller has already done it. */
   readonly validated?: boolean;
-  /** From an earlier read: exactly what that read showed is replaced. Without: what this node holds now. */
+  /** The token of an earlier read: replace exactly the values that it saw. By default, all values now on this node are replaced. */
   readonly token?: string | undefined;
-  /** Nothing is replaced: the value stands beside what is held, as that of a writer who knew nothing of it. Without a token. */
+  /** Adds the value as a sibling and replaces nothing, like a concurrent write. Do not combine with `token`. */
   readonly beside?: boolean | undefined;
-  /** Milliseconds from now until the value is gone. */
+  /** The time to live in milliseconds. */
   readonly ttlMs?: number | undefined;
   /**
    * With a value: the `expiresAtMs` that was read and is to be left alone. If the key still has it, `ttlMs` is ignored, and a concurrent
    * change of the TTL on another node applies to this value too.
    */
   readonly keptExpiryMs?: number | undefined;
-  /** When the value was written, if that was elsewhere and earlier. It decides which one is shown of values that did not know of each other. */
+  /** The original time of a write that was first made elsewhere. It decides which of several concurrent values is shown. */
   readonly writtenMs?: number | undefined;
-  /** Instead of a value or a deletion: what the key holds stays, and expires after `ttlMs`, or never without. */
+  /** Changes only the expiry: the key keeps its values, which expire after `ttlMs`, or never if `ttlMs` is omitted. */
   readonly touch?: boolean | undefined;
   /**
-   * Instead of all of these: this much is added to the number that the key holds, or to nothing, as increments at other nodes are. Without `ttlMs` it
-   * expires when it would have anyway. Whole numbers add up to whole ones; a decimal is given as its text, `"0.1"`, so that nothing of it is rounded.
+   * Adds this amount to the key's number, instead of writing a value. A missing key counts as 0, and increments on different nodes add up.
+   * Without `ttlMs` the expiry is unchanged. Pass a decimal as a string, such as `"0.1"`, so that it is not rounded.
    */
   readonly increment?: number | string | undefined;
-  /** The same for properties of the JSON object that the key holds, by their names. It merges by its parts from now on. */
+  /** Increments properties of the key's JSON object, by name. From then on the object merges by fields. */
   readonly increments?: ReadonlyMap<string, number | string> | undefined;
   /**
-   * With an object (`fields`) or an array (`union`): it merges by its parts from now on, as under that policy. Only where the key's own policy is `latest`,
-   * `siblings` or the same.
+   * Makes an object (`fields`) or an array (`union`) merge under that policy from now on. The key's own policy must be `latest`, `siblings`
+   * or the same policy.
    */
   readonly parts?: PartsPolicy | undefined;
   /**
-   * With `parts: "fields"`: milliseconds from now until these properties of the value are gone, by their names; undefined for never. Any other property keeps
-   * its time while it keeps its value.
+   * With `parts: "fields"`: the time to live of individual properties in milliseconds, by name; undefined means no expiry. Other properties
+   * keep their expiry as long as their value is unchanged.
    */
   readonly partTtlsMs?: ReadonlyMap<string, number | undefined> | undefined;
-  /** When it is not met, none of the operations is carried out: `condition-failed`. */
+  /** If the condition is not met, no operation of the write is applied, and it rejects with `condition-failed`. */
   readonly condition?: Condition | undefined;
 }
 
 export interface KvWriteOptions {
   /** How many nodes must hold the operations durably; 1 by default. */
   readonly copies?: number;
-  /** Stored here and pushed to nobody: the others learn of it by repair. */
+  /** Stores the write without pushing it to peers. They receive it later through repair (anti-entropy). */
   readonly local?: boolean;
 }
 
 export interface KvReceipt {
-  /** For each operation: false for a deletion, or a touch, that found nothing. */
+  /** For each operation: false if a delete or a touch found no value. */
   readonly changed: readonly boolean[];
-  /** For each operation: the token of what it wrote. */
+  /** For each operation: the token of the written value. */
   readonly tokens: readonly string[];
-  /** For each operation: the tag of the key, if it holds now what the operation wrote and nothing beside it. */
+  /** For each operation: the key's new tag, provided that the written value has no siblings. */
   readonly tags: readonly string[];
-  /** Nodes known to hold all of it durably, this one included. */
+  /** The number of nodes known to hold the whole write durably, including this one. */
   readonly copies: number;
 }
 
 export interface KvListOptions {
   readonly prefix?: string;
   readonly after?: string;
-  /** Keys of the page. */
+  /** The maximum number of keys in the page. */
   readonly limit: number;
-  /** Bytes of keys and values after which the page ends; one entry it always has. */
+  /** The page ends once its keys and values reach this many bytes. The first entry is always included. */
   readonly bytesMax?: number;
 }
 
-/** Which keys, and in which order. Both ends hold in both directions. */
+/** Selects a range of keys and its order. `start` and `end` mean the same in both directions. */
 export interface KvRangeOptions extends KvListOptions {
-  /** The first key that counts, there or not. */
+  /** The inclusive lower bound. The key need not exist. */
   readonly start?: string | undefined;
-  /** The first key that does not count any more. */
+  /** The exclusive upper bound. */
   readonly end?: string | undefined;
-  /** The last key first; `after` then means before it. */
+  /** Lists in descending order. `after` then selects the keys that sort before it. */
   readonly reverse?: boolean | undefined;
-  /** Keys that have it somewhere after the prefix are told as one folder, which ends with it. Of several separators the first in the key counts. */
+  /** Groups keys into folders: each is a key's start up to and including the first separator after the prefix. */
   readonly separator?: string | readonly string[] | undefined;
 }
 
 export interface KvCountOptions {
   readonly prefix?: string;
-  /** The first key that counts, there or not. */
+  /** The inclusive lower bound. The key need not exist. */
   readonly start?: string | undefined;
 }
 
 export interface KvCount {
   readonly count: number;
-  /** Give as `start` to go on; undefined at the end. */
+  /** Pass as `start` to continue; undefined at the end. */
   readonly next: string | undefined;
 }
 
 export interface KvReadOptions {
-  /** How many nodes are to be read, this one included. */
+  /** The number of nodes to read, including this one. */
   readonly copies: number;
-  /** From a read or a write at any node: what that has seen is to be seen here. */
+  /** The token of a read or write on any node. This node then catches up with the writes that the token has seen. */
   readonly token?: string | undefined;
 }
 
 export interface KvListing {
   readonly entries: readonly { readonly key: string; readonly value: KvValue }[];
-  /** Give as `after` to go on; undefined at the end. */
+  /** Pass as `after` to get the next page; undefined at the end. */
   readonly cursor: string | undefined;
-  /** Each holds at least one key that is shown; undefined without a separator. They count as entries of the page. */
+  /** Folders with at least one visible key. They count towards `limit`. Undefined without a separator. */
   readonly folders?: readonly string[] | undefined;
-  /** Keys that are left out here because the disk has lost what they held; some of them, when there are many. Undefined when there are none. */
+  /** Keys omitted because their value is damaged on disk (a sample, if there are many). Undefined if there are none. */
   readonly waiting?: readonly string[] | undefined;
 }
 
 export interface KvEvent {
-  /** `expire`: it was not deleted, its time has come. A key may be told expired twice, or without having been told before. */
+  /** `expire`: the time to live has run out. This may be reported twice, or for a key that had no earlier event. */
   readonly kind: "put" | "delete" | "expire";
   readonly key: string;
   readonly value: KvValue | undefined;
-  /** Names what the key holds after the change, for a write that has seen it. */
+  /** The key's token after the change, for use in a later write. */
   readonly token: string;
 }
 
 export interface KvWhyWrite {
-  /** As it would be shown alone. */
+  /** The value as it would appear without its siblings. */
   readonly value: KvValue;
-  /** It has expired and is not swept yet. */
+  /** The value has expired but has not been removed yet. */
   readonly isExpired: boolean;
-  /** Dots of what it is known to have replaced. */
+  /** The dots of the writes that this write is known to have replaced. */
   readonly replaced: readonly string[];
-  /** For a value that merges by its parts: up to which dot of each incarnation it holds what was written. */
+  /** For a value that merges by parts: the latest dot of each incarnation that it includes. */
   readonly seen: readonly string[] | undefined;
 }
 
-/** A value that this node lately saw replaced or deleted. */
+/** A value that this node recently saw replaced or deleted. */
 export interface KvWhyGone {
   readonly dot: string;
   readonly writer: string | undefined;
   readonly writtenMs: number | undefined;
-  /** What it was, as long as that is remembered; of small values alone. */
+  /** The old value, if it was small and is still in memory. */
   readonly held: Pick<KvValue, "contentType" | "value"> | undefined;
-  /** The writes that replaced it, or through which this node heard of that. */
+  /** The writes that replaced it, or through which this node learned of the replacement. */
   readonly by: readonly string[];
 }
 
 export interface KvHolder {
   readonly name: string;
   readonly address: string;
-  /** As the peer answered just now: the `same` writes as this node, `other` ones, or `nothing`. `unknown`: it did not answer within 2 s. */
+  /**
+   * What the peer holds now: the `same` writes as this node, `other` writes, or `nothing`. `unknown`: no reply within 2 s. `away`: it is
+   * down.
+   */
   readonly holds: "here" | "same" | "other" | "nothing" | "unknown" | "away";
-  /** Dots of the writes that it holds, when that is known. */
+  /** The dots of the writes that the node holds, if known. */
   readonly writes: readonly string[] | undefined;
 }
 
 export interface KvWhy {
   readonly shown: KvValue | undefined;
-  /** What made the value that is shown, in a sentence. */
+  /** One sentence that explains how the visible value was chosen. */
   readonly because: string;
-  /** What the key holds, the latest first. */
+  /** The key's current writes, latest first. */
   readonly writes: readonly KvWhyWrite[];
-  /** The last of them first. What is older, or was before this process began, is not known any more. */
+  /** Recently removed values, newest first. The list is bounded and does not survive a restart. */
   readonly gone: readonly KvWhyGone[];
 }
 
@@ -205,19 +207,21 @@ export interface RepairSent {
   readonly peer: string;
   readonly entries: number;
   readonly bytes: number;
-  /** When its last page was sent, by this machine's clock. */
+  /** When the last page was sent, by this machine's clock. */
   readonly atMs: number;
 }
 
 export interface RepairOptions {
-  /** Also removes what the peer has seen and does not hold when it cannot show that this was deleted. Without, such values stay. */
+  /** Also removes values that the peer has seen but does not hold, even without proof that they were deleted. By default they are kept. */
   readonly acceptRemovals?: boolean | undefined;
 }
 
-/** A repair that was asked for and takes long: it is over when the status has a receipt of that peer whose number is over `after`. */
+/**
+ * A requested repair that is still running. It has ended when the status has a receipt for this peer with a number greater than `after`.
+ */
 export interface RepairUnderWay {
   readonly underWay: true;
-  /** Its address. */
+  /** The peer's address. */
   readonly peer: string;
   readonly after: number;
 }
@@ -226,28 +230,28 @@ export interface NodeStatus {
   readonly name: string;
   readonly address: string;
   readonly keys: number;
-  /** Live values, siblings counted each. */
+  /** The number of live values, counting each sibling. */
   readonly count: number;
   readonly hash: string;
   readonly incarnations: number;
   readonly exceptions: number;
   readonly peers: readonly MemberView[];
   readonly repairingWith: string | undefined;
-  /** How far that repair is. */
+  /** The progress of the running repair. */
   readonly repairing?: RepairProgress | undefined;
-  /** Repairs that have not got on for minutes; undefined while there are none. */
+  /** Repairs that have made no progress for minutes; undefined if there are none. */
   readonly stalledRepairs?: readonly StalledRepair[];
-  /** False for some seconds after a large store was opened; repairs that need a sketch wait for it. */
+  /** False for a few seconds after a large store is opened. Repairs that need a sketch wait until it is true. */
   readonly sketchReady: boolean;
-  /** The last repair of this node by a peer that brought something. */
+  /** The last repair that changed this node's data. */
   readonly lastRepair: RepairReceipt | undefined;
-  /** Of each peer the last repair of this node by it, also one that found nothing. */
+  /** The last repair from each peer, even if it found no difference. */
   readonly repairs: readonly RepairReceipt[];
   /** What this node last sent to a peer that repaired from it. */
   readonly lastSent: RepairSent | undefined;
-  /** The last look over all that is stored, and what it left to be refilled. */
+  /** The last scrub (a check of all stored data), and the damaged keys that still need restoring. */
   readonly scrub: ScrubView;
-  /** Why the node takes no writes; undefined when it does. */
+  /** Why the node accepts no writes; undefined while it does. */
   readonly stopped: string | undefined;
 }
 
@@ -258,43 +262,47 @@ export interface SeparateWrites {
 
 export interface Kv {
   /**
-   * Undefined when the key is not there or has expired. Throws `invalid` for a key of the wrong length, `damaged` while what the disk has
-   * lost of it waits for a peer.
+   * Returns undefined if the key does not exist or has expired. Throws `invalid` for an empty key, `too-large` for a key that is too long,
+   * and `damaged` while a value that was damaged on disk waits to be restored from a peer.
    */
   get(key: string): KvValue | undefined;
-  /** All values of the key that have not expired, equal ones once and each alone, the one that `get` shows first. */
+  /** All unexpired values of the key, unmerged and without duplicates, latest first. */
   siblings(key: string): readonly KvValue[];
   /**
-   * Asks other nodes as well, and resolves with how many were read when what they hold of the key is merged here and durable: `get` shows it
-   * then. Rejects with `too-few-copies`, with `behind`, or with `invalid` for more nodes than are known.
+   * Fetches the key from other nodes, so that a following `get` includes their values. Resolves with the number of nodes read, once the
+   * merged result is durable here. Rejects with `too-few-copies`, with `behind`, or with `invalid` if `copies` exceeds the number of known
+   * nodes.
    */
   refresh(key: string, options: KvReadOptions): Promise<number>;
-  /** Operations that become durable together on this node. */
+  /** Applies the operations. On this node they become durable atomically. */
   write(operations: readonly KvOperation[], options?: KvWriteOptions): Promise<KvReceipt>;
-  /** Keys in byte order: those that begin with `prefix` and come after `after`, `limit` of them at most. */
+  /** Lists up to `limit` keys that start with `prefix` and sort after `after`, in byte order. */
   list(options: KvRangeOptions): KvListing;
-  /** How many keys begin with `prefix`: a first part of them, in some milliseconds. Those that expired just now may be among them. */
+  /**
+   * Counts keys that start with `prefix`, for a few milliseconds per call; continue with `next`. Keys that have just expired may be
+   * included.
+   */
   count(options: KvCountOptions): KvCount;
-  /** Pages of the keys that hold several values, found without a look at the others. */
+  /** Lists the keys that hold concurrent values. It uses an index and does not scan other keys. */
   conflicts(options: KvListOptions): KvListing;
-  /** Where what the key shows comes from, as far as this node knows. */
+  /** Explains where the key's visible value comes from, as far as this node knows. */
   why(key: string): KvWhy;
-  /** This node, and what each of its peers holds of the key: those that are up are asked. Throws `overloaded`. */
+  /** Reports which writes of the key this node and each peer hold. Peers that are up are queried. Rejects with `overloaded`. */
   holders(key: string): Promise<KvHolder[]>;
   /**
-   * Hears of every change of a key that begins with `prefix`, after it is durable; several that a repair brings at once may come as one. Returns how to
-   * stop.
+   * Calls `listener` after each durable change of a key that starts with `prefix`. Changes that a repair delivers together may be reported
+   * as one. Returns a function that stops watching.
    */
   watch(prefix: string, listener: (event: KvEvent) => void): () => void;
   status(): NodeStatus;
   /**
-   * Repairs from a peer now, by its address or name. When it takes long, the status tells of its end. Rejects with `invalid` for a peer that
-   * the node does not know, `peer-failed` for one that is down.
+   * Repairs this node from a peer, given by address or name. If the repair takes long, its result appears in the status instead. Rejects
+   * with `invalid` for an unknown peer, and with `peer-failed` for a peer that is down.
    */
   repair(peer: string, options?: RepairOptions): Promise<RepairReceipt | RepairUnderWay>;
-  /** What a repair would do on both sides. Changes nothing. */
+  /** Reports what a repair would change on both sides, without changing anything. */
   compare(peer: string): Promise<Comparison>;
-  /** Begins to look over all that is stored, or joins in. Returns the number by which the status speaks of it. */
+  /** Starts a check of all stored data, or joins the running one. Returns the number of this scrub in the status. */
   scrub(): number;
   /** Equal on all nodes that hold the same data. */
   hash(): string;

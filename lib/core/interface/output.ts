@@ -1,7 +1,4 @@
-/**
- * What a replica decides: a list of values. The node carries them out once the changes are safely stored, and the simulator can look at
- * them.
- */
+/** The outputs of a replica, as plain values. The node executes them once the changes are durable, and the simulator can inspect them. */
 import type { Changed } from "../store/change.ts";
 import type { Comparison, ScrubReason, ScrubReport } from "./status.ts";
 import type { ConcordError } from "../errors.ts";
@@ -14,34 +11,34 @@ import type { Dot } from "../data/dot.ts";
 export type Output =
   /** A message to a peer, by its address. */
   | { readonly type: "send"; readonly to: string; readonly message: Message }
-  /** The reply to the request that this step was given. */
+  /** The reply to the request that was this step's input. */
   | { readonly type: "reply"; readonly message: Message }
-  /** The answer to a client that waits under this ticket. */
+  /** The result for the client request with this ticket. */
   | { readonly type: "answer-client"; readonly ticket: number; readonly result: WriteResult }
-  /** These keys hold something else now. */
+  /** The values of these keys have changed. */
   | { readonly type: "changed"; readonly changes: readonly Changed[] }
-  /** These keys are new here. What they hold can be read from the storage when the batch is written; there may be thousands at a time. */
+  /** These keys are new on this node. There may be thousands, so their values are not included: read them from the storage. */
   | { readonly type: "arrived"; readonly keys: readonly EntryKey[] }
   /** For the log, the status and the counters. */
   | { readonly type: "event"; readonly event: ReplicaEvent }
-  /** The reply is not ready yet: give the same input again. */
+  /** The reply is not ready yet: submit the same input again. */
   | { readonly type: "again" }
-  /** There is more work that needs no input: give `continue` next. */
+  /** More work is pending: submit `continue` next. */
   | { readonly type: "continue" }
-  /** There will be more work after a while: give `wake` then. */
+  /** More work is due after a delay: submit `wake` then. */
   | { readonly type: "wake"; readonly afterMs: number };
 
 export type WriteResult =
   | {
       readonly ok: true;
-      /** For each operation its dot, or for a touch one for each value; undefined when it found nothing. Empty for a read. */
+      /** Each operation's dot (one per value for a touch); undefined if the operation found no value. Empty for a read. */
       readonly dots: readonly (Dot | readonly Dot[] | undefined)[];
-      /** Nodes that are known to hold the write durably, this one included; for a read, those that have answered. */
+      /** The number of nodes known to hold the write durably, including this one. For a read, the number that replied. */
       readonly copies: number;
-      /** If it was asked who holds the key: what those peers hold that answered in time. */
+      /** For a `holders` request: the replies of the peers that answered in time. */
       readonly held?: readonly Held[];
     }
-  /** `dots`: of what is stored all the same. */
+  /** `dots` is set if the write was stored despite the error. */
   | {
       readonly ok: false;
       readonly error: ConcordError;
@@ -49,32 +46,32 @@ export type WriteResult =
       readonly dots?: readonly (Dot | readonly Dot[] | undefined)[];
     };
 
-/** What one peer holds of a key that somebody asked about. */
+/** The writes of one key that a peer holds. */
 export interface Held {
   readonly peer: string;
   readonly dots: readonly Dot[];
 }
 
-/** What one repair by a peer found, brought and cost. */
+/** The result and the cost of one repair from a peer. */
 export interface RepairReceipt {
-  /** Counts the repairs of this process by any peer, in the order in which they ended. */
+  /** Numbers this process's repairs, across all peers, in the order in which they ended. */
   readonly number: number;
   readonly peer: string;
-  /** The rung of the ladder on which it ended, and why that one. */
+  /** The repair strategy that was used last. `why` gives the reason for choosing it. */
   readonly kind: "delta" | "sketch" | "full";
   readonly why: string;
-  /** `behind`: what came is merged, but whether something is missing can only be told when the peer has repaired from here. */
+  /** `behind`: the received entries are merged, but completeness can be verified only after the peer has repaired from this node. */
   readonly result: "joined" | "behind" | "differs" | "too-many-drops" | "interrupted";
   readonly requests: number;
-  /** Values that one side held and the other did not. A key that holds another value on each side counts twice. */
+  /** The number of values that only one side held. A key with a different value on each side counts twice. */
   readonly differences: number;
   readonly entriesIn: number;
-  /** Values of this node that the peer had not heard of. It asks for them itself. */
+  /** The number of this node's values that the peer had not seen. The peer fetches them in its own repair. */
   readonly peerLacks: number;
   readonly dropped: number;
-  /** Values that the peer has seen and does not hold, and that stayed here: it cannot show that they were deleted (store/guards.ts). */
+  /** The number of values kept although the peer has seen them and does not hold them, because it could not prove their deletion. */
   readonly kept: number;
-  /** Bytes of the frames that came and went, without HTTP; of those that came, those of the entries themselves. */
+  /** Frame bytes received and sent, without HTTP overhead. `entryBytesIn` is the part of `bytesIn` taken by entries. */
   readonly bytesIn: number;
   readonly bytesOut: number;
   readonly entryBytesIn: number;
@@ -83,15 +80,15 @@ export interface RepairReceipt {
   readonly endedMs: number;
 }
 
-/** A repair that runs. */
+/** A running repair. */
 export interface RepairProgress extends Pick<RepairReceipt, "peer" | "kind" | "why" | "entriesIn" | "bytesIn"> {
-  /** By the time that all nodes share. */
+  /** When it started, in cluster time. */
   readonly sinceMs: number;
-  /** About how many entries there are to come in all; missing when even that is not known. */
+  /** An estimate of the total number of entries; missing if unknown. */
   readonly entriesExpected?: number | undefined;
 }
 
-/** A peer holds something else, and for minutes nothing has come of it. */
+/** A peer's data differs, and repair has made no progress for minutes. */
 export interface StalledRepair {
   readonly peer: string;
   /** By this machine's clock. */
@@ -104,19 +101,19 @@ export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-lea
 
 export type ReplicaEvent =
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
-  /** `isNew`: it has never been up since this node began. */
+  /** `isNew`: the peer has not been up since this node started. */
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
-  /** `isTold`: another member has told of it. Otherwise it has pinged this node. */
+  /** `isTold`: another member reported the peer. Otherwise the peer pinged this node. */
   | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isTold?: boolean }
-  /** What was taken for a peer of its own leads to another one, or to this node. It is no peer any more. */
+  /** The address turned out to belong to another known peer or to this node, and is no longer a separate peer. */
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }
-  /** It belongs to another cluster, so nothing is exchanged with it. */
+  /** The peer belongs to another cluster, so no data is exchanged with it. */
   | { readonly kind: "peer-foreign"; readonly peer: string; readonly why: string }
-  /** The node's flags name peers, and no node has answered since its start. */
+  /** Peers are configured, but none has replied since this node started. */
   | { readonly kind: "alone"; readonly unreached: readonly UnreachedPeer[] }
-  /** It is no member of the cluster any more. */
+  /** The peer is no longer a member of the cluster. */
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
-  /** What a next start should know of the members, or of the cluster, is not what it was. */
+  /** The member list or the cluster identity has changed, and should be saved for the next start. */
   | { readonly kind: "members-changed" }
   /** This node has frozen its data, and waits for a receipt. */
   | { readonly kind: "leave-started" }
@@ -128,24 +125,24 @@ export type ReplicaEvent =
   | { readonly kind: "repair-started"; readonly peer: string }
   | { readonly kind: "repair-ended"; readonly receipt: RepairReceipt }
   | { readonly kind: "repair-stalled"; readonly peer: string; readonly forMs: number; readonly why: string }
-  /** What a comparison found, or why it could not be made. The ticket is that of the input which asked for it. */
+  /** The result of a comparison, or the reason why it failed. The ticket is that of the request. */
   | { readonly kind: "compared"; readonly peer: string; readonly ticket: number; readonly comparison: Comparison | string }
   | { readonly kind: "repair-answered"; readonly peer: string; readonly entries: number; readonly bytes: number }
   | { readonly kind: "push-dropped"; readonly peer: string; readonly keys: number }
   | { readonly kind: "refused"; readonly peer: string; readonly reason: FaultReason; readonly why: string }
   | { readonly kind: "clock-far-ahead"; readonly peer: string; readonly siblings: number; readonly isFirst: boolean }
   | { readonly kind: "incarnation-renounced"; readonly peer: string }
-  /** Another node lives under the id of this one, which goes on under a new one. */
+  /** Another node uses this node's id, so this node has switched to a new id. */
   | { readonly kind: "id-renewed"; readonly peer: string; readonly id: string }
   | { readonly kind: "sibling-created"; readonly key: EntryKey }
   | { readonly kind: "swept"; readonly siblings: number }
-  /** A stored record cannot be read; everything is looked over now. */
+  /** A stored record is unreadable, which triggers a scrub. */
   | { readonly kind: "damage-found"; readonly key: StorageKey }
   | { readonly kind: "scrub-started"; readonly number: number; readonly reason: ScrubReason }
   | { readonly kind: "scrub-ended"; readonly report: ScrubReport }
-  /** What a damaged disk had lost of the key is known to be deleted: nobody was shown that it is gone. */
+  /** A key whose value was damaged on disk turned out to be deleted. Watchers have not seen that deletion yet. */
   | { readonly kind: "lost-deleted"; readonly key: EntryKey }
-  /** Every key that a damaged disk had lost holds something again, or is known to be deleted. */
+  /** Every key whose value was damaged on disk has been restored, or is known to be deleted. */
   | { readonly kind: "all-refilled" }
   | { readonly kind: "scrub-failed"; readonly problem: string };
 

@@ -1,82 +1,80 @@
-/**
- * What a node tells of itself and its peers, for people and programs: who is up, how far the clocks are apart, what a comparison or a scrub has found.
- */
+/** The types of a node's status: which peers are up, how far the clocks differ, and the results of comparisons and scrubs. */
 
 /** One peer, as this node sees it. */
 export interface MemberView {
   readonly address: string;
   /** Only for a peer that has moved: the address under which the log and the repair receipts name it. */
   readonly formerAddress?: string | undefined;
-  /** The name that the peer gives itself; "" before it was heard. */
+  /** The name that the peer reports; "" before its first message. */
   readonly name: string;
   readonly status: "unknown" | "alive" | "suspect" | "dead";
-  /** False for a peer that was learned from its ping. */
+  /** False for a peer that was not configured but discovered from its ping. */
   readonly listed: boolean;
-  /** Since when it is up or down, by this machine's clock. */
+  /** When the peer last went up or down, by this machine's clock. */
   readonly sinceMs: number;
-  /** Why it is down; missing when it is not. */
+  /** Why the peer is down; missing unless it is. */
   readonly why?: string | undefined;
   readonly roundTripMs: number | undefined;
-  /** Whether it holds the same as this node; undefined before they were first compared. */
+  /** Whether the peer holds the same data as this node; undefined before the first comparison. */
   readonly inSync: boolean | undefined;
-  /** For how long it has held something else than this node: 0 while it holds the same. Missing before they were first compared. */
+  /** How long the peer's data has differed from this node's; 0 while in sync. Missing before the first comparison. */
   readonly lagMs?: number | undefined;
-  /** If only one side can connect: which. Messages go both ways all the same (node/visits.ts). Undefined if both can. */
+  /** Which side opens the connection, if only one can; otherwise undefined. Messages still flow both ways (reverse polling). */
   readonly connects?: "peer" | "this-node" | undefined;
 }
 
-/** The MQTT broker at which a node is. */
+/** The node's connection to an MQTT broker. */
 export interface BrokerView {
-  /** Its URL, without name and password. */
+  /** The broker's URL, without credentials. */
   readonly broker: string;
   readonly state: "connecting" | "up" | "down";
-  /** Since when, by this machine's clock. */
+  /** When this state began, by this machine's clock. */
   readonly sinceMs: number;
-  /** Why it is down. */
+  /** Why the connection is down. */
   readonly why: string | undefined;
-  /** This node exchanges writes with other stores there, for the whole cluster. */
+  /** Whether this node exchanges writes with other stores on the broker, on behalf of the whole cluster. */
   readonly speaks: boolean;
-  /** Keys whose changes they have still to hear of. */
+  /** The number of changed keys that are not yet published. */
   readonly waiting: number;
-  /** Writes that this node has published there, and those that it has taken or refused. */
+  /** The numbers of writes that this node has published, accepted and rejected. */
   readonly published: number;
   readonly taken: number;
   readonly refused: number;
 }
 
-/** How far the clocks of the machines are from the time that all nodes share, by which values expire. */
+/** How far the machines' clocks are from cluster time, the shared time by which values expire. */
 export interface ClockView {
-  /** That time now. The other times of a status are by it, too. */
+  /** The current cluster time. The other times in a status also use it. */
   readonly nowMs: number;
-  /** By how much this machine's clock is ahead; negative when it is behind. */
+  /** How far this machine's clock is ahead; negative if it is behind. */
   readonly aheadMs: number;
-  /** The same of each peer that tells, by its address. */
+  /** The offset of each peer that reports one, by address. */
   readonly peersAheadMs: Readonly<Record<string, number>>;
 }
 
-/** What a repair would do on one side. Several values of one key are counted each. */
+/** What a repair would change on one side. Each sibling counts separately. */
 export interface SideGain {
-  /** Values that it would receive. */
+  /** The number of values that this side would receive. */
   readonly receives: number;
-  /** Values that it would remove, because the other side knows them to be replaced or deleted. */
+  /** The number of values that this side would remove, because the other side has replaced or deleted them. */
   readonly removes: number;
 }
 
-/** Names of keys that differ, a hundred of each kind at most; `sides` of the comparison counts all of them. */
+/** The keys that differ, at most 100 per list. The comparison's `sides` has the full counts. */
 export interface DifferingKeys {
   readonly here: { readonly receives: readonly string[]; readonly removes: readonly string[] };
   readonly peer: { readonly receives: readonly string[]; readonly removes: readonly string[] };
 }
 
-/** What a comparison with a peer has found. It changes nothing. */
+/** The result of a read-only comparison with a peer. */
 export interface Comparison {
   readonly peer: string;
-  /** How many values differ; `atMost` is missing when even that is not known. */
+  /** Bounds on the number of differing values. `atMost` is missing if unknown. */
   readonly atLeast: number;
   readonly atMost: number | undefined;
-  /** Missing when too much differs to tell what. */
+  /** Missing if the difference is too large to determine. */
   readonly sides: { readonly here: SideGain; readonly peer: SideGain } | undefined;
-  /** Missing when `sides` is, and when the peer did not tell the names of its own. */
+  /** Missing if `sides` is missing, or if the peer did not send its key names. */
   readonly keys?: DifferingKeys | undefined;
   readonly requests: number;
   readonly bytesIn: number;
@@ -85,71 +83,71 @@ export interface Comparison {
 }
 
 /**
- * Why everything that is stored was read and checked (a scrub, store/scrub.ts). `open`: a large store does so after its start. `scheduled`: its time
- * had come. `asked`: a person wanted it. `damage`: somebody met a damaged record.
+ * What triggered a scrub (a check of all stored data). `open`: a large store was opened. `scheduled`: the interval elapsed. `asked`: an
+ * operator requested it. `damage`: a read found a damaged record.
  */
 export type ScrubReason = "open" | "scheduled" | "asked" | "damage";
 
 export interface ScrubCounts {
-  /** Everything that was read: entries, indexes, contexts. */
+  /** All records read: entries, index rows and contexts. */
   readonly records: number;
   readonly bytes: number;
   /** Records whose checksum or content did not match. */
   readonly damaged: number;
-  /** Records that were made anew from others. */
+  /** Records that were rebuilt from other records. */
   readonly remade: number;
-  /** Keys whose value was taken out, and is refused until it is here again. */
+  /** Keys whose value was quarantined. Reads of them fail until the value is restored. */
   readonly lost: number;
 }
 
 export interface ScrubReport extends ScrubCounts {
-  /** Counts the scrubs of this process, from 1. */
+  /** Numbers this process's scrubs, starting at 1. */
   readonly number: number;
   readonly reason: ScrubReason;
   /** When it began, by this machine's clock. */
   readonly startedMs: number;
   readonly tookMs: number;
-  /** The sketch tables did not agree with the index, and were made anew. */
+  /** The sketch tables did not match the index, and were rebuilt. */
   readonly tablesWrong: boolean;
 }
 
 export interface ScrubView {
-  /** The number of the scrub that runs. */
+  /** The number of the running scrub. */
   readonly running: number | undefined;
-  /** `refilled`: lost keys of any scrub that hold something again, or are known to be deleted, since this one began. */
+  /** `refilled`: damaged keys, from any scrub, that were restored or found to be deleted since this scrub began. */
   readonly last: (ScrubReport & { readonly refilled: number }) | undefined;
-  /** Keys that still wait for a peer, or for a new write. */
+  /** The number of damaged keys that still wait for a peer's copy or a new write. */
   readonly waiting: number;
-  /** Some of them. */
+  /** A sample of those keys. */
   readonly waitingKeys: readonly string[];
 }
 
-/** The backups that a node makes by itself. */
+/** A node's scheduled backups. */
 export interface BackupsView {
   readonly folder: string;
   readonly everyMs: number;
   readonly keep: number;
   readonly running: boolean;
-  /** Of this process; the folder has those before it. */
+  /** The last backup made by this process. Earlier backups are in the folder. */
   readonly last?: { readonly file: string; readonly bytes: number; readonly atMs: number; readonly tookMs: number };
-  /** Why there is none since. */
+  /** Set if a backup has failed since then. */
   readonly failed?: { readonly atMs: number; readonly why: string };
 }
 
-/** The file that the data is in, and what was done to make it smaller. */
+/** The size of the data file, and its compactions. */
 export interface CompactionView {
-  /** The data file, and how much of it is empty. */
+  /** The size of the data file. `emptyBytes` is its unused part. */
   readonly fileBytes: number;
   readonly emptyBytes: number;
-  /** The number of the one that runs. */
+  /** The number of the running compaction. */
   readonly running?: number;
   readonly last?: {
-    /** Counts those of this process, from 1. */
+    /** Numbers this process's compactions, starting at 1. */
     readonly number: number;
     readonly atMs: number;
     readonly tookMs: number;
     readonly bytesBefore: number;
-    /** Missing when it failed. */
+    /** Missing if the compaction failed. */
     readonly bytesAfter?: number;
     readonly why?: string;
   };

@@ -1,12 +1,12 @@
 /**
- * The parts of validated, minified JSON (json.ts) as text: the members of an object, the elements of an array, one level deep. For
- * requests that carry values beside other things: a value must stay the text that it was, whatever JavaScript would make of it.
+ * Splits validated, minified JSON (json.ts) into the texts of an object's members or an array's elements, one level deep. Requests that
+ * embed values use this, because parsing a value into JavaScript could change it.
  */
 import { assert } from "../errors.ts";
 
 const [quote, backslash, comma] = [0x22, 0x5c, 0x2c];
 
-/** The members in order; undefined when the text is no object. No name occurs twice: the validation has seen to it. */
+/** The members in order; undefined if the text is not an object. Validation guarantees that names are unique. */
 export function membersOf(text: string): Map<string, string> | undefined {
   if (!text.startsWith("{")) return undefined;
   const members = new Map<string, string>();
@@ -17,12 +17,12 @@ export function membersOf(text: string): Map<string, string> | undefined {
   return members;
 }
 
-/** Undefined when the text is no array. */
+/** Undefined if the text is not an array. */
 export function elementsOf(text: string): string[] | undefined {
   return text.startsWith("[") ? partsOf(text) : undefined;
 }
 
-/** What stands between the outer brackets, cut at its commas. */
+/** Splits the text inside the outer brackets at its top-level commas. */
 function partsOf(text: string): string[] {
   const parts: string[] = [];
   let start = 1;
@@ -48,5 +48,5 @@ function stringEnd(text: string, open: number): number {
     if (code === backslash) at++;
     else if (code === quote) return at + 1;
   }
-  assert(false, "only validated JSON is cut into parts");
+  assert(false, "only validated JSON may be split");
 }

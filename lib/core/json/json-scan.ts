@@ -1,11 +1,11 @@
 /**
- * Goes through a JSON text once: checks it, leaves out its white space, and remembers where each value begins and ends. For values of the
- * usual size that takes no longer than JSON.parse, which does not tell where a value ends.
+ * A single-pass JSON scanner that validates, strips whitespace, and tracks where each value begins and ends. For typical sizes it is as
+ * fast as JSON.parse, which does not report offsets.
  */
 
 export interface JsonRefusal {
   readonly ok: false;
-  /** A sentence for a person, without the offset. */
+  /** A human-readable description, without the offset. */
   readonly problem: string;
   /** The offset in the text, in UTF-16 code units. */
   readonly at: number;
@@ -15,13 +15,13 @@ const [quote, backslash, comma, colon] = [0x22, 0x5c, 0x2c, 0x3a];
 const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x5d];
 
 /**
- * One walk over one text. The functions below take the offset where something starts and return the offset after it, or -1
- * and leave the refusal here.
+ * The state of one scan. The functions below take a start offset and return the offset after the scanned item. On an error they return -1
+ * and store the error here.
  */
 export interface Scan {
   readonly text: string;
   readonly depthMax: number;
-  /** Minified text so far, and where the slice begins that is not yet in it. */
+  /** The minified text so far, and the start of the slice that has not been appended yet. */
   collected: string;
   collectFrom: number;
   /** Whether the last string held a backslash. */
@@ -30,15 +30,15 @@ export interface Scan {
   closed: boolean;
   /** Where the last pair or canonical value ended. */
   end: number;
-  /** The key of the last pair, as far as it was read. */
+  /** The key of the last pair, if it was reached. */
   key: string | undefined;
   refusal: JsonRefusal;
 }
 
-const noRefusal: JsonRefusal = { ok: false, problem: "", at: 0 };
+const noError: JsonRefusal = { ok: false, problem: "", at: 0 };
 
 function startScan(text: string, depthMax: number): Scan {
-  return { text, depthMax, collected: "", collectFrom: 0, escaped: false, closed: false, end: 0, key: undefined, refusal: noRefusal };
+  return { text, depthMax, collected: "", collectFrom: 0, escaped: false, closed: false, end: 0, key: undefined, refusal: noError };
 }
 
 function fail(scan: Scan, at: number, problem: string): -1 {
@@ -50,20 +50,20 @@ function show(text: string, at: number): string {
   return at < text.length ? JSON.stringify(String.fromCodePoint(text.codePointAt(at) as number)) : "end of the text";
 }
 
-/** A name as a message shows it: whatever a caller sends, the answer is short. */
+/** Truncates a name, so that error messages stay short for any input. */
 function brief(name: string): string {
   return name.length <= 60 ? name : `${name.slice(0, 60)}…`;
 }
 
-const spaceForm = /[ \t\n\r]+/y;
+const spacePattern = /[ \t\n\r]+/y;
 
 /** Skips whitespace and leaves it out of the minified text. */
 function skipSpace(scan: Scan, start: number): number {
   if (!(scan.text.charCodeAt(start) <= 0x20)) return start;
-  spaceForm.lastIndex = start;
-  if (!spaceForm.test(scan.text)) return start;
+  spacePattern.lastIndex = start;
+  if (!spacePattern.test(scan.text)) return start;
   scan.collected += scan.text.slice(scan.collectFrom, start);
-  scan.collectFrom = spaceForm.lastIndex;
+  scan.collectFrom = spacePattern.lastIndex;
   return scan.collectFrom;
 }
 
@@ -73,14 +73,14 @@ function scanEnd(scan: Scan, start: number): number {
   return end === scan.text.length ? end : fail(scan, end, `unexpected ${show(scan.text, end)} after the value`);
 }
 
-/** From an opening bracket to the first element, or past the closing bracket. */
+/** Advances from an opening bracket to the first element, or past the closing bracket. */
 function scanFirst(scan: Scan, open: number, close: number): number {
   const at = skipSpace(scan, open + 1);
   scan.closed = scan.text.charCodeAt(at) === close;
   return scan.closed ? at + 1 : at;
 }
 
-/** From the end of an element over its comma to the next element, or past the closing bracket. */
+/** Advances from the end of an element to the next element, or past the closing bracket. */
 function scanNext(scan: Scan, end: number, close: number): number {
   const at = skipSpace(scan, end);
   const code = scan.text.charCodeAt(at);
@@ -91,7 +91,7 @@ function scanNext(scan: Scan, end: number, close: number): number {
   return scan.text.charCodeAt(next) === close ? fail(scan, at, "a comma without another element after it") : next;
 }
 
-const scalarForm = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?|true|false|null/y;
+const scalarPattern = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?|true|false|null/y;
 
 function scanValue(scan: Scan, start: number, depth: number): number {
   const { text } = scan;
@@ -101,8 +101,8 @@ function scanValue(scan: Scan, start: number, depth: number): number {
     if (depth >= scan.depthMax) return fail(scan, start, `nested deeper than ${scan.depthMax}`);
     return code === openBrace ? scanObject(scan, start, depth + 1) : scanArray(scan, start, depth + 1);
   }
-  scalarForm.lastIndex = start;
-  if (scalarForm.test(text)) return scalarForm.lastIndex;
+  scalarPattern.lastIndex = start;
+  if (scalarPattern.test(text)) return scalarPattern.lastIndex;
   return fail(scan, start, text === "" ? "the text is empty" : `unexpected ${show(text, start)}`);
 }
 
@@ -120,7 +120,7 @@ function scanArray(scan: Scan, open: number, depth: number): number {
 /** Reads the value of a property that begins here into `found`, and returns the offset after it, or -1. */
 type ReadMember<T> = (scan: Scan, start: number, name: string, found: T) => number;
 
-/** Up to so many names a linear search is faster than a Set. */
+/** Up to this many names, a linear search is faster than a Set. */
 const namesListMax = 8;
 
 function scanObject<T>(scan: Scan, open: number, depth: number, readMember?: ReadMember<T>, found?: T): number {
@@ -132,7 +132,7 @@ function scanObject<T>(scan: Scan, open: number, depth: number, readMember?: Rea
     if (text.charCodeAt(at) !== quote) return fail(scan, at, `expected a property name in double quotes, found ${show(text, at)}`);
     const nameEnd = scanString(scan, at);
     if (nameEnd < 0) return -1;
-    // Compared with its quotes on: a string of digits alone has a predictable hash, and a caller could make all collide.
+    // Keep the quotes: a string of only digits has a predictable hash, which would allow hash flooding.
     const name = normalString(text.slice(at, nameEnd), scan.escaped);
     if (set === undefined ? list.includes(name) : set.has(name)) return fail(scan, at, `duplicate property ${brief(name)}`);
     if (set !== undefined) set.add(name);
@@ -148,28 +148,28 @@ function scanObject<T>(scan: Scan, open: number, depth: number, readMember?: Rea
   return at;
 }
 
-/** A surrogate escape counts only with its other half, escaped as well. */
-const escapeForm = /\\(?:["\\/bfnrt]|u(?:(?![dD][89a-fA-F])[0-9a-fA-F]{4}|[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}))/y;
-/** Faster than the loop once a string is long: tried at every 32nd character. */
-const plainForm = /[^"\\\u0000-\u001f\ud800-\udfff]*/y;
+/** An escaped surrogate is valid only together with its escaped other half. */
+const escapePattern = /\\(?:["\\/bfnrt]|u(?:(?![dD][89a-fA-F])[0-9a-fA-F]{4}|[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}))/y;
+/** Faster than the loop for long strings, so it is tried at every 32nd character. */
+const plainPattern = /[^"\\\u0000-\u001f\ud800-\udfff]*/y;
 
 function scanString(scan: Scan, open: number): number {
   const { text } = scan;
   scan.escaped = false;
   for (let at = open + 1; at < text.length; at += 1) {
     if ((at - open) % 32 === 0) {
-      plainForm.lastIndex = at;
-      if (plainForm.test(text)) at = plainForm.lastIndex;
+      plainPattern.lastIndex = at;
+      if (plainPattern.test(text)) at = plainPattern.lastIndex;
     }
     const code = text.charCodeAt(at);
     if (code === quote) return at + 1;
     if (code < 0x20) return fail(scan, at, `a string must hold ${JSON.stringify(text.charAt(at))} escaped`);
     if (code === backslash) {
       scan.escaped = true;
-      escapeForm.lastIndex = at;
-      if (!escapeForm.test(text))
+      escapePattern.lastIndex = at;
+      if (!escapePattern.test(text))
         return fail(scan, at, `bad escape, or half of a surrogate pair: ${JSON.stringify(text.slice(at, at + 6))}`);
-      at = escapeForm.lastIndex - 1;
+      at = escapePattern.lastIndex - 1;
     } else if (code >= 0xd800 && code <= 0xdfff) {
       if ((text.codePointAt(at) as number) <= 0xffff) return fail(scan, at, "half of a surrogate pair");
       at += 1;
@@ -178,12 +178,12 @@ function scanString(scan: Scan, open: number): number {
   return fail(scan, text.length, "the text ends inside a string");
 }
 
-/** A string with its quotes as JSON.stringify writes it. `escaped` is what the scan of it has found. */
+/** Normalises a quoted string to the output of JSON.stringify. `escaped`: the string contains a backslash. */
 function normalString(quoted: string, escaped: boolean): string {
   return escaped ? JSON.stringify(JSON.parse(quoted)) : quoted;
 }
 
-/** As one object: what is exported by its own name is slower for the functions beside it, by a third of the whole time. */
+/** Exported as one object: with named exports, calls within this file are slower and a scan takes a third longer. */
 export const scanner = {
   brief,
   closeBrace,

@@ -1,18 +1,17 @@
 /**
- * JSON as text: checked once, its white space removed, and never turned into objects.
+ * Handles JSON as text: it is validated once and minified, but never parsed into objects.
  *
- * A client gets back exactly the value that it wrote. Parsing and writing it again would change it: 2^53+1 would be rounded, 1.0 would
- * become 1, and of two equal property names one would vanish. Some values could be parsed and then not be written at all, such as one that
- * is nested 5,000 levels deep.
+ * A client gets back exactly the value that it wrote. Parsing and serialising would round 2^53+1, turn 1.0 into 1, and drop one of two
+ * duplicate properties. Some values could be parsed but not serialised, such as one nested 5,000 levels deep.
  */
 import { scanner, type JsonRefusal, type Scan } from "./json-scan.ts";
 
 const { brief, closeBrace, closeBracket, fail, normalString, openBrace, openBracket, quote } = scanner;
 const { scanEnd, scanFirst, scanNext, scanObject, scanString, scanValue, skipSpace, startScan } = scanner;
 
-/** Deeper than people nest data, and shallow enough for every reader's recursion, this one's included. */
+/** Deeper than real data, and shallow enough for any recursive parser, including this one. */
 export const jsonDepthMax = 64;
-/** Pairs in one request: ten usual batches. The limit of the body is met first, unless the pairs are tiny. */
+/** Pairs per request: ten typical batches. The body size limit is reached first unless the pairs are tiny. */
 export const jsonPairsMax = 100_000;
 
 export type { JsonRefusal } from "./json-scan.ts";
@@ -20,11 +19,11 @@ export type JsonOutcome<T> = ({ readonly ok: true } & T) | JsonRefusal;
 
 export interface Pair {
   readonly key: string;
-  /** Validated and minified. Empty, which no JSON is, when it was neither needed nor sent. */
+  /** Validated and minified. Empty if the value was optional and absent. */
   readonly valueText: string;
 }
 
-/** Strict RFC 8259, and besides: no lone surrogates, no property twice in one object, no deeper than `depthMax`. */
+/** Validates strictly by RFC 8259. Also rejects lone surrogates, duplicate properties, and nesting deeper than `depthMax`. */
 export function validateJson(text: string, { depthMax = jsonDepthMax } = {}): JsonOutcome<{ readonly text: string }> {
   const scan = startScan(text, depthMax);
   const value = scanValue(scan, skipSpace(scan, 0), 0);
@@ -32,7 +31,7 @@ export function validateJson(text: string, { depthMax = jsonDepthMax } = {}): Js
   return end < 0 ? scan.refusal : { ok: true, text: scan.collected + text.slice(scan.collectFrom, end) };
 }
 
-/** Hears of each property that is neither key nor value: of which pair, from 0, its name, and its value as minified text. */
+/** Called for each property other than key and value, with the pair's zero-based index, the name, and the minified value. */
 export type HearMember = (pair: number, name: string, text: string) => void;
 
 interface PairsOptions {
@@ -40,7 +39,7 @@ interface PairsOptions {
   readonly onMember?: HearMember | undefined;
 }
 
-/** Reads `{"key": …, "value": …}`; a lookup needs no value. Other properties are validated and ignored, unless somebody wants to hear of them. */
+/** Parses `{"key": …, "value": …}`. A lookup needs no value. Other properties are validated and passed to `onMember`, if given. */
 export function parsePair(
   text: string,
   { valueNeeded = true, onMember }: { readonly valueNeeded?: boolean; readonly onMember?: HearMember } = {},
@@ -50,7 +49,7 @@ export function parsePair(
   return pair === undefined || scanEnd(scan, scan.end) < 0 ? scan.refusal : { ok: true, ...pair };
 }
 
-/** Reads one pair, one a line, or an array of them, in order; a key may occur in several. A problem in one of several names the pair, from 0. */
+/** Parses one pair, one pair per line, or an array of pairs. Keys may repeat. An error names the zero-based index of its pair. */
 export function parsePairs(
   text: string,
   { pairsMax = jsonPairsMax, onMember }: PairsOptions = {},
@@ -71,7 +70,7 @@ export function parsePairs(
   return scanEnd(scan, at) < 0 ? scan.refusal : { ok: true, pairs };
 }
 
-/** From a pair to the one on the next line; without one the text has to end. */
+/** Advances to the pair on the next line. If there is none, the text must end. */
 function nextLine(scan: Scan): number {
   const { text, end } = scan;
   const next = skipSpace(scan, end);
@@ -83,28 +82,27 @@ function ofPair(refusal: JsonRefusal, index: number, key: string | undefined): J
   return { ...refusal, problem: inPair(refusal.problem, index, key) };
 }
 
-/** What is wrong with one of several pairs, so that it is found among thousands. */
+/** Adds the pair's index and key to an error message, so that the pair can be found among thousands. */
 export function inPair(problem: string, index: number, key: string | undefined): string {
   return `pair ${index}: ${problem}${key === undefined ? "" : ` (its key is ${brief(JSON.stringify(key))})`}`;
 }
 
 /**
- * One form for texts that differ only in the order of properties or in escaping: for hashing, never for storing. Properties
- * are sorted by name (UTF-16 code units), strings are escaped as JSON.stringify does. Numbers stay as written, so 1, 1.0 and
- * 1e0 remain three: to call them equal takes decimal arithmetic of any size, and replicas hand each other the text as it is.
- * Takes validated text only, for which it never fails.
+ * Returns the canonical form of validated JSON, for hashing and never for storing. Properties are sorted by name (UTF-16 code units), and
+ * strings are escaped as JSON.stringify does. Numbers stay as written, so 1, 1.0 and 1e0 differ. Equating them would need
+ * arbitrary-precision arithmetic, and replicas exchange the text unchanged anyway.
  */
 export function canonicalJson(validated: string): string {
   if (!validated.includes("{") && !validated.includes("\\")) return validated;
   return canonicalValue(startScan(validated, jsonDepthMax), 0);
 }
 
-/** The fields of a pair as far as they are read, and the first property that is neither. */
+/** The fields of a pair read so far, and the first unknown property. */
 interface Found {
   key: string | undefined;
   valueText: string | undefined;
   stray: string | undefined;
-  /** Of several pairs which. */
+  /** The index of the pair in the request. */
   readonly index: number;
   readonly onMember: HearMember | undefined;
 }
@@ -123,7 +121,7 @@ function scanField(scan: Scan, start: number, name: string, found: Found): numbe
   return end;
 }
 
-/** Reads one object as a pair. Broken JSON is reported as such before a wrong shape is. */
+/** Reads one object as a pair. Syntax errors take precedence over a wrong shape. */
 function scanPair(scan: Scan, start: number, valueNeeded: boolean, index: number, onMember: HearMember | undefined): Pair | undefined {
   const found: Found = { key: undefined, valueText: undefined, stray: undefined, index, onMember };
   const isObject = scan.text.charCodeAt(start) === openBrace;
@@ -137,12 +135,12 @@ function scanPair(scan: Scan, start: number, valueNeeded: boolean, index: number
   return undefined;
 }
 
-/** A slice keeps its whole text in memory. What may outlive a much longer request is copied out of it. */
+/** A slice keeps its whole source string in memory, so a short slice of a long request is copied. */
 function detach(slice: string, text: string): string {
   return slice.length * 2 < text.length ? ` ${slice}`.slice(1) : slice;
 }
 
-/** Over validated text. */
+/** The text must already be validated. */
 function canonicalValue(scan: Scan, start: number): string {
   const { text } = scan;
   const code = text.charCodeAt(start);
@@ -167,7 +165,7 @@ function canonicalValue(scan: Scan, start: number): string {
   return code === openBrace ? `{${inside}}` : `[${inside}]`;
 }
 
-/** In longer texts the value takes most of the time, either way. */
+/** In longer texts the value dominates the time, so the fast path gains nothing. */
 const TEXT_MAX = 4_096;
 
 /** Characters that need no escape and take one byte. */
@@ -175,13 +173,13 @@ const PLAIN = String.raw`[\x20\x21\x23-\x5b\x5d-\x7e]*`;
 const PAIR = new RegExp(`^\\{"key":"(${PLAIN})","value":("${PLAIN}"|-?(?:0|[1-9][0-9]*)|true|false|null)\\}$`);
 
 /**
- * Reads the pair that most requests have, `{"key":"…","value":…}` without spaces and escapes, by one regular expression. That takes a
- * third of the time. All others are read as above, with the same result.
+ * Fast path for the most common request: `{"key":"…","value":…}` without spaces or escapes. One regular expression takes a third of the
+ * scanner's time and gives the same result. Returns undefined for any other text.
  */
 export function plainPair(text: string): Pair | undefined {
   if (text.length > TEXT_MAX) return undefined;
   const [, key, valueText] = PAIR.exec(text) ?? [];
   if (key === undefined || valueText === undefined) return undefined;
-  // A copy: the key may be kept for long, and would keep the whole text.
+  // Copy the key: it may live long, and a slice would keep the whole text in memory.
   return { key: ` ${key}`.slice(1), valueText };
 }

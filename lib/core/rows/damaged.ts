@@ -1,7 +1,4 @@
-/**
- * The error for a stored record that the disk has damaged: its checksum does not match its bytes. It names the record, so that the others
- * can still be used.
- */
+/** Errors for stored records whose checksum does not match. The error names the record, so that the other records remain usable. */
 import { ConcordError } from "../errors.ts";
 import { ENTRY, keyFromBytes } from "../data/layout.ts";
 import type { StorageKey } from "../ports.ts";
@@ -16,20 +13,20 @@ export class DamagedRecordError extends ConcordError {
   }
 }
 
-/** What clients are told until the record has been taken out. */
+/** The error that clients get until the record has been quarantined. */
 export function damagedNow({ key }: DamagedRecordError, more = ""): ConcordError {
   const isEntry = key.startsWith(ENTRY);
-  const what = isEntry ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}` : "a record that this needs";
-  return new ConcordError("damaged", `${what} is damaged on this node's disk and is being set apart: try again in a moment${more}`);
+  const what = isEntry ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}` : "a record that this request needs";
+  return new ConcordError("damaged", `${what} is damaged on this node's disk and is being quarantined: try again in a moment${more}`);
 }
 
-/** The store has to be built again from its entries. */
+/** The error for a store that must be rebuilt from its entries. */
 export function rebuildNeeded(problem: string): ConcordError {
-  const advice = "start the node again, and it is rebuilt from them";
+  const advice = "restart the node to rebuild it from the entries";
   return new ConcordError("damaged", `the store does not agree with its entries (${problem}); ${advice}`);
 }
 
-/** A key for a message to people: bytes that are no visible characters are escaped, and a long key is cut. */
+/** Formats a key for a message: escapes unprintable bytes and truncates a long key. */
 export function printableKey(key: StorageKey): string {
   const text = JSON.stringify(key.slice(0, SHOWN_MAX)).replace(
     /[^\x20-\x7e]/g,

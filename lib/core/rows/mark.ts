@@ -1,26 +1,25 @@
 /**
- * The note that a key gets when the disk has damaged its value: which writes were lost.
+ * The quarantine mark of a key whose value is damaged on disk. It records which writes were lost.
  *
- * Sometimes that is not certain: if neither the value nor its row in the index can be read, a lost write may belong to any of several
- * keys. Such a note is good enough to wait for the value to come back from a peer. It must not be used for a deletion, which could delete
- * another key's value everywhere.
+ * A mark can be uncertain: if neither the value nor its index row is readable, a lost write may belong to any of several keys. An uncertain
+ * mark is enough to wait for a peer's copy. It must not be used for a deletion, which could delete another key's value on all nodes.
  */
 import { ByteReader, ByteWriter, readDot, writeDot } from "../data/codec.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
 import { valueAt } from "./walk.ts";
 
-/** So many writes are named at the most, so that a mark fits into a row. */
+/** Limits the dots in a mark, so that it fits in one row. */
 const DOTS_MAX = 4096;
 
 export interface Mark {
-  /** Empty if nobody can tell. */
+  /** Empty if the lost writes are unknown. */
   readonly dots: readonly Dot[];
-  /** It is certain that all of them belong to this key. */
+  /** Whether all dots are known to belong to this key. */
   readonly isCertain: boolean;
 }
 
-/** A mark that says nothing. A damaged one counts as such. */
+/** A mark without information. Also stands in for a damaged mark. */
 export const UNKNOWN: Mark = { dots: [], isCertain: false };
 
 export function readMark(reader: StorageReader, at: StorageKey): Mark | undefined {
@@ -28,7 +27,7 @@ export function readMark(reader: StorageReader, at: StorageKey): Mark | undefine
   return value === "damaged" ? UNKNOWN : value && decodeMark(value);
 }
 
-/** The dots of both, each once. */
+/** The union of two marks. */
 export function joinMarks(one: Mark | undefined, other: Mark): Mark {
   if (one === undefined) return other;
   const dots = [...one.dots, ...other.dots.filter((dot) => !includesDot(one.dots, dot))];

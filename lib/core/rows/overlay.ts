@@ -1,9 +1,9 @@
 /**
- * Changes that are not on the disk yet, laid over what the disk shows. The replica must see its own changes at once, and nobody else may
- * see them before they are safe.
+ * Changes that are not durable yet, layered over the storage. The replica must see its own changes at once, but no other reader may see
+ * them before they are durable.
  *
- * There are two layers: the changes that are being made, and those on their way to the disk. `take` turns the upper layer into a batch;
- * `markDurable` forgets the lower one when the storage shows it.
+ * There are two layers: pending changes, and changes being written. `take` turns the pending layer into a batch. `markDurable` clears the
+ * written layer once the storage has it.
  */
 import type { Memory } from "../data/byte-views.ts";
 import { firstAtOrAfter } from "../data/bytes.ts";
@@ -20,7 +20,7 @@ export class Overlay implements StorageReader {
   #pending = new Layer();
   /** The changes that are being written. */
   #writing = new Layer();
-  /** All changed keys in order, made when it is needed, and those that were added since. */
+  /** All changed keys, sorted lazily, and the keys added since the last sort. */
   #sorted: StorageKey[] | undefined;
   #added: StorageKey[] = [];
 
@@ -28,12 +28,12 @@ export class Overlay implements StorageReader {
     this.#below = below;
   }
 
-  /** How many rows the next batch has so far. */
+  /** The number of rows in the next batch so far. */
   get pendingRows(): number {
     return this.#pending.size;
   }
 
-  /** Whether the disk has room for so many bytes beside the changes that wait. */
+  /** Whether this many bytes fit on disk in addition to the pending changes. */
   hasRoom(valueBytes: number): boolean {
     return hasDiskRoom(this.#below, this.#pending.bytes + valueBytes);
   }
@@ -48,13 +48,13 @@ export class Overlay implements StorageReader {
     this.#pending.set(key, value);
   }
 
-  /** The same for a small value that is the beginning of a memory. */
+  /** Like `set`, for a small value in the first `length` bytes of `source`. */
   setFrom(key: StorageKey, source: Memory, length: number): void {
     if (this.#sorted !== undefined) this.set(key, source.view(0, length));
     else this.#pending.setFrom(key, source, length);
   }
 
-  /** The same for the row that says which key holds a write. No string is made for that. */
+  /** Sets the index row that maps a dot to its key, without allocating a string for the row's key. */
   setIndex(dot: Dot, key: EntryKey | undefined): void {
     if (this.#sorted !== undefined) this.set(indexAt(dot.incarnation, dot.counter), key);
     else this.#pending.setIndex(dot, key);
@@ -64,7 +64,7 @@ export class Overlay implements StorageReader {
     const changed = this.#changedWithin(from, to);
     if (changed.length === 0) return this.#below.range(from, to, limit);
     const rows: { key: StorageKey; value: Uint8Array }[] = [];
-    // One row more than asked for tells whether there are more. Deleted rows may hide stored ones; then more are read.
+    // Read one extra row to learn whether more follow. Deletions may hide stored rows, so repeat until the page is full.
     for (let next = from, passed = 0; ;) {
       const below = this.#below.range(next, to, limit + 1 - rows.length);
       const last = below.more ? below.rows[below.rows.length - 1]!.key : undefined;
@@ -83,9 +83,9 @@ export class Overlay implements StorageReader {
     }
   }
 
-  /** Returns the changes as a batch. The batch before must be stored. */
+  /** Returns the pending changes as a batch. The previous batch must be durable. */
   take(): StorageBatch {
-    assert(this.#writing.size === 0, "one batch is on its way at a time");
+    assert(this.#writing.size === 0, "only one batch may be in flight");
     [this.#writing, this.#pending] = [this.#pending, this.#writing];
     return this.#writing.changes();
   }
@@ -107,7 +107,7 @@ export class Overlay implements StorageReader {
       this.#sorted = [...new Set([...this.#pending.keys(), ...this.#writing.keys()])].sort();
       this.#added = [];
     } else if (this.#added.length > 0) {
-      // This is fast, since most are in order already.
+      // Fast, because most keys are already in order.
       this.#sorted = this.#sorted.concat(this.#added).sort();
       this.#added = [];
     }
@@ -115,28 +115,28 @@ export class Overlay implements StorageReader {
   }
 }
 
-/** A value of so many bytes counts as one more row, and is not worth copying into a table. */
+/** Values of at least this size are not copied into the table. Each multiple of it counts as one extra row. */
 const LARGE_BYTES = 8_192;
 
-/** A table that has grown beyond this is not used again. */
+/** A table that has grown beyond this size is not reused. */
 const KEPT_BYTES = 2 * 1024 * 1024;
 
 /** One layer of changes. */
 class Layer {
   #table = new RowTable();
-  /** Large values, as they were given. The table has their keys as removed. */
+  /** Large values, by reference. The table lists their keys as removed. */
   readonly #large = new Map<StorageKey, Uint8Array>();
-  /** How many rows large values count for. */
+  /** The extra rows that large values count as. */
   #largeRows = 0;
   /** The size of all keys and values. */
   bytes = 0;
 
-  /** How many rows there are. A large value counts as several. */
+  /** The number of rows. A large value counts as several. */
   get size(): number {
     return this.#table.size + this.#largeRows;
   }
 
-  /** Null for a removed key; undefined means that it has not changed. */
+  /** Null for a removed key, undefined for an unchanged one. */
   get(key: StorageKey): Uint8Array | null | undefined {
     const value = this.#table.get(key);
     return value === null ? (this.#large.get(key) ?? null) : value;
@@ -173,7 +173,7 @@ class Layer {
     return this.#table.keys();
   }
 
-  /** Each key once. */
+  /** One change per key. */
   changes(): StorageBatch {
     const pack = this.#table.toPack();
     return this.#large.size === 0 ? pack : Array.from(pack, ({ key, value }) => ({ key, value: value ?? this.#large.get(key) }));

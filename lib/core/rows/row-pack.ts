@@ -1,10 +1,10 @@
 /**
- * Rows in one piece of memory, one after the other. Of each row:
+ * Rows packed back to back in one buffer. The layout of a row:
  *
- *   length of the key (2 bytes), length of the value and one (4; 0 removes the key), key, value
+ *   key length (2 bytes), value length + 1 (4 bytes; 0 removes the key), key, value
  *
- * As separate objects, thousands of rows would all be kept until the disk has written them, and the garbage collector would copy each of them twice.
- * The journal has its rows in this very form, so a batch gets there by one copy. A row is named by its place: where it begins.
+ * As separate objects, thousands of rows would stay alive until they are durable, and the garbage collector would copy each one twice. The
+ * write-ahead log uses the same layout, so appending a batch is a single copy. A row is identified by its offset.
  */
 import { Memory } from "../data/byte-views.ts";
 import { putChars } from "../data/bytes.ts";
@@ -12,35 +12,35 @@ import type { StorageBatch, StorageChange, StorageKey } from "../ports.ts";
 
 export const ROW_HEAD_BYTES = 2 + 4;
 
-/** No key is longer. The bits above are free for the flags of a table (row-table.ts), and are not copied with a row. */
+/** The maximum key length. The higher bits hold RowTable's flags, and are not copied with a row. */
 export const KEY_LENGTH_MASK = 0x0fff;
 
-/** The memory grows fourfold while it is small, and doubles later. */
+/** The buffer grows fourfold while it is small, and doubles after that. */
 const FIRST_BYTES = 1_024;
 const SMALL_BYTES = 1024 * 1024;
 
-/** A string stands for its bytes; undefined removes the key. */
+/** A string holds one byte per character; undefined removes the key. */
 export type RowValue = Uint8Array | string | undefined;
 
 export class RowPack implements StorageBatch {
   length = 0;
-  /** The place of the next row, and so the size of all. */
+  /** The offset of the next row, which is also the total size. */
   end = 0;
-  /** Another one after it has grown. */
+  /** Replaced when the pack grows. */
   memory: Memory;
 
   constructor(bytes: number | Buffer = FIRST_BYTES) {
     this.memory = new Memory(typeof bytes === "number" ? Buffer.allocUnsafe(bytes) : bytes);
   }
 
-  /** The rows that these bytes are. They are not copied. */
+  /** Wraps bytes that already hold packed rows, without copying. */
   static in(bytes: Buffer): RowPack {
     const pack = new RowPack(bytes);
     for (; pack.end < bytes.length; pack.end = pack.after(pack.end)) pack.length++;
     return pack;
   }
 
-  /** The batch itself, if it is a pack. */
+  /** Packs a batch, unless it already is a pack. */
   static of(batch: StorageBatch): RowPack {
     if (batch instanceof RowPack) return batch;
     const pack = new RowPack(packedBytes(batch));
@@ -59,14 +59,14 @@ export class RowPack implements StorageBatch {
     this.putValue(row, value);
   }
 
-  /** Adds a row of another pack. Returns its place here. */
+  /** Copies a row from another pack. Returns its new offset. */
   addRow(source: RowPack, row: number): number {
     const added = this.begin(source.keyBytes(row), source.valueBytes(row));
     this.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, this.end - added - ROW_HEAD_BYTES);
     return added;
   }
 
-  /** Adds so many rows of another pack that follow one another and have no flags. */
+  /** Copies `count` consecutive rows from another pack. They must have no flags set. */
   addRows(source: RowPack, from: number, to: number, count: number): void {
     this.#reserve(to - from);
     this.memory.put(this.end, source.memory, from, to - from);
@@ -74,7 +74,7 @@ export class RowPack implements StorageBatch {
     this.length += count;
   }
 
-  /** Adds a row whose key and value are still to be filled in. Returns its place. */
+  /** Adds a row whose key and value the caller fills in. Returns its offset. */
   begin(keyBytes: number, valueBytes: number): number {
     const row = this.end;
     const bytes = ROW_HEAD_BYTES + keyBytes + Math.max(0, valueBytes);
@@ -87,18 +87,18 @@ export class RowPack implements StorageBatch {
     return row;
   }
 
-  /** Begins anew in the same memory. */
+  /** Empties the pack and keeps its buffer. */
   clear(): void {
     this.end = this.length = 0;
   }
 
-  /** The value is as long as the row says. */
+  /** The value must have the length that the row's header states. */
   putValue(row: number, value: RowValue): void {
     if (typeof value === "string") putChars(this.memory.bytes, value, this.valueAt(row));
     else if (value !== undefined) this.memory.bytes.set(value, this.valueAt(row));
   }
 
-  /** Whoever makes it another length sees to it that the next row is still found. */
+  /** A caller that changes the length must ensure that a valid row follows the new end. */
   setValueBytes(row: number, valueBytes: number): void {
     this.memory.words.setInt32(row + 2, valueBytes + 1, true);
   }
@@ -116,12 +116,12 @@ export class RowPack implements StorageBatch {
     return row + ROW_HEAD_BYTES + this.keyBytes(row);
   }
 
-  /** The place of the next row; `end` after the last. */
+  /** The offset of the next row; `end` after the last. */
   after(row: number): number {
     return this.valueAt(row) + Math.max(0, this.valueBytes(row));
   }
 
-  /** The first byte of its key (data/layout.ts). */
+  /** The first byte of the row's key (lib/core/data/layout.ts). */
   kindOf(row: number): number {
     return this.memory.bytes[row + ROW_HEAD_BYTES]!;
   }
@@ -136,7 +136,7 @@ export class RowPack implements StorageBatch {
     return bytes < 0 ? undefined : this.memory.copy(this.valueAt(row), bytes);
   }
 
-  /** For sorting two rows by their keys. */
+  /** Compares two rows by key. */
   compare(one: number, other: number): number {
     const { words } = this.memory;
     const shorter = Math.min(this.keyBytes(one), this.keyBytes(other));
@@ -166,7 +166,7 @@ export class RowPack implements StorageBatch {
   }
 }
 
-/** What the rows take in a pack. */
+/** The size of the batch when packed. */
 export function packedBytes(batch: StorageBatch): number {
   if (batch instanceof RowPack) return batch.end;
   let bytes = ROW_HEAD_BYTES * batch.length;

@@ -1,9 +1,9 @@
 /**
- * Packed rows that are found by their keys: a hash table over a pack (row-pack.ts). It does the work of a Map from keys to values without an object for
- * any row, and rows go from one table to the next as bytes.
+ * A hash table over packed rows (row-pack.ts). It works like a Map from keys to values, but allocates no object per row, and rows move
+ * between tables as bytes.
  *
- * A new value that fits where the old one lies is written over it. Any other is added as a new row, and the old row is flagged as outdated and keeps its room. So
- * values are handed out as copies. Room that is left behind a value is a gap: an outdated row without a key.
+ * A new value that fits overwrites the old one in place, so reads return copies. Otherwise a new row is appended, and the old row is
+ * flagged as outdated and keeps its space. Spare space after a value is a gap: an outdated row without a key.
  */
 import { randomFillSync } from "node:crypto";
 import { Memory } from "../data/byte-views.ts";
@@ -11,43 +11,43 @@ import { assert } from "../errors.ts";
 import type { StorageKey } from "../ports.ts";
 import { KEY_LENGTH_MASK, ROW_HEAD_BYTES, RowPack, type RowValue } from "./row-pack.ts";
 
-/** Flags, in the second byte of a row: it does not count any more; an earlier row has the same key. */
+/** Flags in a row's second byte. OUTDATED: the row is no longer live. REPEATED: an earlier row has the same key. */
 const OUTDATED = 0x80;
 const REPEATED = 0x40;
 
 const FIRST_SLOTS = 32;
 
-/** By so much a value that came as a row may grow in its place: a record is a byte or two longer when its time is. */
+/** Spare bytes after a copied row, so that it can grow in place. A record's timestamp can vary by a byte or two in length. */
 const SPARE_BYTES = 2;
 
-/** The place of a row that is not there. */
+/** The offset that means "not found". */
 export const NO_ROW = -1;
 
 export class RowTable {
-  /** With those that are outdated. */
+  /** Includes outdated rows. */
   readonly rows = new RowPack();
-  /** How many rows count. */
+  /** The number of live rows. */
   size = 0;
-  /** Two numbers a slot: the hash of a key, and the place of its last row and one; 0 in a free slot. Half of them are used at the most. */
+  /** Two numbers per slot: the key's hash, and the offset of its latest row + 1 (0 in a free slot). At most half of the slots are used. */
   #slots: Int32Array = new Int32Array(2 * FIRST_SLOTS);
   #usedSlots = 0;
-  /** How many were cleared in vain, since they were last needed. */
+  /** The number of slots cleared needlessly since the table last needed its full size. */
   #spareSlots = 0;
 
-  /** Null when the key is removed, undefined when the table does not know of it. */
+  /** Null for a removed key, undefined for a key that is not in the table. */
   get(key: StorageKey): Uint8Array | null | undefined {
     const row = this.find(key);
     return row === NO_ROW ? undefined : (this.rows.valueIn(row) ?? null);
   }
 
-  /** The place of the key's row. */
+  /** The offset of the key's row, or NO_ROW. */
   find(key: StorageKey): number {
     if (this.size === 0) return NO_ROW;
-    ask(key);
-    return this.#rowIn(this.#slotOf(asked.memory, 0, key.length, asked.hash));
+    loadKey(key);
+    return this.#rowIn(this.#slotOf(lastKey.memory, 0, key.length, lastKey.hash));
   }
 
-  /** The same for the key of a row of a pack. */
+  /** Like `find`, for the key of a row in a pack. */
   findRow(source: RowPack, row: number): number {
     return this.size === 0 ? NO_ROW : this.#rowIn(this.#slotOfRow(source, row, hashOfRow(source, row)));
   }
@@ -56,11 +56,11 @@ export class RowTable {
     this.rows.putValue(this.makeRoom(key, value === undefined ? -1 : value.length), value);
   }
 
-  /** The same for a value that is still to be filled in. Returns the place of its row. */
+  /** Like `set`, but the caller fills in the value. Returns the row's offset. */
   makeRoom(key: StorageKey, valueBytes: number): number {
-    ask(key);
+    loadKey(key);
     const { rows } = this;
-    const { memory, hash } = asked;
+    const { memory, hash } = lastKey;
     const slot = this.#slotOf(memory, 0, key.length, hash);
     const held = this.#rowIn(slot);
     if (held !== NO_ROW && rows.valueBytes(held) === valueBytes) return held;
@@ -70,13 +70,13 @@ export class RowTable {
     return row;
   }
 
-  /** Somebody has added this row to `rows`. It counts from now on. */
+  /** Indexes a row that the caller has appended to `rows`, which makes it live. */
   adopt(row: number): void {
     const hash = hashOfRow(this.rows, row);
     this.#enter(this.#slotOfRow(this.rows, row, hash), hash, row);
   }
 
-  /** Sets what a row of a pack says. `held`: what `findRow` says of it. Returns its place here. */
+  /** Copies a row from a pack. `held`: the result of `findRow` for it. Returns its offset in this table. */
   setRow(source: RowPack, row: number, held: number): number {
     const { rows } = this;
     const valueBytes = source.valueBytes(row);
@@ -92,24 +92,24 @@ export class RowTable {
     return added;
   }
 
-  /** The row that counts for the key of this one, which was not forgotten. */
+  /** The live row with the same key as this row. The key must not have been forgotten. */
   latestOf(row: number): number {
     return this.counts(row) ? row : this.findRow(this.rows, row);
   }
 
-  /** From now on the table does not know of the key of this row. */
+  /** Removes this row's key from the table. */
   forget(row: number): void {
     if (row === NO_ROW || !this.counts(row)) return;
     this.rows.memory.bytes[row + 1]! |= OUTDATED;
     this.size--;
   }
 
-  /** Whether the row is not outdated. */
+  /** Whether the row is live. */
   counts(row: number): boolean {
     return (this.rows.memory.bytes[row + 1]! & OUTDATED) === 0;
   }
 
-  /** Each key once, forgotten ones too. */
+  /** Each key once, including forgotten keys. */
   keys(): StorageKey[] {
     const { rows } = this;
     const keys: StorageKey[] = [];
@@ -117,7 +117,7 @@ export class RowTable {
     return keys;
   }
 
-  /** A copy of the rows that count. */
+  /** A copy of the live rows. */
   toPack(): RowPack {
     const { rows } = this;
     const pack = new RowPack(rows.end);
@@ -132,9 +132,9 @@ export class RowTable {
     return pack;
   }
 
-  /** Begins anew in the same memory. */
+  /** Empties the table and keeps its buffer. */
   clear(): void {
-    // After one large batch, each small one would pay for clearing all of its slots.
+    // Shrink eventually. Otherwise, after one large batch, every small batch would pay for clearing all slots.
     const slots = slotsFor(this.#usedSlots);
     this.#spareSlots = this.#slots.length > 4 * slots ? this.#spareSlots + this.#slots.length : 0;
     if (this.#spareSlots > 512 * slots) this.#slots = new Int32Array(2 * slots);
@@ -143,7 +143,7 @@ export class RowTable {
     this.size = this.#usedSlots = 0;
   }
 
-  /** Gives the value of a row another length, if the gap behind it allows that. */
+  /** Changes the length of a row's value in place, if the gap after it is large enough. */
   #resize(row: number, valueBytes: number): boolean {
     const { rows } = this;
     const gap = rows.after(row);
@@ -170,7 +170,7 @@ export class RowTable {
     return this.#slotOf(source.memory, row + ROW_HEAD_BYTES, source.keyBytes(row), hash);
   }
 
-  /** The slot of the key that lies there, or the free one that it would get. */
+  /** The slot of the key at offset `at`, or the free slot that it would get. */
   #slotOf({ words }: Memory, at: number, length: number, hash: number): number {
     const slots = this.#slots;
     const { rows } = this;
@@ -183,7 +183,7 @@ export class RowTable {
     }
   }
 
-  /** The row counts from now on, in the place of what the slot had. */
+  /** Makes the row live, replacing the slot's previous row. */
   #enter(slot: number, hash: number, row: number): void {
     const slots = this.#slots;
     const before = slots[slot + 1]! - 1;
@@ -221,7 +221,7 @@ function areEqual(one: DataView, at: number, other: DataView, otherAt: number, l
   return true;
 }
 
-/** Drawn for each process, so that no client can prepare keys that share a slot. Nothing but speed depends on them: rows keep the order in which they came. */
+/** Random per process, to prevent hash flooding. Only speed depends on them, because rows keep their insertion order. */
 const FACTORS = randomFillSync(new Int32Array(3)).map((factor) => factor | 1);
 
 function hashOf(words: DataView, at: number, length: number): number {
@@ -243,15 +243,15 @@ function hashOfRow(source: RowPack, row: number): number {
   return hashOf(source.memory.words, row + ROW_HEAD_BYTES, source.keyBytes(row));
 }
 
-/** Too long to be asked for. */
+/** Longer than any valid key. */
 const NO_KEY: StorageKey = " ".repeat(KEY_LENGTH_MASK + 1);
 
-/** The key that was last asked for, as bytes: mostly several tables are asked for the same one. */
-const asked = { key: NO_KEY, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
+/** Caches the bytes and hash of the last key, because a lookup usually goes through several tables. */
+const lastKey = { key: NO_KEY, memory: new Memory(Buffer.allocUnsafeSlow(KEY_LENGTH_MASK)), hash: 0 };
 
-function ask(key: StorageKey): void {
-  if (key === asked.key) return;
-  const { bytes, words } = asked.memory;
+function loadKey(key: StorageKey): void {
+  if (key === lastKey.key) return;
+  const { bytes, words } = lastKey.memory;
   let seen = 0;
   for (let i = 0; i < key.length; i++) {
     const code = key.charCodeAt(i);
@@ -259,7 +259,7 @@ function ask(key: StorageKey): void {
     bytes[i] = code;
   }
   const isValid = seen <= 255 && key.length <= KEY_LENGTH_MASK;
-  asked.key = isValid ? key : NO_KEY;
-  assert(isValid, "a storage key is short, and one character a byte");
-  asked.hash = hashOf(words, 0, key.length);
+  lastKey.key = isValid ? key : NO_KEY;
+  assert(isValid, "a storage key must be short and have one byte per character");
+  lastKey.hash = hashOf(words, 0, key.length);
 }

@@ -1,7 +1,7 @@
 /**
- * The records that a store keeps of itself: totals of all it holds, and its context, that is, which writes it has ever seen.
+ * The store's metadata records: its totals, and its context (all writes that it has ever seen).
  *
- * The totals are written with every batch, so that a store can be opened without reading all entries.
+ * The totals are written with every batch, so that a store opens without reading all entries.
  */
 import { ByteReader, ByteWriter, readRanges, writeRanges } from "../data/codec.ts";
 import { shortHash, type DigestKey, type Hash128 } from "../data/digest.ts";
@@ -18,11 +18,11 @@ export interface Meta {
   /** Live siblings. */
   readonly count: number;
   readonly keyCount: number;
-  /** The time of the last write, so that it does not run backwards after a restart. */
+  /** The last timestamp, so that the clock does not run backwards after a restart. */
   readonly stamp: Stamp;
-  /** Tells with which cluster key the digests were made. */
+  /** Identifies the cluster key that the digests were computed with. */
   readonly keyFingerprint: string;
-  /** How many writes were seen that are replaced or deleted. Undefined in records of the first release. */
+  /** The number of seen writes that are replaced or deleted. Undefined in records written by 0.1.0. */
   readonly gone: number | undefined;
 }
 
@@ -30,7 +30,7 @@ export function metaOf({ root, dotRoot, count, keyCount, gone }: Tally, stamp: S
   return { root: root.toHash(), dotRoot: dotRoot.toHash(), count, keyCount, gone, stamp, keyFingerprint: fingerprintOf(digestKey) };
 }
 
-/** The last one is kept, since the key is nearly always the same. */
+/** Cached, because the key rarely changes. */
 function fingerprintOf(digestKey: DigestKey): string {
   if (last?.digestKey !== digestKey) last = { digestKey, fingerprint: shortHash(digestKey, new Uint8Array(0)) };
   return last.fingerprint;
@@ -70,7 +70,7 @@ export function decodeMeta(bytes: Uint8Array): Meta {
 /** Rows read at once. */
 const PAGE_ROWS = 1024;
 
-/** A hash of eight bytes. It does not depend on the order in which the writers became known. */
+/** An 8-byte hash that does not depend on the order in which incarnations were added. */
 export function hashOfContext(digestKey: DigestKey, context: Context): string {
   const writer = new ByteWriter();
   for (const incarnation of [...context.incarnations()].sort()) {
@@ -81,8 +81,8 @@ export function hashOfContext(digestKey: DigestKey, context: Context): string {
 }
 
 /**
- * The context is stored in one record for each writer, so that a batch holds only those that have changed. The record of one incarnation;
- * undefined when none of its dots has been seen.
+ * Encodes one incarnation's part of the context; undefined if none of its dots has been seen. With one record per incarnation, a batch
+ * writes only the parts that changed.
  */
 export function contextRecord(context: Context, incarnation: Incarnation): Uint8Array | undefined {
   const ranges = context.rangesOf(incarnation);

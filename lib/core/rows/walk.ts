@@ -1,6 +1,6 @@
 /**
- * Reads rows in order, and goes on after one that is damaged. The storage refuses a whole page if one of its rows is damaged. So the rows
- * before that one are read again, and then those behind it.
+ * Range reads that continue past a damaged row. The storage rejects a whole page if one row is damaged, so the rows before that row are
+ * read again, and the next read starts after it.
  */
 import { DamagedRecordError } from "./damaged.ts";
 import { ConcordError } from "../errors.ts";
@@ -8,9 +8,9 @@ import type { StorageKey, StorageReader } from "../ports.ts";
 
 export interface ReadRows {
   readonly rows: readonly { readonly key: StorageKey; readonly value: Uint8Array }[];
-  /** The key of a damaged row behind these. */
+  /** The key of a damaged row that follows `rows`. */
   readonly damaged: StorageKey | undefined;
-  /** Where to go on; undefined at the end. */
+  /** Where to continue; undefined at the end. */
   readonly next: StorageKey | undefined;
 }
 

@@ -1,12 +1,12 @@
 /**
- * The time by which values expire: one for all nodes, whatever their machines' clocks show.
+ * Cluster time: the time by which values expire. All nodes share it, whatever their machines' clocks show.
  *
- * It runs by the monotonic clock, which nobody can set. What that one misses while the machine sleeps, the machine's uptime tells. So a clock that
- * is set, forwards or back, changes nothing here. A process that starts again on a machine that went on running knows by the uptime how much time has
- * passed. Only a machine that was off has to guess, by its own clock, and learns better from its peers: time-votes.ts says whose time counts.
+ * It advances with the monotonic clock, so setting the system clock does not affect it. Time spent in suspend, and between two runs of the
+ * process, is taken from the machine's uptime. Only after a reboot does a node have to guess from the system clock. It then corrects the
+ * guess from its peers (time-votes.ts).
  *
- * Nodes that agree to a second come together slowly, and so does the time of all with what most of their clocks show: by a hundredth at most, so
- * that a value's time to live is never off by more than that. All of it is arithmetic on what is handed in; nothing here reads a clock.
+ * Nodes that agree within a second converge by slewing, and cluster time slews towards the majority of system clocks. The rate is at most
+ * 1%, which also bounds the error of a time to live. This file reads no clock itself; all readings are passed in.
  */
 import { HeardTimes, SLEW_SHARE } from "./peer-times.ts";
 import type { BootReading, Now } from "../ports.ts";
@@ -14,16 +14,16 @@ import { timeAtStart } from "./time-at-start.ts";
 import { agreeing, AGREE_MS, judgeTime, middleOf, TRUST, type Trust, type Vote } from "./time-votes.ts";
 import type { KeptTime, ToldTime } from "./time-report.ts";
 
-/** A clock that moved by more than this against the monotonic one was set, or the machine has slept. */
+/** If the system clock moves by more than this against the monotonic clock, it was set or the machine was suspended. */
 const STEP_MS = 500;
 
-/** A machine that has started may have its clock set right in its first minutes; and its peers may be starting too. */
+/** How long the time stays a guess after a boot. The system clock may still be corrected, and peers may still be starting. */
 export const GUESS_MS = 600_000;
 
-/** The nodes of a new cluster are started one after the other, and none of them is to decide for all what time it is. */
+/** The nodes of a new cluster start one after another. This delay stops the first node from deciding the time for all. */
 const NEW_MS = 30_000;
 
-/** What is kept for the next start is written anew when it is off by this much, or this old. */
+/** The saved time is rewritten when it is off by this much, or is this old. */
 const [KEEP_ERROR_MS, KEEP_EVERY_MS] = [250, 600_000];
 
 export interface ClusterTimeOptions {
@@ -31,36 +31,36 @@ export interface ClusterTimeOptions {
   readonly now: Now;
   readonly boot: () => BootReading;
   readonly kept: KeptTime | undefined;
-  /** The latest stamp that is durable here, 0 for none; without `kept`, time is not before it. */
+  /** The latest durable timestamp, or 0. Without `kept`, it is a lower bound for the time. */
   readonly stampMs: number;
-  /** Nothing is stored yet that a wrong guess could remove. */
+  /** The store is empty, so a wrong guess cannot remove anything. */
   readonly isEmpty: boolean;
 }
 
 export class ClusterTime {
   readonly #readBoot: () => BootReading;
   readonly #isEmpty: boolean;
-  /** Others have sent values that live by their time. */
-  #hasTaken = false;
+  /** Peers have sent values, whose expiry refers to the peers' time. */
+  #hasPeerValues = false;
   readonly #startedMs: number;
-  readonly #heard = new HeardTimes();
+  readonly #peers = new HeardTimes();
   #boot: BootReading;
-  /** This time, less the monotonic clock; and the same of the machine's clock and of the guess. */
+  /** Offsets from the monotonic clock: of cluster time, of the system clock, and of this node's initial guess. */
   #shiftMs: number;
   #clockShiftMs: number;
   #guessShiftMs: number;
-  /** Before what was known at the last stop it cannot be. */
+  /** Lower bound: the time cannot be earlier than the last saved time. */
   readonly #leastShiftMs: number;
-  /** When this time began to run without a guess, by the monotonic clock. */
+  /** Since when this time has run without a new guess, by the monotonic clock. */
   #bornMs: number;
   #trust: Trust;
-  /** By how much it may differ from that of the node it was taken from. */
+  /** The uncertainty relative to the node that this time was adopted from. */
   #errorMs: number;
-  /** How many nodes there are; until the first tick nobody can be missing from them. */
+  /** The cluster size. Infinite until the first tick, so that no majority forms before then. */
   #known = Infinity;
   #latestMs = 0;
   #steppedMs = 0;
-  #isWithMost = false;
+  #isInMajority = false;
   #tickedMs: number;
   #kept: { readonly shiftMs: number; readonly atMs: number; readonly trust: Trust } | undefined;
 
@@ -78,18 +78,18 @@ export class ClusterTime {
     this.#errorMs = start.errorMs;
   }
 
-  /** The machine's reading with this time in place of what its clock shows. */
+  /** Converts a reading of the machine's clocks to cluster time. */
   read({ wallMs, monotonicMs }: Now): Now {
     const clockShiftMs = wallMs - monotonicMs;
     if (Math.abs(clockShiftMs - this.#clockShiftMs) > STEP_MS) this.#onStep(clockShiftMs - this.#clockShiftMs, monotonicMs, wallMs);
     this.#clockShiftMs = clockShiftMs;
     const ms = Math.floor(monotonicMs + this.#shiftMs);
-    // It stands still rather than going back, but for a time that was plainly wrong.
+    // Stand still instead of running backwards, unless the previous time was clearly wrong.
     if (ms > this.#latestMs || this.#latestMs - ms > 2 * AGREE_MS) this.#latestMs = ms;
     return { wallMs: this.#latestMs, monotonicMs };
   }
 
-  /** For the peers. */
+  /** The time report for peers. */
   tell(monotonicMs: number): ToldTime {
     return {
       ms: monotonicMs + this.#shiftMs,
@@ -101,58 +101,58 @@ export class ClusterTime {
     };
   }
 
-  /** A node has said what time it is. `instance`: the life of it that speaks. `sentMs`: when the ping left that this answers. */
+  /** Records a peer's time report. `instance`: the peer's process. `sentMs`: when the ping that it answers was sent. */
   hear(peer: string, instance: string, told: ToldTime, sentMs: number, monotonicMs: number): void {
-    if (this.#heard.hear(peer, instance, told, sentMs, monotonicMs)) this.#judge(monotonicMs);
+    if (this.#peers.hear(peer, instance, told, sentMs, monotonicMs)) this.#vote(monotonicMs);
   }
 
-  /** Values have come from another node, which may have them by another time. */
+  /** Call when values arrive from a peer, whose time may differ from this node's. */
   take(): void {
-    this.#hasTaken = true;
+    this.#hasPeerValues = true;
   }
 
-  /** To be called about once a second. `known`: how many nodes there are, with this one and those that are away. */
+  /** Call about once a second. `known`: the cluster size, including this node and nodes that are down. */
   onTick(known: number, monotonicMs: number): void {
     this.#known = known;
-    this.#heard.forgetOld(monotonicMs);
-    this.#judge(monotonicMs);
+    this.#peers.forgetOld(monotonicMs);
+    this.#vote(monotonicMs);
     this.#slew(monotonicMs);
     this.#tickedMs = monotonicMs;
   }
 
-  /** Whether what has expired may be removed. What is only guessed may hide a value, and not destroy it. */
+  /** Whether expired values may be removed. A guessed time may hide a value but must not destroy it. */
   mayRemove(monotonicMs: number): boolean {
-    return (this.#isEmpty && !this.#hasTaken) || this.#trust !== TRUST.guessed || monotonicMs - this.#startedMs >= GUESS_MS;
+    return (this.#isEmpty && !this.#hasPeerValues) || this.#trust !== TRUST.guessed || monotonicMs - this.#startedMs >= GUESS_MS;
   }
 
-  /** So far only this machine's clock has told what time it is. */
+  /** Whether the time is still based only on this machine's clock. */
   get isGuessed(): boolean {
     return this.#trust === TRUST.guessed;
   }
 
-  /** Most clocks show what this machine's shows: when that is not the time, it is the time that is off, and comes nearer. */
+  /** Whether this machine's clock agrees with most clocks. If so, any offset is an error of cluster time, which slewing corrects. */
   get isClockOfMost(): boolean {
-    return this.#isWithMost;
+    return this.#isInMajority;
   }
 
-  /** By how much this machine's clock is ahead. */
+  /** How far this machine's clock is ahead of cluster time. */
   get clockAheadMs(): number {
     return this.#clockShiftMs - this.#shiftMs;
   }
 
-  /** The same of a peer's machine; undefined for one that does not tell. */
+  /** How far a peer's clock is ahead; undefined if the peer does not report its time. */
   peerClockAheadMs(peer: string): number | undefined {
-    return this.#heard.clockAheadMs(peer, this.#shiftMs);
+    return this.#peers.clockAheadMs(peer, this.#shiftMs);
   }
 
-  /** By how much this time was set since the last look, because that of the others counts. */
+  /** How far cluster time has jumped to match the peers since the last call. */
   takeStep(): number {
     const steppedMs = this.#steppedMs;
     this.#steppedMs = 0;
     return steppedMs;
   }
 
-  /** What is to be stored for the next start; undefined when that is what is stored already. */
+  /** The state to save for the next start; undefined if the saved state is still accurate. */
   takeKept(monotonicMs: number): KeptTime | undefined {
     const kept = this.#kept;
     const isFresh = kept !== undefined && monotonicMs - kept.atMs < KEEP_EVERY_MS && kept.trust === this.#trust;
@@ -161,7 +161,7 @@ export class ClusterTime {
     return { told: this.tell(monotonicMs), boot: this.#readBoot() };
   }
 
-  /** The machine's clock has moved against the monotonic one. */
+  /** Handles a jump of the system clock against the monotonic clock. */
   #onStep(byMs: number, monotonicMs: number, wallMs: number): void {
     const boot = this.#readBoot();
     const sleptMs = boot.uptimeMs - this.#boot.uptimeMs - (boot.countedMs - this.#boot.countedMs);
@@ -169,7 +169,7 @@ export class ClusterTime {
     if (sleptMs > STEP_MS / 2) this.#pass(sleptMs);
     if (Math.abs(byMs - Math.max(0, sleptMs)) <= STEP_MS) return;
     if (this.#trust === TRUST.guessed && !this.#isEmpty && monotonicMs - this.#startedMs < GUESS_MS) {
-      // Started before its clock was set right, as machines do that have no battery for it.
+      // The node started before the system clock was corrected, as happens on machines without a clock battery.
       const isOwn = this.#shiftMs === this.#guessShiftMs;
       this.#guessShiftMs = Math.max(wallMs - monotonicMs, this.#leastShiftMs);
       if (isOwn) this.#shiftMs = this.#guessShiftMs;
@@ -178,22 +178,22 @@ export class ClusterTime {
     }
   }
 
-  /** Time has passed that the monotonic clock did not count. */
+  /** Accounts for time that the monotonic clock did not count. */
   #pass(ms: number): void {
     this.#shiftMs += ms;
     this.#guessShiftMs += ms;
     this.#bornMs -= ms;
-    this.#heard.pass(ms);
+    this.#peers.pass(ms);
   }
 
-  #judge(monotonicMs: number): void {
-    const isAlone = this.#known === 1 && this.#heard.size === 0;
+  #vote(monotonicMs: number): void {
+    const isAlone = this.#known === 1 && this.#peers.size === 0;
     if (isAlone && monotonicMs - this.#startedMs >= (this.#isEmpty ? NEW_MS : GUESS_MS)) this.#trust = TRUST.sure;
-    if (this.#heard.size === 0) return;
+    if (this.#peers.size === 0) return;
     const verdict = judgeTime(
       this.#ownVote(monotonicMs),
-      this.#heard.votes(this.#shiftMs, monotonicMs),
-      Math.max(this.#known, 1 + this.#heard.size),
+      this.#peers.votes(this.#shiftMs, monotonicMs),
+      Math.max(this.#known, 1 + this.#peers.size),
     );
     const wasSure = this.#trust !== TRUST.guessed;
     this.#trust = verdict.trust;
@@ -203,13 +203,13 @@ export class ClusterTime {
       this.#errorMs = verdict.errorMs;
     }
     this.#refine(monotonicMs);
-    this.#heard.noteAgreement(this.#shiftMs);
+    this.#peers.noteAgreement(this.#shiftMs);
     if (!verdict.isOurs) this.#steppedMs += verdict.aheadMs;
   }
 
-  /** What came over a slow link is said better later. */
+  /** Replaces a time received over a slow link by a more precise report. */
   #refine(monotonicMs: number): void {
-    for (const { aheadMs, errorMs, trust } of this.#heard.votes(this.#shiftMs, monotonicMs)) {
+    for (const { aheadMs, errorMs, trust } of this.#peers.votes(this.#shiftMs, monotonicMs)) {
       if (trust !== this.#trust || errorMs > this.#errorMs / 2 || Math.abs(aheadMs) > errorMs + this.#errorMs) continue;
       this.#shiftMs += aheadMs;
       this.#errorMs = errorMs;
@@ -222,16 +222,16 @@ export class ClusterTime {
     return { aheadMs: 0, guessAheadMs, errorMs: this.#errorMs, ageMs: monotonicMs - this.#bornMs, trust: this.#trust, hasAgreed: false };
   }
 
-  /** A little nearer to what most of the clocks show; when they do not agree, to the time of the peers that agree with ours. */
+  /** Slews towards the majority of system clocks. Without a majority, slews towards the peers whose time agrees with this node's. */
   #slew(monotonicMs: number): void {
     if (this.#trust === TRUST.guessed) return;
-    const votes = this.#heard.votes(this.#shiftMs, monotonicMs);
+    const votes = this.#peers.votes(this.#shiftMs, monotonicMs);
     const own = { aheadMs: this.clockAheadMs, errorMs: 0 };
     const shared = agreeing([own, ...votes.map(({ clockAheadMs, errorMs }) => ({ aheadMs: clockAheadMs, errorMs }))]);
-    const isMost = 2 * shared.length > this.#known;
-    this.#isWithMost = isMost && shared.includes(own);
+    const isMajority = 2 * shared.length > this.#known;
+    this.#isInMajority = isMajority && shared.includes(own);
     const near = votes.filter(({ aheadMs, trust }) => Math.abs(aheadMs) <= AGREE_MS && trust === TRUST.sure);
-    const towards = isMost ? shared : [{ aheadMs: 0 }, ...near];
+    const towards = isMajority ? shared : [{ aheadMs: 0 }, ...near];
     const mostMs = SLEW_SHARE * Math.max(0, monotonicMs - this.#tickedMs);
     const wantedMs = middleOf(towards) / 10;
     this.#shiftMs += Math.max(-mostMs, Math.min(mostMs, wantedMs));

@@ -1,87 +1,87 @@
-/** What the other nodes last said of the time, as distances from this machine's monotonic clock: so it goes on as time passes. */
+/** The latest time report of each peer. Reports are stored relative to the monotonic clock, so they advance as time passes. */
 import { AGREE_MS, type Vote } from "./time-votes.ts";
 import type { ToldTime } from "./time-report.ts";
 
-/** The most by which the time of all nodes is slower or faster than time itself while it comes nearer to their clocks. */
+/** The maximum slew rate of cluster time, as a fraction of real time. */
 export const SLEW_SHARE = 0.01;
 
-/** What a node said counts for so long after it was last heard. */
-const HEARD_MS = 600_000;
+/** How long a peer's report stays valid. */
+const REPORT_VALID_MS = 600_000;
 
-/** What is told with less certainty than this is not worth hearing. */
+/** Reports with a greater uncertainty are ignored. */
 const ERROR_MS_MAX = 15_000;
 
-interface Heard {
-  /** The life of the node that said it. */
+interface Sample {
+  /** The peer's process. */
   readonly instance: string;
-  readonly told: ToldTime;
+  readonly report: ToldTime;
   readonly errorMs: number;
-  /** Its time was ours at some moment of this life. */
+  /** The peer's time has agreed with this node's at some point during that process's lifetime. */
   hasAgreed: boolean;
-  /** When it was said, by the monotonic clock. Time that the clock did not count moves it back. */
+  /** When the report was made, by the monotonic clock. Moved back by time that this clock did not count. */
   atMs: number;
 }
 
 export interface HeardVote extends Vote {
-  /** What the node's machine shows, less our time. */
+  /** The peer's system clock minus this node's cluster time. */
   readonly clockAheadMs: number;
 }
 
 export class HeardTimes {
-  readonly #heard = new Map<string, Heard>();
+  readonly #samples = new Map<string, Sample>();
 
   get size(): number {
-    return this.#heard.size;
+    return this.#samples.size;
   }
 
-  /** Returns false for what is not worth hearing. `sentMs`: when the ping left that this answers. */
-  hear(peer: string, instance: string, told: ToldTime, sentMs: number, monotonicMs: number): boolean {
-    const before = this.#heard.get(peer);
+  /** Returns false if the report is too imprecise. `sentMs`: when the ping that it answers was sent. */
+  hear(peer: string, instance: string, report: ToldTime, sentMs: number, monotonicMs: number): boolean {
+    const before = this.#samples.get(peer);
     const isSame = before?.instance === instance;
-    const errorMs = told.errorMs + (monotonicMs - sentMs) / 2 + 1;
+    const errorMs = report.errorMs + (monotonicMs - sentMs) / 2 + 1;
     if (errorMs > ERROR_MS_MAX) return false;
     const atMs = (sentMs + monotonicMs) / 2;
-    this.#heard.set(peer, { instance, told, errorMs, atMs, hasAgreed: isSame && before.hasAgreed });
+    this.#samples.set(peer, { instance, report, errorMs, atMs, hasAgreed: isSame && before.hasAgreed });
     return true;
   }
 
   forgetOld(monotonicMs: number): void {
-    for (const [peer, { atMs }] of this.#heard) if (monotonicMs - atMs > HEARD_MS) this.#heard.delete(peer);
+    for (const [peer, { atMs }] of this.#samples) if (monotonicMs - atMs > REPORT_VALID_MS) this.#samples.delete(peer);
   }
 
-  /** Time has passed that the monotonic clock did not count. */
+  /** Accounts for time that the monotonic clock did not count. */
   pass(ms: number): void {
-    for (const heard of this.#heard.values()) heard.atMs -= ms;
+    for (const sample of this.#samples.values()) sample.atMs -= ms;
   }
 
-  /** `shiftMs`: our time, less the monotonic clock. */
+  /** `shiftMs`: cluster time minus the monotonic clock. */
   noteAgreement(shiftMs: number): void {
-    for (const heard of this.#heard.values()) heard.hasAgreed ||= Math.abs(heard.told.ms - heard.atMs - shiftMs) <= AGREE_MS;
+    for (const sample of this.#samples.values()) sample.hasAgreed ||= Math.abs(sample.report.ms - sample.atMs - shiftMs) <= AGREE_MS;
   }
 
   votes(shiftMs: number, monotonicMs: number): HeardVote[] {
-    return [...this.#heard.values()].map((heard) => {
-      const { told, atMs, hasAgreed } = heard;
+    return [...this.#samples.values()].map((sample) => {
+      const { report, atMs, hasAgreed } = sample;
       const ahead = (ms: number): number => ms - atMs - shiftMs;
       return {
-        aheadMs: ahead(told.ms),
-        guessAheadMs: ahead(told.guessMs),
-        clockAheadMs: ahead(told.clockMs),
-        errorMs: errorOf(heard, monotonicMs),
-        ageMs: told.ageMs + monotonicMs - atMs,
-        trust: told.trust,
+        aheadMs: ahead(report.ms),
+        guessAheadMs: ahead(report.guessMs),
+        clockAheadMs: ahead(report.clockMs),
+        errorMs: errorOf(sample, monotonicMs),
+        ageMs: report.ageMs + monotonicMs - atMs,
+        trust: report.trust,
         hasAgreed,
       };
     });
   }
 
   clockAheadMs(peer: string, shiftMs: number): number | undefined {
-    const heard = this.#heard.get(peer);
-    return heard && heard.told.clockMs - heard.atMs - shiftMs;
+    const sample = this.#samples.get(peer);
+    return sample && sample.report.clockMs - sample.atMs - shiftMs;
   }
 }
 
-/** What it was, and how far the two may have moved apart since. */
-function errorOf({ errorMs, atMs }: Heard, monotonicMs: number): number {
+/** The report's original uncertainty, plus the possible drift since then. */
+function errorOf({ errorMs, atMs }: Sample, monotonicMs: number): number {
   return errorMs + 2 * SLEW_SHARE * (monotonicMs - atMs);
 }

@@ -1,4 +1,4 @@
-/** What a node takes the time to be when it starts. */
+/** Determines the cluster time when a node starts. */
 import type { BootReading } from "../ports.ts";
 import { STAMP_AHEAD_MAX_MS } from "../data/time.ts";
 import { TRUST, type Trust } from "./time-votes.ts";
@@ -11,16 +11,17 @@ export interface TimeAtStart {
   readonly trust: Trust;
 }
 
-/** A machine's two ways to count agree to this. */
+/** The tolerance between a machine's uptime and its monotonic clock. */
 const COUNT_ERROR_MS = 500;
 
-/** `stampMs`: the latest stamp that is durable, 0 for none; it counts in a folder of a version that kept no time. */
+/** `stampMs`: the latest durable timestamp, or 0. It is used for folders from versions that did not save the time. */
 export function timeAtStart(clockMs: number, boot: BootReading, kept: KeptTime | undefined, stampMs: number): TimeAtStart {
   if (kept === undefined) return guessed(clockMs + STAMP_AHEAD_MAX_MS < stampMs ? stampMs : clockMs);
   const { told } = kept;
   const passedMs = passedSince(kept.boot, boot);
   if (passedMs !== undefined) return { ms: told.ms + passedMs, errorMs: told.errorMs, ageMs: told.ageMs + passedMs, trust: told.trust };
-  // The machine was off. Its clock may be as wrong as it was before, or have been set right since: the earlier of the two removes nothing too soon.
+  // The machine was rebooted. Its clock may have its old offset or may have been corrected. Use the earlier result, so that nothing expires
+  // too soon.
   return guessed(Math.max(told.ms, Math.min(clockMs, clockMs + told.ms - told.clockMs)));
 }
 
@@ -28,10 +29,10 @@ function guessed(ms: number): TimeAtStart {
   return { ms, errorMs: 0, ageMs: 0, trust: TRUST.guessed };
 }
 
-/** Undefined when the machine was off in between, or its two ways to count do not agree: a container may have an uptime of its own. */
+/** Undefined after a reboot, or if uptime and monotonic clock disagree, as they can in a container. */
 function passedSince(then: BootReading, now: BootReading): number | undefined {
   const passedMs = now.uptimeMs - then.uptimeMs;
   const countedMs = now.countedMs - then.countedMs;
-  const isOne = then.id !== undefined && then.id === now.id && countedMs >= -COUNT_ERROR_MS && passedMs >= countedMs - COUNT_ERROR_MS;
-  return isOne ? Math.max(0, passedMs) : undefined;
+  const isSameBoot = then.id !== undefined && then.id === now.id && countedMs >= -COUNT_ERROR_MS && passedMs >= countedMs - COUNT_ERROR_MS;
+  return isSameBoot ? Math.max(0, passedMs) : undefined;
 }

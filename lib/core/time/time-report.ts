@@ -1,16 +1,16 @@
-/** What nodes tell each other of the time, in each ping and each pong, and what a node keeps of it for its next start. */
+/** The time report that pings and pongs carry, and the copy that a node saves for its next start. */
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import type { BootReading } from "../ports.ts";
 import { TRUST, type Trust } from "./time-votes.ts";
 
 export interface ToldTime {
-  /** The time by which the sender lets values expire. */
+  /** The sender's cluster time. */
   readonly ms: number;
-  /** What the sender's machine shows. */
+  /** The sender's system clock. */
   readonly clockMs: number;
-  /** What the sender took the time to be when it started, as it goes on since. */
+  /** The sender's guess at its start, advanced to now. */
   readonly guessMs: number;
-  /** By how much `ms` may differ from the time of the node that the sender has it from. */
+  /** The uncertainty of `ms`, relative to the node that the sender adopted it from. */
   readonly errorMs: number;
   readonly ageMs: number;
   readonly trust: Trust;
@@ -26,28 +26,28 @@ export function readTime(reader: ByteReader): ToldTime {
   const [ms, clockMs, guessMs] = [reader.uint48(), reader.uint48(), reader.uint48()];
   const [errorMs, ageMs] = [reader.uint48(), reader.uint48()];
   const trust = reader.uint8();
-  if (trust > TRUST.sure) throw malformed("a time of unknown worth");
+  if (trust > TRUST.sure) throw malformed("a time with an unknown trust level");
   return { ms, clockMs, guessMs, errorMs, ageMs, trust: trust as Trust };
 }
 
 export interface KeptTime {
   readonly told: ToldTime;
-  /** Of the same moment: a process that starts before the machine does knows by it how much time has passed. */
+  /** Read at the same moment. A process that restarts without a reboot computes the elapsed time from it. */
   readonly boot: BootReading;
 }
 
-/** One line that a person can read as well. */
+/** One human-readable line. */
 export function encodeKept(kept: KeptTime): string {
   return `${JSON.stringify(kept)}\n`;
 }
 
-/** Undefined for what is not that: then nothing is known, as after a first start. */
+/** Undefined for invalid text. The node then behaves as on its first start. */
 export function decodeKept(text: string): KeptTime | undefined {
   try {
     const { told, boot } = JSON.parse(text) as KeptTime;
     const numbers = [told.ms, told.clockMs, told.guessMs, told.errorMs, told.ageMs, told.trust, boot.uptimeMs, boot.countedMs];
-    const isWhole = numbers.every((number) => Number.isFinite(number)) && Object.values(TRUST).includes(told.trust);
-    return isWhole ? { told, boot } : undefined;
+    const isValid = numbers.every((number) => Number.isFinite(number)) && Object.values(TRUST).includes(told.trust);
+    return isValid ? { told, boot } : undefined;
   } catch {
     return undefined;
   }

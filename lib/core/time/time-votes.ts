@@ -1,59 +1,58 @@
 /**
- * Whose time counts, when nodes tell each other what time it is. A pure function of what they said, so that nodes which heard the same decide
- * the same.
+ * Decides which node's time the cluster follows. This is a pure function of the reports, so nodes with the same reports decide alike.
  *
- * - A time that went on running counts before one that its node has only guessed by its own clock, after the machine was started.
- * - Of those, the time on which more than half agree. So one broken clock moves nobody, as soon as there are three nodes. A time that began within
- *   the last minute does not count beside older ones: it was somebody's guess, and whoever took it over a moment ago only repeats it.
- * - Without such a majority (two nodes, most often): when the two agreed before, the later time, because a machine that was halted falls behind
- *   and none runs ahead. Else the time that has run for longer: more was written by it.
- * - Nobody has more than a guess (the whole cluster was off, or is new): the guess that more than half of all known nodes share; without that, and
- *   when everybody was heard, the time that has run for longer.
+ * - A time that has run continuously beats one that was guessed from the system clock after a boot.
+ * - Among those, the majority wins, so with three or more nodes one broken clock has no effect. A time that began in the last minute is
+ *   ignored if older ones exist, because it may be one node's guess that others have just copied.
+ * - Without a majority (usually with two nodes): if the two agreed before, the later time wins, because a paused machine falls behind and
+ *   none runs ahead. Otherwise the time that has run longer wins, because more data was written under it.
+ * - If all nodes are guessing (the whole cluster was off, or is new): a guess shared by a majority of all known nodes wins. Failing that,
+ *   once all nodes have reported, the time that has run longer wins.
  */
 export const TRUST = {
-  /** By the machine's own clock, after a start of the machine. */
+  /** Taken from the system clock after a boot. */
   guessed: 0,
-  /** The machine's clock was set while the node ran, or the machine was halted: which of the two cannot be told from inside. */
+  /** The system clock was set while the node ran, or the machine was paused. The node cannot distinguish the two. */
   shaken: 1,
   sure: 2,
 } as const;
 
 export type Trust = (typeof TRUST)[keyof typeof TRUST];
 
-/** Times that are no further apart are one time, and come together slowly. */
+/** Times at most this far apart count as agreeing, and converge by slewing. */
 export const AGREE_MS = 1_000;
 
-/** Of times that have run for about as long, the earlier counts: what is kept for too long can still be removed. */
+/** Among times whose ages are this close, the earliest wins: a value kept too long can still be removed later. */
 const SAME_AGE_MS = 10_000;
 
-/** A time that has run for less than this may still be a guess that a few nodes have passed on. */
+/** A time younger than this may still be a guess that a few nodes have copied. */
 const YOUNG_MS = 60_000;
 
-/** What one node said, by the time of the node that judges. */
+/** One node's report, relative to the local cluster time. */
 export interface Vote {
-  /** Its time, less ours. */
+  /** The node's cluster time minus the local one. */
   readonly aheadMs: number;
-  /** What it made of its own clock when it started, less our time. */
+  /** The node's initial guess minus the local cluster time. */
   readonly guessAheadMs: number;
   readonly errorMs: number;
-  /** How long its time has run without a guess, by whichever nodes. */
+  /** How long the node's time has run without a new guess, on any node. */
   readonly ageMs: number;
   readonly trust: Trust;
-  /** Its time was ours before, as this process remembers. */
+  /** The node's time has agreed with the local time earlier in this process's lifetime. */
   readonly hasAgreed: boolean;
 }
 
 export interface Verdict {
-  /** The time that counts, less ours. */
+  /** The winning time minus the local one. */
   readonly aheadMs: number;
   readonly errorMs: number;
   readonly ageMs: number;
   readonly trust: Trust;
-  /** Our own time is that, to a second. */
+  /** Whether the local time agrees with the winning time within a second. */
   readonly isOurs: boolean;
 }
 
-/** `known`: how many nodes there are, with this one and with those that said nothing. */
+/** `known`: the cluster size, including this node and nodes that have not reported. */
 export function judgeTime(ours: Vote, others: readonly Vote[], known: number): Verdict {
   const all = [ours, ...others];
   const trust = Math.max(...all.map((vote) => vote.trust)) as Trust;
@@ -71,17 +70,17 @@ export function judgeTime(ours: Vote, others: readonly Vote[], known: number): V
   return verdictOf(winners, isCertain ? TRUST.sure : trust, ours);
 }
 
-/** The largest set of votes that say the same; of two as large, the earlier. */
+/** The largest set of votes that agree. A tie goes to the earlier time. */
 export function agreeing<V extends Pick<Vote, "aheadMs" | "errorMs">>(votes: readonly V[]): V[] {
   let largest: V[] = [];
   for (const vote of [...votes].sort((a, b) => a.aheadMs - b.aheadMs)) {
-    const group = votes.filter((other) => areOne(vote, other));
+    const group = votes.filter((other) => agree(vote, other));
     if (group.length > largest.length) largest = group;
   }
   return largest;
 }
 
-/** The one in the middle; of an even number, the mean of the two. */
+/** The median. */
 export function middleOf(votes: readonly Pick<Vote, "aheadMs">[]): number {
   const sorted = votes.map(({ aheadMs }) => aheadMs).sort((a, b) => a - b);
   const half = (sorted.length - 1) / 2;
@@ -98,17 +97,17 @@ function leadersOf(pool: readonly Vote[], ours: Vote): Vote[] {
   const oldestMs = Math.max(...pool.map(({ ageMs }) => ageMs));
   const leaders = isHalted ? pool : pool.filter(({ ageMs }) => oldestMs - ageMs <= SAME_AGE_MS);
   const leader = leaders.reduce((best, vote) => (vote.aheadMs > best.aheadMs === isHalted ? vote : best));
-  return pool.filter((vote) => areOne(vote, leader));
+  return pool.filter((vote) => agree(vote, leader));
 }
 
-function areOne(a: Pick<Vote, "aheadMs" | "errorMs">, b: Pick<Vote, "aheadMs" | "errorMs">): boolean {
+function agree(a: Pick<Vote, "aheadMs" | "errorMs">, b: Pick<Vote, "aheadMs" | "errorMs">): boolean {
   return a === b || Math.abs(a.aheadMs - b.aheadMs) <= AGREE_MS + a.errorMs + b.errorMs;
 }
 
 function verdictOf(winners: readonly Vote[], trust: Trust, ours: Vote): Verdict {
-  const isOurs = winners.some((vote) => areOne(vote, { aheadMs: 0, errorMs: ours.errorMs }));
+  const isOurs = winners.some((vote) => agree(vote, { aheadMs: 0, errorMs: ours.errorMs }));
   const errorMs = Math.min(...winners.map((vote) => vote.errorMs));
-  // An answer that took seconds agrees with much, and must not move a time that is known better.
+  // A report that took seconds to arrive agrees with a wide range, and must not shift a more precise time.
   const exact = winners.filter((vote) => vote.errorMs <= errorMs + AGREE_MS);
   return { aheadMs: middleOf(exact), errorMs, ageMs: Math.max(...winners.map(({ ageMs }) => ageMs)), trust, isOurs };
 }

@@ -1,43 +1,42 @@
 /**
- * Additional fields of messages, which nodes of the first release do not know.
+ * Optional extension fields of messages, which 0.1.0 does not know.
  *
- * A message with such fields has version 3 instead of 2. The fields are a list: number, length, content. Whoever does not know a number
- * skips it. So a new field takes one line in FIELDS and one in Extras. The number of a field never changes its meaning, and every node
- * must manage without each of them, since older ones do not send it.
+ * A message with extras has version 3 instead of 2. Each field is encoded as number, length and content, and readers skip unknown numbers.
+ * To add a field, add one line to FIELDS and one to Extras. A field number never changes its meaning. Every field must be optional, because
+ * older nodes do not send it.
  *
- * Nodes of the first release refuse version 3. So the fields are left out until a peer has shown that it can read them
- * (transport/http.ts).
+ * 0.1.0 rejects version 3, so the transport omits extras until a peer has shown that it can read them.
  */
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
 import { readTime, writeTime, type ToldTime } from "../time/time-report.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ToldCluster, type ToldMembers } from "./member-gossip.ts";
 
 export interface Extras {
-  /** Of a ping: eight random bytes, one a character, drawn when the node's data folder was made: what it is known by for good. */
+  /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
   readonly id?: string | undefined;
-  /** Of a ping: the sender had taken the receiver for down, or did not know it. What differs is missing there, and not on its way. */
+  /** In a ping: the sender considered the receiver down or did not know it. Any difference is thus missing data, not a push in flight. */
   readonly hasJustMet?: boolean | undefined;
-  /** Of a ping: what time it is at the sender. */
+  /** In a ping: the sender's time report. */
   readonly time?: ToldTime | undefined;
-  /** Of a ping: the sender can read messages up to this number (message.ts). Without it: those of the first release, up to 7. */
+  /** In a ping: the highest message number that the sender can read (message.ts). The default is 7, as in 0.1.0. */
   readonly reads?: number | undefined;
-  /** Of a pong: the sender accepts counters as deltas in pushes (policy/counter-delta.ts). */
+  /** In a pong: the sender accepts counters as deltas in pushes (lib/core/policy/counter-delta.ts). */
   readonly takesDeltas?: boolean | undefined;
-  /** Of a ping: which cluster the sender belongs to. */
+  /** In a ping: the sender's cluster identity. */
   readonly cluster?: ToldCluster | undefined;
-  /** Of a ping: whom the sender takes for members of it. */
+  /** In a ping: the sender's member list, or its hash. */
   readonly members?: ToldMembers | undefined;
-  /** Of the last page of a repair: dots that the sender has seen and that are not live, by its books (tally.ts). */
+  /** In the last page of a repair: the number of dots that the sender has seen and that are no longer live (lib/core/data/tally.ts). */
   readonly gone?: number | undefined;
-  /** Of a ping, and of the last page of a repair: the sender has frozen its data under this mark (cluster/repair/handoff.ts). */
+  /** In a ping and in the last page of a repair: the sender has frozen its data under this mark (lib/cluster/repair/handoff.ts). */
   readonly mark?: string | undefined;
-  /** Of a ping: the marks of other nodes whose frozen data the sender holds durably. */
+  /** In a ping: the marks of other nodes whose frozen data the sender holds durably. */
   readonly receipts?: readonly string[] | undefined;
 }
 
 export const RECEIPTS_MAX = 256;
 
-/** The header by which an answer with extras is asked for in a frame that has none. */
+/** The HTTP header that requests a reply with extras when the request frame has none. */
 export const EXTRAS_HEADER = "concord-extras";
 
 interface Field<T> {
@@ -68,13 +67,13 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
 
 const BY_NUMBER = new Map(Object.entries(FIELDS).map(([name, field]) => [field.number, { name, field }]));
 
-/** More fields than these are malformed; nobody needs as many. */
+/** A message with more fields is malformed. */
 const FIELDS_MAX = 64;
 
 export function writeExtras(writer: ByteWriter, extras: Extras): void {
-  const told = Object.entries(extras).filter(([, value]) => value !== undefined);
-  writer.varint(told.length);
-  for (const [name, value] of told) {
+  const present = Object.entries(extras).filter(([, value]) => value !== undefined);
+  writer.varint(present.length);
+  for (const [name, value] of present) {
     const field = FIELDS[name as keyof Extras] as Field<unknown>;
     const bytes = new ByteWriter(16);
     field.write(bytes, value);

@@ -1,23 +1,23 @@
 /**
- * What a peer can do wrong, as a closed list. Each fault is refused and counted by its name.
+ * The closed list of protocol violations by a peer. Each is rejected and counted by name.
  *
- * A correct node never does any of this, so the peer is broken or hostile. Nothing is believed of a message in which a fault was found,
- * and it changes nothing.
+ * A correct node commits none of them, so such a peer is broken or hostile. A message with a fault is discarded entirely and changes
+ * nothing.
  */
 import { ConcordError } from "../errors.ts";
 
 export type FaultReason =
-  /** Bytes that are not of the form that they claim, or a count that is too large. */
+  /** The bytes do not match their format, or a count is too large. */
   | "malformed"
-  /** A content that does not match its hash. */
+  /** A value does not match its hash. */
   | "hash"
-  /** A dot of this node that it never issued, or a dot that names another content here. */
+  /** A dot of this node that it never issued, or a dot that identifies a different value here. */
   | "dot"
   /** A context that claims more dots of this node than it issued, or more than a context may hold. */
   | "context"
-  /** A page of a repair that brings nothing and says that there is more. */
+  /** A repair page that contains nothing new but claims that more follows. */
   | "no-progress"
-  /** There is no room for it here. Not the peer's fault. */
+  /** This node has no capacity for the data. Not the peer's fault. */
   | "no-room";
 
 export class PeerFault extends ConcordError {
@@ -30,7 +30,7 @@ export class PeerFault extends ConcordError {
   }
 }
 
-/** What to count an error as that something of a peer's has caused. */
+/** Classifies an error that a peer's message caused. */
 export function faultOf(error: ConcordError): FaultReason {
   if (error instanceof PeerFault) return error.reason;
   return error.code === "overloaded" ? "no-room" : "malformed";

@@ -1,4 +1,4 @@
-/** The parts that messages of several kinds have in common, as bytes: entries, lists of writes, summaries. */
+/** Encodings that several message kinds share: entries, lists of dots, and summaries. */
 import type { ByteReader, ByteWriter } from "../data/codec.ts";
 import { INCARNATIONS_MAX, KEY_BYTES_MAX, malformed, readDot, writeDot } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
@@ -6,13 +6,16 @@ import type { Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { Summary, WireEntry } from "./message-types.ts";
 
-/** Entries of one frame: several times what a page or a batch of the smallest holds. Decoded, each takes some 300 bytes whatever it took on the wire. */
+/**
+ * Entries per frame: several times the count of a page or batch of tiny entries. A decoded entry takes about 300 bytes of memory, however
+ * small it was on the wire.
+ */
 const ENTRIES_MAX = 1 << 15;
 
-/** Gone dots of one entry: a deletion names what it removed. */
+/** Removed dots per entry. A deletion lists the writes that it removed. */
 const GONE_MAX = 1 << 16;
 
-/** The same of all entries of a frame. */
+/** Removed dots per frame. */
 const GONE_TOGETHER_MAX = 1 << 17;
 
 export function writeSummary(writer: ByteWriter, summary: Summary): void {
@@ -31,7 +34,7 @@ export function readSummary(reader: ByteReader): Summary {
   };
 }
 
-/** Most entries name nothing that is gone: one bit beside the key's length says so, for a million entries a megabyte less. */
+/** Most entries list no removed dots. One bit in the key length signals this, which saves a byte per entry. */
 export function writeEntry(writer: ByteWriter, { key, gone, record }: WireEntry): void {
   const hasGone = gone.length > 0;
   writer.varint(2 * key.length + (hasGone ? 1 : 0));
@@ -40,7 +43,7 @@ export function writeEntry(writer: ByteWriter, { key, gone, record }: WireEntry)
   writer.bytes(record);
 }
 
-/** What a frame takes for them, less the byte that it takes for none. */
+/** The bytes that these entries add to a frame without entries. */
 export function entriesBytes(entries: readonly WireEntry[]): number {
   let bytes = varintBytes(entries.length) - 1;
   for (const { key, gone, record } of entries) {
@@ -56,7 +59,7 @@ function varintBytes(value: number): number {
   return value < 0x80 ? 1 : Math.ceil((32 - Math.clz32(value)) / 7);
 }
 
-/** Adds the entries, with a pause after so many. */
+/** Reads entries into `into`, yielding after every `stepEntries`. */
 export function* readEntries(reader: ByteReader, into: WireEntry[], stepEntries: number): Generator<undefined, void, undefined> {
   const count = reader.varint(Math.min(ENTRIES_MAX, reader.left));
   let goneLeft = GONE_TOGETHER_MAX;
@@ -72,7 +75,7 @@ export function readEntry(reader: ByteReader, goneMax = GONE_MAX): WireEntry {
   const key = reader.fixedChars(head >>> 1);
   if (key === "") throw malformed("an empty key");
   const gone = (head & 1) === 0 ? NO_DOTS : readDots(reader, goneMax);
-  if ((head & 1) === 1 && gone.length === 0) throw malformed("an entry that says that dots are gone, and names none");
+  if ((head & 1) === 1 && gone.length === 0) throw malformed("an entry that announces removed dots but lists none");
   return { key, gone, record: reader.bytes(reader.left) };
 }
 
@@ -83,8 +86,8 @@ export function readKey(reader: ByteReader): EntryKey {
 }
 
 /**
- * Dots that are scattered among others, as those are in which two stores differ: mostly single, so that the gap before each and whether
- * a run begins there share one number. A dot in a hundred takes a byte or two, where writeContext takes three.
+ * Encodes a sparse set of dots, such as the difference between two stores. Most runs are a single dot, so the gap before a run and a flag
+ * for longer runs share one varint. At a density of 1%, a dot takes 1 or 2 bytes instead of writeContext's 3.
  */
 export function writeScattered(writer: ByteWriter, dots: Context): void {
   writer.varint(dots.incarnationCount);
@@ -102,7 +105,7 @@ export function writeScattered(writer: ByteWriter, dots: Context): void {
   }
 }
 
-/** Each run may stand for four thousand million dots, so it is the dots that are bounded: by `dotsMax`, all together. */
+/** One run can cover 4 billion dots, so `dotsMax` limits the total number of dots and not the number of runs. */
 export function readScattered(reader: ByteReader, dotsMax: number): Context {
   const dots = new Context();
   let left = dotsMax;
@@ -115,9 +118,9 @@ export function readScattered(reader: ByteReader, dotsMax: number): Context {
       const gap = reader.varint(2 * 0xffff_ffff);
       const from = last + 2 + Math.floor(gap / 2);
       const more = gap % 2 === 0 ? 0 : reader.varint(0xffff_ffff);
-      if (from + more > 0xffff_ffff || (gap % 2 === 1 && more === 0)) throw malformed("a run of dots that is none");
+      if (from + more > 0xffff_ffff || (gap % 2 === 1 && more === 0)) throw malformed("an invalid run of dots");
       left -= more + 1;
-      if (left < 0) throw malformed(`over ${dotsMax} dots where so many are the most`);
+      if (left < 0) throw malformed(`more than the limit of ${dotsMax} dots`);
       dots.addRange(incarnation, from, from + more);
       last = from + more;
     }

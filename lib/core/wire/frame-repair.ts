@@ -1,6 +1,6 @@
 /**
- * Questions and answers of a repair as bytes. Parts that are usually missing take one bit of the first byte, since what a repair costs is
- * counted in bytes.
+ * The encoding of repair requests and responses. Bytes are the main cost of a repair, so an absent optional part takes only one bit of the
+ * first byte.
  */
 import type { ByteReader, ByteWriter } from "../data/codec.ts";
 import { malformed, readContext, writeContext } from "../data/codec.ts";
@@ -9,17 +9,17 @@ import { summaryOf, type RepairAnswer, type RepairRequest, type SketchFound, typ
 import { Context } from "../data/context.ts";
 import { RELATIVE_EXCEPTIONS_MAX, type RelativeContext } from "../data/relative-context.ts";
 
-/** Cells of a sketch, and so the differences that one can show. */
+/** The maximum number of cells in a sketch, which also limits the differences that it can reveal. */
 const CELLS_MAX = 65_536;
 
-/** Dots whose entries one request wants: several times what anybody asks for at once (repair/asking.ts). */
+/** The maximum number of dots whose entries one request can ask for: several times what a node really requests. */
 const WANTED_DOTS_MAX = 4_096;
 
-/** Exceptions in what a page covers: many times what fits into one (repair/answer.ts). */
+/** The maximum number of exceptions in a page's `covered`: many times what fits in a page. */
 const COVERED_EXCEPTIONS_MAX = 1 << 16;
 
-/** Far over what anybody grants: the answerer has its own limit. */
-const ASKED_BYTES_MAX = 16 * 1024 * 1024;
+/** Far more than any node grants. The responder applies its own limit. */
+const REQUESTED_BYTES_MAX = 16 * 1024 * 1024;
 
 const WANTS_CELLS = 1;
 const WANTS_DOTS = 2;
@@ -37,14 +37,14 @@ export function writeRepairRequest(writer: ByteWriter, { seen, bytesMax, count, 
 
 export function readRepairRequest(reader: ByteReader, exchange: number): RepairRequest {
   const flags = readFlags(reader, WANTS_CELLS | WANTS_DOTS | HAS_SKETCH);
-  const bytesMax = reader.varint(ASKED_BYTES_MAX);
+  const bytesMax = reader.varint(REQUESTED_BYTES_MAX);
   const count = reader.varint(Number.MAX_SAFE_INTEGER);
   const cells = (flags & WANTS_CELLS) === 0 ? 0 : reader.varint(CELLS_MAX);
-  if ((flags & WANTS_CELLS) !== 0 && cells === 0) throw malformed("a wish for no cells");
+  if ((flags & WANTS_CELLS) !== 0 && cells === 0) throw malformed("a request for a sketch of zero cells");
   const wanted = (flags & WANTS_DOTS) === 0 ? undefined : readScattered(reader, WANTED_DOTS_MAX);
   const sketch = (flags & HAS_SKETCH) === 0 ? undefined : reader.bytes(reader.left);
-  const asked = { kind: "repair-request" as const, exchange, bytesMax, count, cells, seen: readContext(reader) };
-  return { ...asked, ...(wanted && { wanted }), ...(sketch && { sketch }) };
+  const request = { kind: "repair-request" as const, exchange, bytesMax, count, cells, seen: readContext(reader) };
+  return { ...request, ...(wanted && { wanted }), ...(sketch && { sketch }) };
 }
 
 const IS_MORE = 1;
@@ -74,9 +74,9 @@ export function readRepairAnswer(reader: ByteReader, exchange: number, entries: 
   const covered = has(IS_MORE) ? readContext(reader, COVERED_EXCEPTIONS_MAX) : new Context();
   const found = has(WITH_FOUND) ? readFound(reader) : undefined;
   const sketch = has(WITH_SKETCH) ? reader.bytes(reader.left) : undefined;
-  const said = { kind: "repair-answer" as const, exchange, more: has(IS_MORE), namesDeletions: has(NAMES_DELETIONS) };
+  const header = { kind: "repair-answer" as const, exchange, more: has(IS_MORE), namesDeletions: has(NAMES_DELETIONS) };
   return {
-    ...said,
+    ...header,
     ...(summary && { summary }),
     context,
     covered,
@@ -101,12 +101,12 @@ function writeFound(writer: ByteWriter, { result, missing, drops }: SketchFound)
 
 function readFound(reader: ByteReader): SketchFound {
   const result = RESULTS[reader.uint8()];
-  if (result === undefined) throw malformed("a sketch of which nobody knows what became");
+  if (result === undefined) throw malformed("an unknown sketch result");
   return { result, missing: readScattered(reader, CELLS_MAX), drops: readScattered(reader, CELLS_MAX) };
 }
 
 function readFlags(reader: ByteReader, known: number): number {
   const flags = reader.uint8();
-  if ((flags & ~known) !== 0) throw malformed("flags that nobody knows");
+  if ((flags & ~known) !== 0) throw malformed("unknown flags");
   return flags;
 }

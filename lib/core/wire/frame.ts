@@ -1,9 +1,8 @@
 /**
- * Messages as bytes. In this order: a sign that this is a message, version, kind, number of the exchange, additional fields if there are
- * any (extras.ts), content, checksum.
+ * Encodes messages as frames: magic byte, version, kind, exchange number, optional extras (extras.ts), body, checksum.
  *
- * The checksum is necessary: the one of TCP misses about one damaged packet in 65,536, and proxies and disks on the way have none. A
- * damaged message is refused before anything in it is believed. decodeFrame returns what is wrong with a message; it never throws.
+ * The checksum is needed because TCP's misses about one damaged packet in 65,536, and proxies and disks on the path have none. It is
+ * verified before any field is used. `decodeFrame` returns errors and does not throw them.
  */
 import { crc32 } from "node:zlib";
 import { ByteReader, ByteWriter, malformed } from "../data/codec.ts";
@@ -14,22 +13,22 @@ import { EXTRAS_VERSION, MESSAGES, PROTOCOL_VERSION, rowOf, type Message, type M
 
 export { entriesBytes } from "./frame-parts.ts";
 
-/** A frame of this many bytes or more is refused: one repair answer, its context and one largest value fit with room. */
+/** The size limit of a frame. One repair response with its context and a value of maximum size fits easily. */
 export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 
 const MAGIC = 0xc0;
-/** By the numbers that stand for them. */
+/** Message names by number. */
 const NAMES = new Map(Object.entries(MESSAGES).map(([name, { number }]) => [number, name as MessageName]));
 
 export type Decoded = { readonly ok: true; readonly message: Message } | { readonly ok: false; readonly problem: string };
 
-/** Entries of one step: a millisecond or two, in a process that has met few before and has not compiled the code for them. */
+/** Entries per step: 1 to 2 ms of work before the JIT has compiled this code. */
 const STEP_ENTRIES = 512;
 
-/** A context of so many bytes takes milliseconds by itself. */
+/** A context of this size takes milliseconds by itself. */
 const LONG_BYTES = 64 * 1024;
 
-/** A work in steps, between which others may have their turn. */
+/** A computation that yields between steps, so that other tasks can run. */
 export type Steps<T> = Generator<undefined, T, undefined>;
 
 export function encodeFrame(message: Message): Buffer {
@@ -51,7 +50,7 @@ export function* encodeSteps(message: Message): Steps<Buffer> {
   return writer.view();
 }
 
-/** Entries and a checksum, and nothing else: a page of an answer that goes on (pages.ts). */
+/** Encodes only entries and a checksum: one page of a streamed response (pages.ts). */
 export function* encodeEntriesSteps(entries: readonly WireEntry[]): Steps<Buffer> {
   const writer = new ByteWriter(512);
   yield* writeEntries(writer, entries);
@@ -76,7 +75,7 @@ function* writeEntries(writer: ByteWriter, entries: readonly WireEntry[]): Steps
   }
 }
 
-/** What a frame says that it is, before anything in it is checked. */
+/** The kind in a frame's header, before any validation. */
 export function claimedKind(frame: Uint8Array): MessageName | undefined {
   return NAMES.get(frame[2] ?? -1);
 }
@@ -95,8 +94,8 @@ export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
   }
 }
 
-/** Each step in a turn of its own, the first in this one. `defer`: setImmediate. */
-export async function inTurns<T>(steps: Steps<T>, defer: (turn: () => void) => void): Promise<T> {
+/** Runs the first step now, and each later step as a separate task. `defer`: setImmediate. */
+export async function inTurns<T>(steps: Steps<T>, defer: (task: () => void) => void): Promise<T> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -104,7 +103,7 @@ export async function inTurns<T>(steps: Steps<T>, defer: (turn: () => void) => v
   }
 }
 
-/** All steps in this turn. */
+/** Runs all steps synchronously. */
 export function finished<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -112,7 +111,7 @@ export function finished<T>(steps: Steps<T>): T {
   }
 }
 
-/** What stands before the checksum. */
+/** Verifies the checksum and returns the bytes before it. */
 function checked(bytes: Uint8Array): Uint8Array {
   const body = bytes.subarray(0, bytes.length - 4);
   if (new ByteReader(bytes.subarray(body.length)).uint32() !== crc32(body)) throw malformed("a frame whose checksum does not match");
@@ -120,11 +119,11 @@ function checked(bytes: Uint8Array): Uint8Array {
 }
 
 function* readFrame(frame: Uint8Array): Steps<Message> {
-  if (frame.length > FRAME_BYTES_MAX) throw malformed(`a frame of ${frame.length} bytes where ${FRAME_BYTES_MAX} are the most`);
+  if (frame.length > FRAME_BYTES_MAX) throw malformed(`a frame of ${frame.length} bytes, over the limit of ${FRAME_BYTES_MAX}`);
   if (frame.length < 11) throw malformed(`a frame of ${frame.length} bytes`);
   const body = checked(frame);
   const reader = new ByteReader(body);
-  if (reader.uint8() !== MAGIC) throw malformed("a frame that does not begin as one");
+  if (reader.uint8() !== MAGIC) throw malformed("a frame with a wrong magic byte");
   const version = reader.uint8();
   if (version !== PROTOCOL_VERSION && version !== EXTRAS_VERSION)
     throw malformed(`protocol version ${version}; this node speaks ${PROTOCOL_VERSION} and ${EXTRAS_VERSION}`);

@@ -1,46 +1,49 @@
 /**
- * What nodes tell each other of who belongs together: in each ping and pong a few bytes on the cluster and a hash of the list of members, and
- * the list itself when the hashes differ. And what a node keeps of it for its next start.
+ * The encoding of membership gossip, and of the copy that a node saves for its next start. Each ping and pong carries the cluster identity
+ * and a hash of the member list. The list itself is sent when the hashes differ.
  */
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import { NAME_BYTES_MAX } from "../data/codec.ts";
 import { formatIncarnation, incarnationIn } from "../data/dot.ts";
 
 /**
- * `here`: it belongs to the cluster, whether it is up or not. `replaced`: another node answers in its place, as one without a data folder does after each
- * start. `forgotten`: somebody has said that it will not come back. `left`: it went in order.
+ * A member's state. `here`: a current member, up or down. `replaced`: another node has taken its place, as happens when a node without a
+ * data folder restarts. `forgotten`: declared permanently gone. `left`: it left gracefully.
  */
 export type Belongs = "here" | "replaced" | "forgotten" | "left";
 
-/** One row of the list. */
+/** One row of the member list. */
 export interface ToldMember {
-  /** The lasting id. */
+  /** The persistent id. */
   readonly id: string;
   readonly name: string;
-  /** What the node drew at its last start. */
+  /** The random id of the node's current process. */
   readonly instance: string;
-  /** The higher one counts. Only the node itself raises it: at each start, and when others say wrongly that it is gone. */
+  /** The higher version wins. Only the member itself increments it: at each start, and to refute a false report that it is gone. */
   readonly version: number;
   readonly belongs: Belongs;
-  /** It was told to join, so it stays on the list however long it is away. Others come from lists of addresses that people change. */
+  /**
+   * It joined explicitly, so it stays on the list however long it is down. Other members come from configured address lists, which can
+   * change.
+   */
   readonly hasJoined: boolean;
-  /** Where it may be reached. The first one it has told itself. */
+  /** The member's addresses. The first is the one that it advertises. */
   readonly addresses: readonly string[];
 }
 
 export interface ToldMembers {
-  /** Of those that are here. */
+  /** A hash of the current members. */
   readonly hash: string;
   readonly list?: readonly ToldMember[] | undefined;
-  /** For a receiver that has the same list. */
+  /** Liveness gossip, sent only to a receiver with the same list. */
   readonly hearsay?: ToldHearsay | undefined;
 }
 
-/** Who is up, as the sender has heard (peers/hearsay.ts). Members are named by their places in the order of ids. */
+/** Liveness gossip (lib/cluster/membership/liveness-gossip.ts). Members are identified by their index when sorted by id. */
 export interface ToldHearsay {
-  /** For each member how many seconds ago anybody has heard it. */
+  /** For each member, the seconds since any node last received a message from it. */
   readonly ages: Uint8Array;
-  /** Who does not answer somebody, and for how many seconds. `isSure`: its machine has said that the process is gone. */
+  /** Members that do not reply to some node, and for how many seconds. `isSure`: the member's machine reported that the process is gone. */
   readonly missed: readonly { readonly at: number; readonly isSure: boolean; readonly age: number }[];
 }
 
@@ -51,7 +54,7 @@ export interface ToldCluster {
   readonly name: string;
   /** A configured peer has not answered yet, and may know the cluster. */
   readonly isWaiting: boolean;
-  /** The node started without an id, and no other node shares the one that it has drawn since. */
+  /** The node started without an id, and no other node shares the one that it has generated since. */
   readonly isAlone: boolean;
   /** Nothing was ever written to its store. */
   readonly isNew: boolean;
@@ -65,9 +68,9 @@ export interface ToldCluster {
   readonly isJoining: boolean;
 }
 
-/** A row as it is kept. */
+/** A row as it is saved. */
 export interface KeptMember extends ToldMember {
-  /** When it was heard that the member has gone, by this machine's clock; 0 for one that is here. */
+  /** When this node learned that the member is gone, by this machine's clock; 0 for a current member. */
   readonly goneMs: number;
 }
 
@@ -78,22 +81,22 @@ export interface KeptCluster {
   readonly name?: string | undefined;
 }
 
-/** What a next start should know of the others. */
+/** The membership state that is saved for the next start. */
 export interface Remembered {
   readonly cluster: KeptCluster;
   readonly members: readonly KeptMember[];
 }
 
-/** More than a node talks to. */
+/** More than a node communicates with. */
 export const MEMBERS_MAX = 256;
 
-/** With those that have gone. */
+/** Includes former members. */
 const LIST_MAX = 1_024;
 export const ADDRESSES_MAX = 4;
 export const CLUSTER_IDS_MAX = 16;
 
 const ADDRESS_BYTES_MAX = 1_024;
-/** Of two that say something else of the same version, the later one counts. */
+/** In order of precedence: if two rows have the same version, the state that is later in this list wins. */
 export const BELONGS: readonly Belongs[] = ["here", "replaced", "forgotten", "left"];
 
 export function writeMembers(writer: ByteWriter, { hash, list, hearsay }: ToldMembers): void {
@@ -122,14 +125,14 @@ export function readMembers(reader: ByteReader): ToldMembers {
   const hash = reader.fixedChars(8);
   const count = reader.varint(LIST_MAX);
   const list = Array.from({ length: count }, () => readMember(reader));
-  return { hash, ...(count > 0 && { list }), ...(reader.left > 0 && { hearsay: readHearsay(reader) }) };
+  return { hash, ...(count > 0 && { list }), ...(reader.left > 0 && { hearsay: readLiveness(reader) }) };
 }
 
-function readHearsay(reader: ByteReader): ToldHearsay {
+function readLiveness(reader: ByteReader): ToldHearsay {
   const ages = Uint8Array.from(reader.bytes(MEMBERS_MAX));
   const missed = Array.from({ length: reader.varint(MEMBERS_MAX) }, () => {
-    const said = reader.varint(2 * MEMBERS_MAX);
-    return { at: Math.floor(said / 2), isSure: said % 2 === 1, age: reader.uint8() };
+    const packed = reader.varint(2 * MEMBERS_MAX);
+    return { at: Math.floor(packed / 2), isSure: packed % 2 === 1, age: reader.uint8() };
   });
   return { ages, missed };
 }
@@ -165,20 +168,20 @@ export function readCluster(reader: ByteReader): ToldCluster {
   return { ids, name, isWaiting, isAlone, isNew, listsYou, knowsYou, knowsYourAddress, isJoining };
 }
 
-/** A few lines that a person can read as well. */
+/** A few human-readable lines. */
 export function encodeRemembered({ cluster, members }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
   return `{"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
 }
 
-/** Undefined for what is not that: then the node gets to know the others anew, from those that it is told of. */
+/** Undefined for invalid text. The node then rediscovers the members from its configured peers. */
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): KeptMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs } = row;
-      const isWhole = typeof name === "string" && Number.isSafeInteger(version) && BELONGS.includes(belongs) && Number.isFinite(goneMs);
-      if (!isWhole || !addresses.every((address) => typeof address === "string")) throw malformed("a member");
+      const isValid = typeof name === "string" && Number.isSafeInteger(version) && BELONGS.includes(belongs) && Number.isFinite(goneMs);
+      if (!isValid || !addresses.every((address) => typeof address === "an invalid member")) throw malformed("a member");
       return {
         id: charsOf(row.id),
         instance: charsOf(row.instance),
@@ -200,6 +203,6 @@ export function decodeRemembered(text: string): Remembered | undefined {
 
 /** Throws `malformed`. */
 function charsOf(hex: string): string {
-  if (!/^[0-9a-f]{16}$/.test(hex)) throw malformed("an id");
+  if (!/^[0-9a-f]{16}$/.test(hex)) throw malformed("an invalid id");
   return incarnationIn(hex);
 }

@@ -1,7 +1,7 @@
 /**
- * What each message between nodes says, as data types. message.ts has the list of all messages, and says who sends which.
+ * The data types of the messages between nodes. message.ts lists all messages and their senders.
  *
- * Every message names its exchange: a number that the reply repeats. A reply that comes late, or twice, finds nobody waiting and is dropped.
+ * Every request has an exchange number, which its reply repeats. A late or duplicate reply matches no pending request and is dropped.
  */
 import type { Context } from "../data/context.ts";
 import type { Hash128 } from "../data/digest.ts";
@@ -11,25 +11,25 @@ import type { Extras } from "./extras.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { RelativeContext } from "../data/relative-context.ts";
 
-/** Any message may have additional fields. They are left out for nodes of the first release. */
+/** Any message may have extension fields. They are omitted for 0.1.0 nodes. */
 interface WithExtras {
   readonly extras?: Extras | undefined;
 }
 
-/** What a node holds, in some forty-five bytes. If two summaries are equal, there is nothing to repair. */
+/** A node's data, summarised in about 45 bytes. If two summaries are equal, there is nothing to repair. */
 export interface Summary {
   readonly root: Hash128;
   readonly dotRoot: Hash128;
-  /** How many values there are. */
+  /** The number of values. */
   readonly count: number;
-  /** A short hash of all writes that it has seen. */
+  /** A short hash of the node's context. */
   readonly context: string;
 }
 
 /** One key as the sender holds it. */
 export interface WireEntry {
   readonly key: EntryKey;
-  /** All its values, in the same form as on disk (codec.ts); empty if it holds none. */
+  /** All values of the key, in the on-disk format (lib/core/data/codec.ts); empty if it has none. */
   readonly record: Uint8Array;
   /** Writes of this key that were replaced or deleted, and the deletion itself. */
   readonly gone: readonly Dot[];
@@ -38,11 +38,11 @@ export interface WireEntry {
 export interface Ping extends WithExtras {
   readonly kind: "ping" | "pong";
   readonly exchange: number;
-  /** The sender's name, for people. */
+  /** The sender's display name. */
   readonly name: string;
-  /** The address of the sender, for peers that do not have it on their list. */
+  /** The sender's address, for peers that do not have it configured. */
   readonly address: string;
-  /** Eight random bytes that the sender has drawn at its start. They show that it is the same node, whatever the address. */
+  /** Eight random bytes that identify the sender's process, whichever address it is reached at. */
   readonly instance: string;
   readonly summary: Summary;
 }
@@ -51,48 +51,45 @@ export interface Push extends WithExtras {
   readonly kind: "push";
   readonly exchange: number;
   readonly entries: readonly WireEntry[];
-  /** Writes that the sender has seen, perhaps not all. What it has seen and does not send any more is replaced. */
+  /** A subset of the writes that the sender has seen. A write that is in it but missing from its key's entry has been replaced. */
   readonly context: Context;
 }
 
 export interface PushAck extends WithExtras {
   readonly kind: "push-ack";
   readonly exchange: number;
-  /** False if the receiver could not take the entries. It will get them by a repair. */
+  /** False if the receiver could not accept the entries. It will get them through repair. */
   readonly accepted: boolean;
 }
 
 export interface RepairRequest extends WithExtras {
   readonly kind: "repair-request";
   readonly exchange: number;
-  /** Writes that the asker has seen, or was sent in this repair. Perhaps not all. */
+  /** A subset of the writes that the initiator has seen, or has received in this repair. */
   readonly seen: Context;
-  /** About how many bytes of entries the answer may have. 0: none are wanted, only the comparison. */
+  /** The approximate limit on entry bytes in the response. 0 requests only the comparison. */
   readonly bytesMax: number;
-  /** How many values the asker holds. */
+  /** The number of values that the initiator holds. */
   readonly count: number;
-  /** The size of the sketch that is wanted with the last page. 0: the answerer decides whether to send one. */
+  /** The size of the sketch requested with the last page. With 0, the responder decides whether to send one. */
   readonly cells: number;
-  /** Only the entries of these writes are wanted. */
+  /** Requests only the entries of these writes. */
   readonly wanted?: Context | undefined;
-  /** A sketch of what the asker holds. What differs from it is wanted. */
+  /** A sketch of the initiator's data. Requests the entries that differ from it. */
   readonly sketch?: Uint8Array | undefined;
-  /**
-   * If this question follows from the last answer: the number of that exchange. The page may then be on its way already (pages.ts). Only for the
-   * transport, and not sent.
-   */
+  /** The exchange that this request continues, if any. Its page may already be in transit (pages.ts). Used by the transport; not sent. */
   readonly goesOnFrom?: number | undefined;
-  /** Only one page is wanted, because the line is slow. Not sent either. */
+  /** Requests a single page, because the link is slow. Not sent. */
   readonly onePage?: boolean;
 }
 
-/** What the asker's sketch has shown. */
+/** The result of decoding the initiator's sketch. */
 export interface SketchFound {
-  /** `undecodable`: the sketch was too small. `not-ready`: the answerer's own is still being built. */
+  /** `undecodable`: the sketch was too small. `not-ready`: the responder's own sketch is still being built. */
   readonly result: "decoded" | "undecodable" | "not-ready";
-  /** Writes that the asker lacks and whose entries did not fit into this answer. */
+  /** Writes that the initiator lacks and whose entries did not fit in this response. */
   readonly missing: Context;
-  /** Writes that the asker holds and that were replaced or deleted at the answerer. */
+  /** Writes that the initiator holds and that the responder has replaced or deleted. */
   readonly drops: Context;
 }
 
@@ -100,49 +97,47 @@ export interface RepairAnswer extends WithExtras {
   readonly kind: "repair-answer";
   readonly exchange: number;
   readonly entries: readonly WireEntry[];
-  /** The writes that this answer has dealt with. The asker counts them as seen in its next question. */
+  /** The writes that this response accounts for. The initiator includes them in `seen` of its next request. */
   readonly covered: Context;
-  /** There is more to ask for. If not, `context`, `summary` and `sketch` describe the same moment. */
+  /** More pages follow. If false, `context`, `summary` and `sketch` describe the same moment. */
   readonly more: boolean;
-  /** The answer names all deletions that the asker has not seen. */
+  /** The response lists all deletions that the initiator has not seen. */
   readonly namesDeletions: boolean;
-  /**
-   * All writes that the answerer has seen; perhaps not all while there is `more`. They count as seen at the asker only after the check at the end.
-   */
+  /** The responder's context; possibly a subset while `more` is true. The initiator joins it only after the final verification. */
   readonly context: RelativeContext;
-  /** With the last page, and with `found`. */
+  /** Present in the last page, and together with `found`. */
   readonly summary?: Summary | undefined;
-  /** With the last page: a sketch of what the answerer holds. */
+  /** In the last page: a sketch of the responder's data. */
   readonly sketch?: Uint8Array | undefined;
-  /** The answer to the asker's sketch. */
+  /** The result for the initiator's sketch. */
   readonly found?: SketchFound | undefined;
-  /** If this is a part of a longer answer (pages.ts): which part, and how long it was. Added by the transport, and not sent. */
+  /** For a part of a streamed response (pages.ts): its role and size. Added by the transport; not sent. */
   readonly part?: { readonly is: "first" | "page" | "frame" | "last"; readonly bytes: number };
 }
 
-/** What do you hold of this key? */
+/** Requests a peer's entry for one key. */
 export interface ReadRequest extends WithExtras {
   readonly kind: "read-request";
   readonly exchange: number;
   readonly key: EntryKey;
-  /** Writes of the key that the asker holds, or that its client has seen elsewhere. */
+  /** Writes of the key that the initiator holds, or that its client has seen on another node. */
   readonly held: readonly Dot[];
 }
 
 export interface ReadAnswer extends WithExtras {
   readonly kind: "read-answer";
   readonly exchange: number;
-  /** `gone`: those of the writes in the question that were replaced or deleted here. */
+  /** `gone`: the writes in the request's `held` that the responder has replaced or deleted. */
   readonly entry: WireEntry;
 }
 
-/** What somebody has published on a channel. */
+/** A pub/sub message on a channel. */
 export interface Publication {
   readonly channel: Uint8Array;
   readonly message: Uint8Array;
 }
 
-/** For whoever listens at the receiver. Nobody keeps it. */
+/** Publications for the receiver's subscribers. They are not stored. */
 export interface Publish extends WithExtras {
   readonly kind: "publish";
   readonly exchange: number;
@@ -150,15 +145,15 @@ export interface Publish extends WithExtras {
   readonly publications: readonly Publication[];
 }
 
-/** They were told on. */
+/** Confirms that the publications were passed to the subscribers. */
 export interface PublishAck extends WithExtras {
   readonly kind: "publish-ack";
   readonly exchange: number;
 }
 
-/** The summary in an answer that has one: the last page, or one with `found`. */
+/** The summary of a response that must have one: the last page, or a page with `found`. */
 export function summaryOf({ summary }: RepairAnswer): Summary {
-  assert(summary !== undefined, "a page that tells what the peer holds has a summary");
+  assert(summary !== undefined, "a last page, or a page with a sketch result, must have a summary");
   return summary;
 }
 
@@ -166,7 +161,7 @@ export function sameSummary(a: Summary, b: Summary): boolean {
   return sameEntries(a, b) && a.context === b.context;
 }
 
-/** Both hold the same values. They may still have seen different deletions. */
+/** Whether both nodes hold the same values. They may still have seen different deletions. */
 export function sameEntries(a: Summary, b: Summary): boolean {
   return a.root === b.root && a.dotRoot === b.dotRoot && a.count === b.count;
 }

@@ -1,19 +1,19 @@
 /**
- * All messages between nodes, in one table: what each is for, who sends it, who receives it, and how it is written as bytes.
+ * The table of all messages between nodes: their purpose, sender and encoding.
  *
- * There are five conversations, each a question and its answer. Any node may begin any of them with any other:
+ * There are five request-reply pairs. Any node may send any request to any other:
  *
- *   question          answer           what it is for
- *   ping              pong             Who are you, and do you hold the same as I do?
- *   push              push-ack         This was just written here.  –  It is on my disk too.
- *   repair-request    repair-answer    What do you hold that I have not seen?
- *   read-request      read-answer      What do you hold of this one key?
- *   publish           publish-ack      Somebody has published this: tell it those who listen at your side.
+ *   request           reply            purpose
+ *   ping              pong             identify the peer, and compare summaries
+ *   push              push-ack         replicate new writes, and confirm that they are durable
+ *   repair-request    repair-answer    fetch what the initiator has not seen (anti-entropy)
+ *   read-request      read-answer      fetch one key
+ *   publish           publish-ack      forward pub/sub messages to the peer's subscribers
  *
- * Messages may get lost, arrive twice, late, or in another order. None of that does harm, since merging the same data again changes nothing.
+ * Messages may be lost, duplicated, delayed or reordered. This is safe because merging is commutative and idempotent.
  *
- * A new message takes a data type (message-types.ts), a row in this table, and a handler in the replica (replica/replica.ts). The compiler asks
- * for the handler.
+ * A new message needs a type (message-types.ts), a row in this table, and a handler in lib/cluster/replica/replica.ts. The compiler reports
+ * a missing handler.
  */
 import { NAME_BYTES_MAX, readContext, writeContext, type ByteReader, type ByteWriter } from "../data/codec.ts";
 import { readDots, readEntry, readFlag, readKey, readSummary, writeDots, writeEntry, writeSummary } from "./frame-parts.ts";
@@ -47,29 +47,29 @@ export type {
 } from "./message-types.ts";
 export type { SketchFound, Summary, WireEntry } from "./message-types.ts";
 
-/** Raised when the meaning of a message changes. A node refuses messages of a version that it does not know, and says so. */
+/** Incremented when the meaning of a message changes. A node rejects an unknown version with an error. */
 export const PROTOCOL_VERSION = 2;
 
-/** The version of a message with extras (extras.ts). Nothing else is new in it. */
+/** The version of a message with extras (extras.ts). It is otherwise identical. */
 export const EXTRAS_VERSION = 3;
 
 interface Row<M> {
-  /** Stands for its name in the bytes. It never changes, and is not given to another message later. */
+  /** The message's number on the wire. Never changed or reused. */
   readonly number: number;
-  /** The message that answers it; undefined for an answer. */
+  /** The name of the reply; undefined for a reply. */
   readonly answer?: string;
-  /** To handle it takes milliseconds, so clients are served before the next one. */
+  /** Handling takes milliseconds, so the node serves clients before the next such message. */
   readonly isLong?: boolean;
-  /** Of several that wait for a peer only the latest is of use. */
+  /** If several are queued for a peer, only the latest is useful. */
   readonly onlyLatest?: boolean;
-  /** All but the entries, with which some messages end: these are written and read by frame.ts. */
+  /** Writes everything except the trailing entries, which frame.ts handles. */
   write(writer: ByteWriter, message: M): void;
   /** `entries` is empty here, and is filled afterwards. */
   read(reader: ByteReader, exchange: number, entries: readonly WireEntry[]): M;
 }
 
 export const MESSAGES = {
-  /** From every node to every peer, about once a second. Received by peers/pinger.ts. */
+  /** From every node to every peer, about once a second. */
   ping: row<Ping>({
     ...{ number: 0, answer: "pong", onlyLatest: true },
     write: writePing,
@@ -80,7 +80,7 @@ export const MESSAGES = {
     write: writePing,
     read: (reader, exchange) => readPing(reader, "pong", exchange),
   }),
-  /** From the node that a client has written to (repair/pusher.ts), to all peers that hold the key. Received by replica/peer-entries.ts. */
+  /** From the node that accepted a write to all peers that hold the key. Handled in lib/cluster/replica/peer-entries.ts. */
   push: row<Push>({
     ...{ number: 2, answer: "push-ack", onlyLatest: true },
     write: (writer, { context }) => writeContext(writer, context),
@@ -91,7 +91,7 @@ export const MESSAGES = {
     write: (writer, { accepted }) => writer.uint8(accepted ? 1 : 0),
     read: (reader, exchange) => ({ kind: "push-ack", exchange, accepted: readFlag(reader) }),
   }),
-  /** From a node that lacks something (repair/puller.ts), or compares (repair/comparer.ts). Received by repair/answering.ts. */
+  /** From a node that lacks data or runs a comparison (lib/cluster/repair/). */
   "repair-request": row<RepairRequest>({
     ...{ number: 4, answer: "repair-answer", isLong: true },
     write: writeRepairRequest,
@@ -102,7 +102,7 @@ export const MESSAGES = {
     write: writeRepairAnswer,
     read: readRepairAnswer,
   }),
-  /** From a node whose client wants more than what that node holds. Both ends are replica/reads.ts. */
+  /** From a node whose client reads from several nodes, or has seen writes that the node lacks. */
   "read-request": row<ReadRequest>({
     ...{ number: 6, answer: "read-answer" },
     write(writer, { key, held }) {
@@ -117,7 +117,7 @@ export const MESSAGES = {
     write: (writer, { entry }) => writeEntry(writer, entry),
     read: (reader, exchange) => ({ kind: "read-answer", exchange, entry: readEntry(reader) }),
   }),
-  /** From the node at which somebody publishes, to all peers that can read it (node/broadcast.ts). Nothing is decided or stored, so no replica sees it. */
+  /** From the node where a client publishes to all peers that support it (lib/cluster/node/broadcast.ts). It bypasses the replica. */
   publish: row<Publish>({
     ...{ number: 8, answer: "publish-ack" },
     write: (writer, { publications }) => writePublications(writer, publications),
@@ -130,7 +130,7 @@ export const MESSAGES = {
   }),
 };
 
-/** What this node can read, for its pings: nodes before that knew messages up to 7, and take others for garbage. */
+/** The highest message number that this node reads, advertised in pings. 0.1.0 treats numbers above 7 as malformed. */
 export const NEWEST_MESSAGE = 9;
 
 export type MessageName = keyof typeof MESSAGES;
@@ -139,22 +139,22 @@ export type MessageOf<Name extends MessageName> = ReturnType<(typeof MESSAGES)[N
 
 export type Message = MessageOf<MessageName>;
 
-/** The row of a message, whichever it is. */
+/** The table row of any message. */
 export function rowOf(name: MessageName): Row<Message> {
   return MESSAGES[name];
 }
 
-/** The same message for a node of the first release. */
+/** Strips the extras, for a 0.1.0 node. */
 export function withoutExtras<M extends Message>(message: M): M {
   return message.extras === undefined ? message : { ...message, extras: undefined };
 }
 
-/** Only for the compiler: it derives the type of each message from its row. */
+/** An identity function that lets the compiler derive each message's type from its row. */
 function row<M>(given: Row<M>): Row<M> {
   return given;
 }
 
-/** Gaps in the context of a push, which is a lower bound and needs few (repair/push.ts). */
+/** Exceptions in the context of a push. That context is only a lower bound, so it needs few. */
 const PUSH_EXCEPTIONS_MAX = 4_096;
 
 const ADDRESS_BYTES_MAX = 1024;
@@ -172,7 +172,7 @@ function readPing(reader: ByteReader, kind: Ping["kind"], exchange: number): Pin
   return { kind, exchange, name, address, instance: reader.fixedChars(8), summary: readSummary(reader) };
 }
 
-/** Of one message. */
+/** Publications per message. */
 export const PUBLICATIONS_MAX = 10_000;
 
 function writePublications(writer: ByteWriter, publications: readonly Publication[]): void {

@@ -1,21 +1,19 @@
 /**
- * Several pages of a repair in one answer, so that the asker need not ask for each.
+ * Streams several pages of a repair in one response, which saves a round trip per page.
  *
- * Normally the asker says with every question what it has seen: all from before, and all that the last page brought. The answering node
- * can work that out by itself. So it goes on with the next page without being asked, and sends only what is new in it: the entries and a
- * checksum.
+ * Normally each request states what the initiator has seen: its previous context plus the last page. The responder can compute that itself.
+ * It therefore sends the next page without a request, and includes only the entries and a checksum.
  *
- *   asker      question ─────────────────────────────────────────────────────────►
- *   answerer   ◄── whole answer ◄── page: entries ◄── page: entries ◄── … ◄── whole answer: the last page
+ *   initiator   request ─────────────────────────────────────────────────────────►
+ *   responder   ◄── full frame ◄── page: entries ◄── page: entries ◄── … ◄── full frame: the last page
  *
- * `PageSender` is the answering side: it works out the next question. `PageReader` is the asking side: it completes each page to the answer that
- * it would have got. The rest of a repair does not notice any of this. The answer may end after any page; then the asker simply asks
- * again.
+ * `PageSender`, on the responder, derives the next request. `PageReader`, on the initiator, expands each page into a full response. This is
+ * transparent to the rest of the repair. The stream may end after any page; the initiator then sends a new request.
  *
- * Both sides must agree on what a page has dealt with. Entries are sent in the order of the writes that the asker lacks, so everything
- * before the first write of the last entries has been dealt with. That may be too little, never too much. If a large entry was left out to
- * be sent later, the order has a gap; then a whole answer is sent in between, which says exactly what was dealt with. Only nodes that read
- * extras understand that more may follow behind it.
+ * Both sides must agree on which writes a page covers. Entries are sent in the order of the missing dots, so a page covers everything
+ * before the first dot of its last entries. This may underestimate but never overestimates. If a large entry is postponed, the order has a
+ * gap, and the responder inserts a full frame that states the coverage exactly. Only nodes that read extras accept more parts after such a
+ * frame.
  */
 import { decodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
@@ -26,19 +24,19 @@ import { absoluteOf, RELATIVE_EXCEPTIONS_MAX, wholeContext, type RelativeContext
 import { encodeEntriesSteps, encodeSteps, FRAME_BYTES_MAX, type Steps } from "./frame.ts";
 import { malformed } from "../data/bytes.ts";
 
-/** With larger contexts than this it is not done, because each page would take milliseconds to prepare. */
+/** Larger contexts disable streaming, because each page would take milliseconds to prepare. */
 const RANGES_MAX = 131_072;
 
-/** How many entries at the end of a page tell how far it goes. One would do if no key held several values. */
+/** The number of trailing entries that determine a page's coverage. One would be enough if no key had siblings. */
 const LAST_ENTRIES = 8;
 
-/** Whether further pages may follow this answer without being asked for. */
+/** Whether more pages may be streamed after this response. */
 export function mayGoOn({ wanted, sketch, bytesMax, seen }: RepairRequest, answer: RepairAnswer): boolean {
   const isPlain = wanted === undefined && sketch === undefined && bytesMax > 0;
   return isPlain && isPage(answer) && rangesOf(seen) + rangesOf(answer.context.gained) <= RANGES_MAX;
 }
 
-/** The answer says nothing new but its entries. */
+/** Whether the response contains nothing new except its entries. */
 function isPage({ more, entries, found }: RepairAnswer): boolean {
   return more && entries.length > 0 && found === undefined;
 }
@@ -47,7 +45,7 @@ function rangesOf({ incarnationCount, exceptionCount }: Context): number {
   return incarnationCount + exceptionCount;
 }
 
-/** The writes in each of the last entries. Both sides count them as dealt with. */
+/** The dots of each trailing entry. Both sides count them as covered. */
 function lastDots(entries: readonly WireEntry[]): (readonly Dot[])[] {
   return entries
     .slice(-LAST_ENTRIES)
@@ -55,70 +53,70 @@ function lastDots(entries: readonly WireEntry[]): (readonly Dot[])[] {
     .filter((dots) => dots.length > 0);
 }
 
-/** What is sent next: the entries of a page, a whole answer behind which more follows, or the last one. */
+/** The next part to send: a page of entries, a full frame followed by more parts, or the final frame. */
 export type SentPart = { readonly page: readonly WireEntry[] } | { readonly frame: RepairAnswer } | { readonly last: RepairAnswer };
 
-/** The side that answers. It works out what the asker would ask next. */
+/** The responder's side. Derives the request that the initiator would send next. */
 export class PageSender {
   readonly #request: RepairRequest;
-  /** What this node had seen when the first page was made. The asker merges all pages with that. */
+  /** This node's context when the first page was built. The initiator merges all pages against it. */
   readonly #bound: Context;
   readonly #namesDeletions: boolean;
-  /** What the asker makes of the pages. */
+  /** Mirrors the initiator's interpretation of the pages. */
   readonly #reader: PageReader;
-  /** The asker reads extras. Then whole answers may stand between the pages. */
-  readonly #mayGoOnBehindFrames: boolean;
+  /** The initiator reads extras, so full frames may appear between pages. */
+  readonly #canStreamAfterFrames: boolean;
   /** What the pages so far have covered. */
   readonly #covered = new Context();
   #nextRequest: RepairRequest;
 
-  /** `first`: the answer with which it begins; it `mayGoOn`. */
+  /** `first`: the first response. It must be one that allows streaming. */
   constructor(request: RepairRequest, first: RepairAnswer) {
     this.#request = request;
     this.#bound = absoluteOf(first.context, request.seen);
     this.#namesDeletions = first.namesDeletions;
     this.#reader = new PageReader(first);
-    this.#mayGoOnBehindFrames = first.extras !== undefined;
+    this.#canStreamAfterFrames = first.extras !== undefined;
     this.#nextRequest = this.#after({ ...request, seen: request.seen.clone() }, first);
   }
 
-  /** What the asker would ask now. */
+  /** The request that the initiator would send now. */
   get nextRequest(): RepairRequest {
     return this.#nextRequest;
   }
 
-  /** Takes the answer to that. Returns what is sent: its entries alone, or a frame. */
+  /** Converts the response to `nextRequest` into the part to send: only its entries, or a full frame. */
   partFor(answer: RepairAnswer): SentPart {
     const { seen } = this.#nextRequest;
     const isPlain = isPage(answer) && answer.namesDeletions === this.#namesDeletions;
     const held = isPlain ? absoluteOf(answer.context, seen) : undefined;
-    // When something that the asker counts as seen here has been lost (a damaged disk), an entry without it must not look as if it had been removed.
+    // Disk damage may have removed dots from this node's context. End the stream then, or the initiator would mistake them for deleted.
     if (held?.covers(this.#bound) !== true || !held.covers(this.#covered)) return { last: this.#frameOf(answer) };
-    if (this.#isReadRightly(answer)) {
+    if (this.#isCoverageCorrect(answer)) {
       this.#reader.pass(answer.entries);
       this.#nextRequest = this.#after(this.#nextRequest, answer);
       return { page: answer.entries };
     }
     const frame = this.#frameOf(answer);
-    if (!this.#mayGoOnBehindFrames) return { last: frame };
+    if (!this.#canStreamAfterFrames) return { last: frame };
     this.#nextRequest = this.#after(this.#nextRequest, answer);
     return { frame };
   }
 
-  /** What the asker would take for covered is. */
-  #isReadRightly({ covered, entries }: RepairAnswer): boolean {
-    const unsaid = this.#reader.coveredBy(entries).minus(this.#nextRequest.seen);
-    return covered.covers(unsaid.minus(Context.of(lastDots(entries).flat())));
+  /** Whether the coverage that the initiator would infer from the entries is really covered. */
+  #isCoverageCorrect({ covered, entries }: RepairAnswer): boolean {
+    const inferred = this.#reader.coveredBy(entries).minus(this.#nextRequest.seen);
+    return covered.covers(inferred.minus(Context.of(lastDots(entries).flat())));
   }
 
   #frameOf(answer: RepairAnswer): RepairAnswer {
     const covered = this.#covered.clone();
     covered.join(answer.covered);
-    const context = this.#asFromTheStart(answer.context, this.#nextRequest.seen);
+    const context = this.#relativeToFirstRequest(answer.context, this.#nextRequest.seen);
     return { ...answer, exchange: this.#request.exchange, covered: answer.more ? covered : answer.covered, context };
   }
 
-  /** Nobody looks at the last request any more when its answer is here, so what it says that has been seen grows in place. */
+  /** Extends `seen` in place. This is safe because a request is no longer used once it has been answered. */
   #after(request: RepairRequest, { covered, entries }: RepairAnswer): RepairRequest {
     for (const part of [covered, Context.of(lastDots(entries).flat())]) {
       this.#covered.join(part);
@@ -127,8 +125,8 @@ export class PageSender {
     return { ...request };
   }
 
-  /** Told against what the asker said at first, and as true against all that it may have seen since. */
-  #asFromTheStart(context: RelativeContext, seen: Context): RelativeContext {
+  /** Expresses the context relative to the first request, so that it also holds for anything that the initiator has seen since. */
+  #relativeToFirstRequest(context: RelativeContext, seen: Context): RelativeContext {
     if (context.from === "nothing") return context;
     const gained = this.#covered.minus(context.lacked);
     gained.join(context.gained);
@@ -137,20 +135,20 @@ export class PageSender {
   }
 }
 
-/** What the asker makes of the pages. */
+/** The initiator's side. Expands pages into full responses. */
 export class PageReader {
   readonly #context: RelativeContext;
   readonly #namesDeletions: boolean;
-  /** All that was due before it has been dealt with. */
+  /** All missing dots before this one are covered. */
   #reached: Dot = { incarnation: "", counter: 0 };
 
-  /** `first`: the answer with which it began. */
+  /** Takes the first response of the stream. */
   constructor({ context, namesDeletions }: RepairAnswer) {
     this.#context = context;
     this.#namesDeletions = namesDeletions;
   }
 
-  /** The answer that the page stands for. Throws `malformed`. */
+  /** Expands a page into a full response. Throws `malformed`. */
   answerOf(entries: readonly WireEntry[], exchange: number): RepairAnswer {
     const covered = this.coveredBy(entries);
     this.pass(entries);
@@ -158,7 +156,7 @@ export class PageReader {
     return { kind: "repair-answer", exchange, entries, covered, more: true, namesDeletions, context };
   }
 
-  /** What this page would have covered, if it were the next. */
+  /** The dots that this page would cover if it came next. */
   coveredBy(entries: readonly WireEntry[]): Context {
     const covered = Context.of(lastDots(entries).flat());
     const { incarnation: last, counter } = this.#reachedBy(entries);
@@ -170,7 +168,7 @@ export class PageReader {
     return covered;
   }
 
-  /** The next page comes behind this one. */
+  /** Advances past this page. */
   pass(entries: readonly WireEntry[]): void {
     this.#reached = this.#reachedBy(entries);
   }
@@ -187,25 +185,25 @@ export const PAGES_FOLLOW = { "preference-applied": "pages" } as const;
 export const PART_HEAD_BYTES = 4;
 
 /**
- * An answer of several pages is sent in parts, each with its length before it:
+ * A streamed response consists of length-prefixed parts:
  *
- *   part = uint32: 2 × length + (1 for a page) · a whole message, or the entries of a page with a checksum
+ *   part = uint32: 2 × length + (1 for a page) · a full frame, or a page's entries with a checksum
  *
- * The highest bit is set for a message behind which more parts follow. Only nodes that read extras get one; for those of the first release
- * the answer ends there.
+ * The highest bit marks a frame that more parts follow. It is sent only to nodes that read extras; for 0.1.0 the response ends at that
+ * frame.
  */
 export interface PartHead {
   readonly isPage: boolean;
-  /** Another part follows, whatever this one is. */
+  /** Another part follows, even if this one is a full frame. */
   readonly goesOn: boolean;
-  /** Of what follows. */
+  /** The size of the part's body. */
   readonly bytes: number;
 }
 
-const GOES_ON = 2 ** 31;
+const CONTINUES = 2 ** 31;
 
 export function* framePartSteps(message: Message, goesOn = false): Steps<Buffer> {
-  return withHead(yield* encodeSteps(message), goesOn ? GOES_ON : 0);
+  return withHead(yield* encodeSteps(message), goesOn ? CONTINUES : 0);
 }
 
 export function* pagePartSteps(entries: readonly WireEntry[]): Steps<Buffer> {
@@ -219,10 +217,10 @@ function withHead(body: Buffer, flags: number): Buffer {
   return part;
 }
 
-/** Throws `malformed`: a part is as long as a frame at the most. */
+/** Throws `malformed` if the part is larger than a frame may be. */
 export function readPartHead(head: Buffer): PartHead {
   const value = head.readUInt32LE();
-  const bytes = (value % GOES_ON) >>> 1;
-  if (bytes > FRAME_BYTES_MAX) throw malformed(`a part of ${bytes} bytes where ${FRAME_BYTES_MAX} are the most`);
-  return { isPage: value % 2 === 1, goesOn: value >= GOES_ON, bytes };
+  const bytes = (value % CONTINUES) >>> 1;
+  if (bytes > FRAME_BYTES_MAX) throw malformed(`a part of ${bytes} bytes, over the limit of ${FRAME_BYTES_MAX}`);
+  return { isPage: value % 2 === 1, goesOn: value >= CONTINUES, bytes };
 }
