@@ -35,7 +35,7 @@ export async function writeWholeFile(path: string, parts: AsyncIterable<Uint8Arr
 
 async function checkNew(path: string): Promise<void> {
   const found = await stat(path).catch(() => undefined);
-  if (found !== undefined) throw new ConcordError("invalid", `${path} is there already: name a new file`);
+  if (found !== undefined) throw new ConcordError("invalid", `${path} already exists: name a new file`);
 }
 
 async function writeAll(draft: string, path: string, parts: AsyncIterable<Uint8Array>): Promise<number> {
@@ -86,14 +86,14 @@ function isRunning(pid: number): boolean {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  ENOSPC: "its disk has no room: free some, or name a file on another disk",
-  EDQUOT: "this user's share of the disk is used up: free some, or name a file on another disk",
-  EFBIG: "files may not become so large here: raise the limit, or name a file elsewhere",
+  ENOSPC: "its disk is full: free some space, or name a file on another disk",
+  EDQUOT: "this user's disk quota is exceeded: free some space, or name a file on another disk",
+  EFBIG: "the file size limit is exceeded: raise the limit, or name a file elsewhere",
   EACCES: "this user may not write in that folder",
   EPERM: "this user may not write in that folder",
-  EROFS: "that disk can only be read",
+  EROFS: "the disk is read-only",
   ENOENT: "there is no such folder",
-  ENOTDIR: "what it lies in is no folder",
+  ENOTDIR: "a part of its path is not a folder",
 };
 
 /** Turns a file system error into a message for the user. */

@@ -5,7 +5,7 @@ import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
 import type { Storage } from "../core/ports.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
-import { storageError, wayOut } from "./failure.ts";
+import { storageError, recoveryAdvice } from "./failure.ts";
 import { growBallast } from "./ballast.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
 import { WAL_FILE, walFile } from "./wal/wal-file.ts";
@@ -34,8 +34,8 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     const storage = await openWalStorage({
       below,
       medium,
-      hasRoom: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
-      hasRoomFor: createAdmission(file, reserve, pollFree),
+      hasSpace: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
+      hasSpaceFor: createAdmission(file, reserve, pollFree),
       limits: { ...WAL_LIMITS, segmentBytes: walSegmentBytes(folder) },
       keystone: META,
       salt: [a, b],
@@ -57,7 +57,7 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
 
 function damagedWal(folder: string, path: string, detail: string): ConcordError {
   const message =
-    `the data in ${folder} is damaged (its write-ahead log ${detail}): put an empty file in the place of ${path} and start again: writes that were only in the log ` +
-    `are lost on this node, and come back from peers that have them. Without peers, ${wayOut(folder)}`;
+    `the data in ${folder} is damaged (its write-ahead log ${detail}): replace ${path} with an empty file and restart. Writes that were only in the log ` +
+    `are lost on this node, and are recovered from peers that have them. Without peers, ${recoveryAdvice(folder)}`;
   return new ConcordError("damaged", message);
 }

@@ -27,22 +27,22 @@ const NOT_ALLOWED: ReadonlySet<unknown> = new Set([EACCES, EPERM, EROFS, "EACCES
 const LARGEST_WRITE_BYTES = 32 * 1024 * 1024;
 
 /** Recovery advice for a folder whose data is unusable. */
-export function wayOut(folder: string): string {
-  return `move it away; then restore a backup (concord restore FILE --data=${folder}), or start again, so that this node refills from its peers`;
+export function recoveryAdvice(folder: string): string {
+  return `move the folder away; then restore a backup (concord restore FILE --data=${folder}), or restart, so that this node copies the data from its peers`;
 }
 
 export function damagedStore(folder: string, detail: string, cause?: unknown): ConcordError {
-  return new ConcordError("damaged", `the data in ${folder} is damaged (${detail.trim()}): ${wayOut(folder)}`, { cause });
+  return new ConcordError("damaged", `the data in ${folder} is damaged (${detail.trim()}): ${recoveryAdvice(folder)}`, { cause });
 }
 
 /** Adds the folder and recovery advice to a `damaged` error from a higher layer. Returns other errors unchanged. */
-export function withWayOut(folder: string | undefined, error: unknown): unknown {
+export function withRecoveryAdvice(folder: string | undefined, error: unknown): unknown {
   const isBare = error instanceof ConcordError && error.code === "damaged" && !/ start /.test(error.message);
   return isBare && folder !== undefined ? damagedStore(folder, error.message, error) : error;
 }
 
 export function lockedFolder(folder: string, holder: string): ConcordError {
-  return new ConcordError("locked", `${folder} is already open in ${holder}: stop that one first, or give this node a folder of its own`);
+  return new ConcordError("locked", `${folder} is already open in ${holder}: stop that process first, or give this node a folder of its own`);
 }
 
 /** Converts an error of LMDB or of Node's file functions. */
@@ -53,17 +53,17 @@ export function storageError(folder: string, cause: unknown): ConcordError {
   if (DAMAGE.has(code)) return damagedStore(folder, detail, cause);
   if (NO_SPACE.has(code) || (code === EIO && isFull(folder))) {
     const message =
-      `the disk that holds ${folder} has no room (${detail}): free some, or raise the quota, then start this node again; ` +
-      "what it has acknowledged is safe";
+      `the disk that holds ${folder} is full (${detail}): free some space, or raise the quota, then start this node again; ` +
+      "all acknowledged writes are safe";
     return new ConcordError("disk-full", message, { cause });
   }
   if (NOT_ALLOWED.has(code)) {
     const message =
       `the user that runs this node (${userName()}) may not write in ${folder} (${detail}): ` +
-      "give that user the folder, with all that is in it (chown -R), or name another folder";
+      "make that user the owner of the folder and its contents (chown -R), or name another folder";
     return new ConcordError("storage-failed", message, { cause });
   }
-  const message = `the storage in ${folder} failed (${detail}): look at the disk and the system's log, then start this node again`;
+  const message = `the storage in ${folder} failed (${detail}): check the disk and the system log, then start this node again`;
   return new ConcordError("storage-failed", message, { cause });
 }
 

@@ -47,7 +47,7 @@ export async function openFolder(folder: string): Promise<Folder> {
   const path = await realpath(folder);
   const { dev, ino } = await stat(path);
   const identity = `${dev}:${ino}`;
-  if (held.has(identity)) throw lockedFolder(path, "this very process");
+  if (held.has(identity)) throw lockedFolder(path, "this process");
   held.add(identity);
   try {
     const format = await checkMarker(path);
@@ -69,9 +69,9 @@ async function makeFolder(folder: string): Promise<void> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT")
-      throw new ConcordError("foreign", `${folder} cannot be made: there, the system makes no folders. Name another one`);
+      throw new ConcordError("foreign", `${folder} cannot be created: the system does not allow folders there. Name another folder`);
     if (code !== "EEXIST" && code !== "ENOTDIR") throw error;
-    throw new ConcordError("foreign", `${folder} is a file, lies below one, or is a link to nowhere: name a folder for the data`, {
+    throw new ConcordError("foreign", `${folder} is a file, has a file in its path, or is a broken link: name a folder for the data`, {
       cause: error,
     });
   }
@@ -106,7 +106,7 @@ async function checkMarker(path: string): Promise<number | undefined> {
   if (foreign !== undefined && !names.includes(MARKER_DRAFT)) {
     const message =
       `${path} holds ${foreign} and is not a Concord data folder (it has no ${MARKER_FILE}): ` +
-      "name an empty folder, or one that Concord has made";
+      "name an empty folder, or one that Concord created";
     throw new ConcordError("foreign", message);
   }
   await draftMarker(path);
@@ -125,7 +125,7 @@ function readMarker(path: string, text: string): number {
   if (format > LONG_WAL_FORMAT) {
     const message =
       `${path} was written by a newer Concord (storage format ${format}; this one reads ${LONG_WAL_FORMAT} at most): ` +
-      "start that version, or name another folder";
+      "use that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
   return format;
@@ -138,7 +138,7 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   } catch (error) {
     throw damagedStore(path, `${MARKER_FILE} cannot be read`, error);
   }
-  throw damagedStore(path, `${MARKER_FILE} is not what Concord writes`);
+  throw damagedStore(path, `${MARKER_FILE} has invalid content`);
 }
 
 /** Changes the format in the marker of an open folder. */

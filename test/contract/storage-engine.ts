@@ -1,4 +1,4 @@
-/** What a storage engine hands to the contract, and the short words in which the contract is written. */
+/** The adapter that a storage engine provides to the contract tests, and their helpers. */
 import type { ExecutionContext } from "ava";
 import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import type { Storage, StorageChange, StorageKey } from "../../lib/core/ports.ts";
@@ -6,19 +6,19 @@ import type { FullDiskReport } from "./full-disk.ts";
 
 export interface StorageEngine {
   readonly name: string;
-  /** A fresh, empty one; what it leaves on the disk is removed when the test ends. */
+  /** Opens an empty storage. Its files are removed when the test ends. */
   open(t: ExecutionContext): Promise<OpenedStorage>;
-  /** Fills a small disk with `fill`, wherever that disk is, and says which error that kind of disk gives. */
+  /** Fills a small disk using `fill`, and states the error expected from that kind of disk. */
   fillDisk(t: ExecutionContext): Promise<{ readonly report: FullDiskReport; readonly code: ErrorCode }>;
-  /** Runs of the model check: a disk engine waits for the disk at each step. */
+  /** The number of model-check runs. A disk engine needs a low number, because each step waits for the disk. */
   readonly modelRuns: number;
 }
 
 export interface OpenedStorage {
   readonly storage: Storage;
-  /** Changes a stored record behind the engine's back, as a failing disk does. Its answer replaces `storage`. */
+  /** Corrupts a stored record without the engine's knowledge. The result replaces `storage`. */
   tamper(key: StorageKey, change: (record: Buffer) => Buffer): Promise<Storage>;
-  /** Closes and opens again. Absent when closing forgets. */
+  /** Closes and reopens the storage. Absent for engines that do not persist. */
   readonly reopen?: () => Promise<Storage>;
 }
 

@@ -1,4 +1,4 @@
-/** Random steps against the simplest ordered map there is. Few keys, so that they meet; byte values from both ends. */
+/** Compares random operations with a simple ordered map. Keys are few, so that they collide, and use extreme byte values. */
 import test from "ava";
 import fc from "fast-check";
 import type { Storage, StorageCount } from "../../lib/core/ports.ts";
@@ -60,7 +60,7 @@ export function testModel(engine: StorageEngine): void {
   });
 }
 
-/** Part by part; undefined by a storage that does not count is what it reads. */
+/** Counts in parts. For a storage without `count`, falls back to reading. */
 function counted(storage: Storage, from: string, to: string, limit: number): number {
   let [sum, next]: [number, string | undefined] = [0, from];
   while (next !== undefined && next < to) {

@@ -1,6 +1,4 @@
-/**
- * What every storage engine must do, whatever it is made of. An engine hands in a way to open one, and ways to hurt it.
- */
+/** The contract that every storage engine must fulfil. An engine provides functions to open a storage and to inject faults. */
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { StorageReader } from "../../lib/core/ports.ts";
@@ -16,7 +14,7 @@ export function testStorage(engine: StorageEngine): void {
   testClosing(engine);
   testModel(engine);
 
-  test(`${engine.name}: a full disk refuses the batch whole, says so, and refuses every later one; reads go on`, async (t) => {
+  test(`${engine.name}: a full disk rejects the whole batch and all later ones, but reads still work`, async (t) => {
     const { report, code } = await engine.fillDisk(t);
     t.like(report, { code, codeAfter: code, lost: 0, stray: 0 });
     t.true(report.acknowledged > 0);
@@ -24,7 +22,7 @@ export function testStorage(engine: StorageEngine): void {
 }
 
 function testBatches(engine: StorageEngine): void {
-  test(`${engine.name}: what is written is read, replaced and removed`, async (t) => {
+  test(`${engine.name}: rows can be written, read, replaced and removed`, async (t) => {
     const { storage } = await engine.open(t);
     t.is(storage.get("a"), undefined);
     await storage.write([put("a", "1"), put("empty", ""), remove("never there")]);
@@ -36,7 +34,7 @@ function testBatches(engine: StorageEngine): void {
     await storage.write([]);
   });
 
-  test(`${engine.name}: a batch is not seen in the turn that writes it`, async (t) => {
+  test(`${engine.name}: a batch is not visible synchronously after write`, async (t) => {
     const { storage } = await engine.open(t);
     await storage.write([put("a", "old")]);
     const written = storage.write([put("a", "new"), put("b", "new")]);
@@ -55,7 +53,7 @@ function testBatches(engine: StorageEngine): void {
     let early = false;
     const watch = (): void => {
       if (acknowledged) return;
-      // This thread sleeps, the disk does not: the batch becomes durable before its promise can resolve.
+      // Block this thread while the disk works, so that the batch is durable before its promise can resolve.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
       early ||= storage.get("a") !== undefined || storage.range("a", "b", 1).rows.length > 0;
       setImmediate(watch);
@@ -67,7 +65,7 @@ function testBatches(engine: StorageEngine): void {
     t.is(text(storage.get("a")), "1");
   });
 
-  // The larger one goes past a journal.
+  // The larger batch bypasses the write-ahead log.
   for (const count of [3, 3_000]) {
     test(`${engine.name}: ${count} packed rows are written as a list of them would be`, async (t) => {
       const { storage, reopen } = await engine.open(t);
@@ -86,7 +84,7 @@ function testBatches(engine: StorageEngine): void {
     });
   }
 
-  test(`${engine.name}: within a batch, and among writes not awaited, the last change of a key stands`, async (t) => {
+  test(`${engine.name}: the last change of a key wins, within a batch and among concurrent writes`, async (t) => {
     const { storage } = await engine.open(t);
     await storage.write([put("a", "1"), put("a", "2"), put("b", "1"), remove("b"), remove("c"), put("c", "1")]);
     t.deepEqual(rowsOf(storage, "a", "z"), [
@@ -124,7 +122,7 @@ function testBatches(engine: StorageEngine): void {
     t.true(seen.size > 1, "some rounds were seen");
   });
 
-  test(`${engine.name}: a batch that breaks the rules is refused whole, and only that one`, async (t) => {
+  test(`${engine.name}: an invalid batch is rejected as a whole, and later batches still work`, async (t) => {
     const { storage } = await engine.open(t);
     for (const key of ["", "k".repeat(STORAGE_KEY_BYTES_MAX + 1), "š"]) {
       await t.throwsAsync(storage.write([put("a", "1"), put(key, "2")]), { message: /^broken invariant: .*storage key/ });
@@ -134,7 +132,7 @@ function testBatches(engine: StorageEngine): void {
     t.is(text(storage.get("a")), "3");
   });
 
-  test(`${engine.name}: values stay whole on the way out`, async (t) => {
+  test(`${engine.name}: values are returned intact`, async (t) => {
     const { storage } = await engine.open(t);
     const value = bytes("mine");
     const written = storage.write([{ key: "a", value }, { key: "b", value: Buffer.alloc(9_000_000, 7) }, put("c", "third")]);
@@ -159,7 +157,7 @@ function testRanges(engine: StorageEngine): void {
   const longest = "\xff".repeat(STORAGE_KEY_BYTES_MAX);
   const keys = ["\x00", "\x00\x00", "\x00\x01", "a", "a\x00", "aa", "b", "\x7f", "\x80", "\xfe\xff", "\xff", "\xff\x00", longest];
 
-  test(`${engine.name}: ranges are in byte order, and end before their end`, async (t) => {
+  test(`${engine.name}: ranges are in byte order, and exclude their upper bound`, async (t) => {
     const { storage } = await engine.open(t);
     await storage.write(keys.toReversed().map((key) => put(key, "")));
     const found = (from: string, to: string): string[] => rowsOf(storage, from, to).map(([key]) => key);
@@ -260,7 +258,7 @@ function testDamage(engine: StorageEngine): void {
 }
 
 function testClosing(engine: StorageEngine): void {
-  test(`${engine.name}: closing waits for writes under way, then everything is refused; closing twice is closing once`, async (t) => {
+  test(`${engine.name}: close waits for pending writes, rejects later calls, and is idempotent`, async (t) => {
     const opened = await engine.open(t);
     let acknowledged = false;
     const written = opened.storage.write([put("a", "1")]).then(() => (acknowledged = true));

@@ -46,7 +46,7 @@ test("a checkpoint in parts writes the same rows, and the keystone is absent bet
       const [parted, whole] = [createMemoryStorage(), createMemoryStorage()];
       for (const storage of [parted, whole]) await storage.write([put(KEYSTONE, "old"), put("b", "old")]);
       const { below, states } = watched(parted);
-      await checkpoint({ below, hasRoom: () => false, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
+      await checkpoint({ below, hasSpace: () => false, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
       await checkpoint({ below: whole, keystone: KEYSTONE, partRows }, tableOf(rows), mark);
       assert.deepEqual(states.at(-1), rowsOf(whole, ...ALL));
       assert.equal(states.length, Math.max(1, Math.ceil(keys.length / partRows)));

@@ -23,18 +23,18 @@ test("a reading of the free space is reused briefly, minus the admitted values",
   await writeFile(file, new Uint8Array(65_536));
   let [free, asked, nowMs] = [1_000, 0, 0];
   const askFree = () => (asked++, free);
-  const hasRoom = createAdmission(file, 200, askFree, () => nowMs);
-  t.true(hasRoom(100, 0));
-  t.true(hasRoom(100, 0));
+  const hasSpace = createAdmission(file, 200, askFree, () => nowMs);
+  t.true(hasSpace(100, 0));
+  t.true(hasSpace(100, 0));
   t.is(asked, 1);
   free = 300;
-  t.true(hasRoom(100, 0), "the reading is still valid");
+  t.true(hasSpace(100, 0), "the reading is still valid");
   nowMs = 1_000;
-  t.false(hasRoom(100, 0));
+  t.false(hasSpace(100, 0));
   free = 1_000;
-  t.true(hasRoom(100, 0), "a rejection always polls again");
+  t.true(hasSpace(100, 0), "a rejection always polls again");
   t.is(asked, 3);
-  for (let i = 0; i < 10; i++) hasRoom(100, 0);
+  for (let i = 0; i < 10; i++) hasSpace(100, 0);
   t.is(asked, 5, "it polls as soon as the admitted values may have filled the disk");
 });
 

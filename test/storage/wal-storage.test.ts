@@ -63,7 +63,7 @@ class SimulatedDisk {
       damaged: (detail) => new ConcordError("damaged", `the journal ${detail}`),
       failed: (cause) => (cause instanceof ConcordError ? cause : new ConcordError("storage-failed", String(cause))),
       limits,
-      hasRoom: () => this.#prng.chance(0.5),
+      hasSpace: () => this.#prng.chance(0.5),
       partRows: 3,
       rangeRows: 5,
     });
@@ -253,7 +253,7 @@ function stateOf(storage: Storage, states: readonly (readonly Row[])[], acknowle
   return found < 0 ? undefined : found;
 }
 
-const brief = (storage: Storage): string => rowsOf(storage, ...ALL).map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`).join(" "); // prettier-ignore
+const brief = (storage: Storage): string => rowsOf(storage, ...ALL).map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`).join(" ");
 
 test("a gap in the records is damage, but a torn last record is not", async (t) => {
   const disk = new SimulatedDisk(1);

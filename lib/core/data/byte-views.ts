@@ -1,16 +1,16 @@
 /**
- * Cheap ways to copy and to point at some bytes. For the hundred bytes of a usual record, `subarray` and `copy` cost several times the work itself: each
- * first asks the engine for the memory behind the buffer.
+ * Cheap copies and views of bytes. For a typical 100-byte record, `subarray` and `copy` cost several times the actual work, because each
+ * call first fetches the underlying ArrayBuffer from the engine.
  */
 import { markAsUntransferable } from "node:worker_threads";
 
-/** What `subarray` makes its result with, without its checks. */
+/** The constructor that `subarray` uses, called without its checks. */
 const View = (Buffer as unknown as Record<symbol, new (memory: ArrayBufferLike, at: number, length: number) => Buffer>)[Symbol.species]!;
 
-/** From so many bytes on the engine copies faster than a loop here. */
+/** From this size on, a native copy is faster than a loop. */
 const NATIVE_FROM_BYTES = 256;
 
-/** A piece of memory, to be read and written by bytes or by words. */
+/** A buffer with access by byte and by word. */
 export class Memory {
   readonly bytes: Buffer;
   readonly words: DataView;
@@ -24,12 +24,12 @@ export class Memory {
     this.words = new DataView(this.#buffer, this.#offset, bytes.length);
   }
 
-  /** These bytes themselves. */
+  /** A view, without copying. */
   view(at: number, length: number): Buffer {
     return new View(this.#buffer, this.#offset + at, length);
   }
 
-  /** These bytes in a buffer that stays as it is, and does not keep this memory. */
+  /** A copy that is unaffected by later writes and does not keep this buffer alive. */
   copy(at: number, length: number): Buffer {
     if (length > SHARED_BYTES / 2) return Buffer.from(this.view(at, length));
     if (shared.used + length > SHARED_BYTES) {
@@ -53,11 +53,11 @@ export class Memory {
   }
 }
 
-/** Small copies lie together, as Node's own small buffers do. */
+/** Small copies share a pool, like Node's own small buffers. */
 const SHARED_BYTES = Buffer.poolSize;
 const shared = { memory: newShared(), used: 0 };
 
-/** Programs get values that lie in it. One that gave a value's buffer to a worker would take all the others along. */
+/** Applications receive values from this pool. Transferring one value's buffer to a worker would detach all the others. */
 function newShared(): Memory {
   const bytes = Buffer.allocUnsafeSlow(SHARED_BYTES);
   markAsUntransferable(bytes.buffer);

@@ -1,8 +1,8 @@
 /**
- * Writes and reads numbers, texts and byte strings one after the other.
+ * Sequential writing and reading of numbers, texts and byte strings.
  *
- * Every write and every read of a key comes through here several times, so short pieces are copied in JavaScript: a call into native code
- * takes as long as copying some forty bytes.
+ * Every read and write of a key passes through here several times. Short strings are copied in JavaScript, because a native call costs as
+ * much as copying about 40 bytes.
  */
 import { ConcordError } from "../errors.ts";
 
@@ -18,7 +18,7 @@ export class ByteWriter {
     return this.#end;
   }
 
-  /** Begins anew in the same memory, and lets go of it when it has grown large. */
+  /** Empties the writer. Keeps its buffer unless that has grown large. */
   reset(): void {
     this.#end = 0;
     if (this.#bytes.length > KEPT_BYTES) this.#bytes = Buffer.allocUnsafe(256);
@@ -72,7 +72,7 @@ export class ByteWriter {
     this.raw(bytes);
   }
 
-  /** A byte string of a known length: no length is written. */
+  /** Writes a byte string of known length, without a length prefix. */
   fixedChars(chars: string): void {
     this.#reserve(chars.length);
     this.#end = putChars(this.#bytes, chars, this.#end);
@@ -134,15 +134,15 @@ export class ByteReader {
       const byte = this.uint8();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
-        if (value > max) throw malformed(`a number of ${value} where ${max} is the most`);
+        if (value > max) throw malformed(`the number ${value} exceeds the limit of ${max}`);
         if (byte === 0 && scale > 1) throw malformed("a number with leading zeros");
         return value;
       }
     }
-    throw malformed("a number that does not end");
+    throw malformed("an unterminated number");
   }
 
-  /** Passes over so many bytes, and returns where they begin. */
+  /** Skips `length` bytes and returns their offset. */
   passOver(length: number): number {
     this.#need(length);
     this.#at += length;
@@ -194,7 +194,7 @@ export class ByteReader {
   }
 
   #need(length: number): void {
-    if (length > this.left) throw malformed(`${length} bytes wanted where ${this.left} are left`);
+    if (length > this.left) throw malformed(`${length} bytes expected, but only ${this.left} are left`);
   }
 }
 
@@ -202,10 +202,10 @@ export function malformed(what: string): ConcordError {
   return new ConcordError("malformed", `malformed bytes: ${what}`);
 }
 
-/** What a writer keeps when it begins anew. */
+/** The largest buffer that a writer keeps on reset. */
 const KEPT_BYTES = 65_536;
 
-/** Short byte strings are copied here, because a native call costs as much as some forty bytes. */
+/** Shorter strings are copied in JavaScript, which is cheaper than a native call. */
 const NATIVE_FROM_CHARS = 40;
 
 /** Writes a byte string and returns where it ends. */
@@ -230,13 +230,13 @@ export function uint32At(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
-/** The few byte strings that nearly every record holds (incarnations, nodes' names, media types): one string for all of them. */
+/** Interns the few strings that nearly every record contains: incarnations, node names and media types. */
 const KNOWN_SLOTS = 256;
 const knownStrings = new Array<string>(KNOWN_SLOTS).fill("");
-/** The same of texts: of these each byte is a letter of ASCII. */
+/** The intern table for texts. It holds only ASCII strings. */
 const knownTexts = new Array<string>(KNOWN_SLOTS).fill("");
 
-/** For byte strings that come again and again, as incarnations do. */
+/** Reads and interns a byte string that recurs often, such as an incarnation. */
 export function knownChars(bytes: Uint8Array, at: number, length: number): string {
   return known(knownStrings, bytes, at, length) ?? remember(knownStrings, charsOfBytes(bytes, at, at + length));
 }
@@ -255,10 +255,7 @@ function remember(strings: string[], chars: string): string {
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/**
- * Keys of the storage are strings with one character a byte, in the order of `<` (ports.ts). The position of the first that is not below
- * this one; the length when there is none. `sorted`: in byte order.
- */
+/** Binary search in keys sorted in byte order: the index of the first key that is not below `key`, or the length if there is none. */
 export function firstAtOrAfter(sorted: readonly string[], key: string): number {
   let low = 0;
   let high = sorted.length;

@@ -1,14 +1,14 @@
 /**
- * Chaskey: a keyed hash made of 32-bit additions, rotations and exclusive-ors, which is what JavaScript's integers are good at (Mouha and
- * others, "Chaskey: An Efficient MAC Algorithm for 32-bit Microcontrollers", SAC 2014). With 12 rounds it is ISO/IEC 29192-6.
+ * Chaskey: a keyed hash built from 32-bit additions, rotations and XORs, which are fast in JavaScript (Mouha et al., "Chaskey: An Efficient
+ * MAC Algorithm for 32-bit Microcontrollers", SAC 2014). With 12 rounds it is ISO/IEC 29192-6.
  *
- * For what is short and comes with every write, such as a dot or a token: a call of SHA-256 costs as much as ten of its blocks.
+ * Used for the short inputs of every write, such as dots and tokens. One SHA-256 call costs as much as ten Chaskey blocks.
  */
 
 const BLOCK_BYTES = 16;
 const ROUNDS = 12;
 
-/** The permutation that all of it is built from, in place. `state`: four words. */
+/** The Chaskey permutation, in place. `state`: four words. */
 export function permute(state: Uint32Array, rounds: number): void {
   let a = state[0]! | 0;
   let b = state[1]! | 0;
@@ -32,17 +32,17 @@ export function permute(state: Uint32Array, rounds: number): void {
   state[3] = d;
 }
 
-/** The four words of a key of 16 bytes, read alike on every machine. */
+/** The four little-endian words of a 16-byte key. */
 export function wordsOf(key: Uint8Array): Uint32Array {
   const view = new DataView(key.buffer, key.byteOffset, 16);
   return Uint32Array.from([0, 4, 8, 12], (at) => view.getUint32(at, true));
 }
 
-/** Chaskey-12 under one key of 16 bytes. The answer is left in `lanes`, least significant byte first, until the next call. */
+/** Chaskey-12 with a 16-byte key. The result stays in `lanes`, least significant byte first, until the next call. */
 export class Chaskey {
   readonly lanes = new Uint32Array(4);
   readonly #key: Uint32Array;
-  /** For a last block that is full, and for one that is not. */
+  /** Subkeys for a full and for a partial last block. */
   readonly #fullKey: Uint32Array;
   readonly #partKey: Uint32Array;
 
@@ -52,7 +52,7 @@ export class Chaskey {
     this.#partKey = doubled(this.#fullKey);
   }
 
-  /** Of the first `length` bytes. */
+  /** Hashes the first `length` bytes. */
   hash(bytes: Uint8Array, length = bytes.length): void {
     const { lanes } = this;
     lanes.set(this.#key);
@@ -67,7 +67,7 @@ export class Chaskey {
     this.#finish(left < BLOCK_BYTES ? this.#partKey : this.#fullKey);
   }
 
-  /** The same of the twelve bytes of three words, as a dot has them. */
+  /** Hashes three words, the 12 bytes of a dot. */
   hashWords(first: number, second: number, third: number): void {
     const { lanes } = this;
     const key = this.#key;
@@ -96,7 +96,7 @@ function mix(lanes: Uint32Array, bytes: Uint8Array, from: number, to: number): v
   for (let at = from; at < to; at++) lanes[(at - from) >>> 2]! ^= bytes[at]! << (8 * ((at - from) & 3));
 }
 
-/** Times x in the field of 2^128 elements. */
+/** Multiplies by x in GF(2^128). */
 function doubled(key: Uint32Array): Uint32Array {
   const [a = 0, b = 0, c = 0, d = 0] = key;
   return Uint32Array.of((a << 1) ^ (d >>> 31 === 1 ? 0x87 : 0), (b << 1) | (a >>> 31), (c << 1) | (b >>> 31), (d << 1) | (c >>> 31));

@@ -1,10 +1,10 @@
 /**
- * How entries and contexts are written as bytes. Disk and network use the same form, so a repair copies records as they are.
+ * The binary encoding of entries and contexts. Disk and network use the same format, so a repair copies records unchanged.
  *
- * Bytes from a peer may be wrong on purpose. So a length is compared with what is really there before memory is taken for it, and each
- * count has a limit. Whoever reads throws a ConcordError `malformed`.
+ * Bytes from a peer are untrusted. Each length is checked against the remaining input before memory is allocated, and each count has a
+ * limit. Readers throw a ConcordError with the code `malformed`.
  *
- * Numbers have as many bytes as they need (LEB128) unless a fixed size is stated; texts and byte strings begin with their length.
+ * Numbers are varints (LEB128) unless a fixed size is stated. Texts and byte strings have a length prefix.
  */
 import { ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
 import { Context } from "./context.ts";
@@ -15,16 +15,16 @@ import { nameWithTtlVersion, ttlVersionIn } from "./ttl-version.ts";
 
 export { ByteReader, ByteWriter, malformed };
 
-/** Bytes of a key in UTF-8. lmdb takes 1,978; 1,024 leaves room for prefixes and is over any key that a person types. */
+/** Bytes of a key in UTF-8. LMDB allows 1,978, so this leaves space for prefixes. */
 export const KEY_BYTES_MAX = 1024;
 
-/** Concurrent siblings of one key that a record may hold: far over what conflicts produce, far under what fills memory. */
+/** Siblings per record: far more than conflicts produce, and far too few to exhaust memory. */
 export const SIBLINGS_MAX = 4096;
 
 /** Incarnations in a context: one restart a minute for a month and a half. */
 export const INCARNATIONS_MAX = 65_536;
 
-/** Ranges in a context, all incarnations together; 2^20 of them are some 3 MB encoded and 16 MB in memory. */
+/** Ranges in a context, across all incarnations. 2^20 ranges take about 3 MB encoded and 16 MB in memory. */
 export const RANGES_MAX = 1 << 20;
 
 /** Bytes of a node's name and of a media type. */
@@ -38,7 +38,7 @@ export function writeContext(writer: ByteWriter, context: Context): void {
   }
 }
 
-/** `exceptionsMax`: where nobody sends more. */
+/** `exceptionsMax`: a tighter limit, for messages whose senders never exceed it. */
 export function readContext(reader: ByteReader, exceptionsMax = RANGES_MAX): Context {
   const context = new Context();
   const incarnations = reader.varint(INCARNATIONS_MAX);
@@ -46,7 +46,7 @@ export function readContext(reader: ByteReader, exceptionsMax = RANGES_MAX): Con
   return context;
 }
 
-/** The ranges of one incarnation: gaps and lengths, each less what it must at least be. */
+/** Encodes one incarnation's ranges as gaps and lengths, each minus its minimum value. */
 export function writeRanges(writer: ByteWriter, ranges: readonly number[]): void {
   writer.varint(ranges.length / 2);
   let last = -1;
@@ -62,7 +62,7 @@ export function readRanges(reader: ByteReader, incarnation: string, into: Contex
   if (count === 0 || into.highest(incarnation) > 0) throw malformed("an incarnation without dots, or named twice");
   if (into.incarnationCount + into.exceptionCount + count > RANGES_MAX) throw malformed(`a context of over ${RANGES_MAX} ranges`);
   if (into.exceptionCount + count - 1 > exceptionsMax) throw malformed(`a context of over ${exceptionsMax} exceptions`);
-  // Two bytes for each at least; of its final size at once, because an array that grows takes three times as much on the way.
+  // Each range takes at least two bytes. Allocate the final size at once, because a growing array temporarily needs three times the memory.
   if (2 * count > reader.left) throw malformed(`${count} ranges in ${reader.left} bytes`);
   const ranges = new Array<number>(2 * count);
   let last = -1;
@@ -89,10 +89,10 @@ export function readDot(reader: ByteReader): Dot {
   return { incarnation, counter };
 }
 
-/** What travels for a key that holds nothing. */
+/** The record that is sent for a key without values. */
 export const NO_RECORD = new Uint8Array(0);
 
-/** A record: what one key holds. At least one sibling. */
+/** Encodes a key's values as a record. There must be at least one sibling. */
 export function encodeSiblings(siblings: Siblings): Buffer {
   recordWriter.reset();
   recordWriter.varint(siblings.length);
@@ -129,12 +129,12 @@ export function decodeSiblings(record: Uint8Array): Siblings {
   return siblings;
 }
 
-/** The same of what may be no record at all. */
+/** Like `decodeSiblings`, but accepts a missing or empty record. */
 export function siblingsIn(record: Uint8Array | undefined): Siblings {
   return record === undefined || record.length === 0 ? NO_SIBLINGS : decodeSiblings(record);
 }
 
-/** A record with one sibling: what it says before its hash and its value, and where these lie in the record; the value up to its end. */
+/** A record with one sibling: its header fields, and the offsets of its hash and value. The value extends to the end of the record. */
 export interface SingleSibling {
   readonly head: Head;
   readonly digestAt: number;
@@ -153,8 +153,8 @@ export function singleSibling(record: Uint8Array): SingleSibling | undefined {
 }
 
 /**
- * Where the media type stands, with its length first, in a stored record that holds one value, which never expires and has short names without metadata; -1 for any other.
- * It checks nothing: the record is one that this node has taken.
+ * Fast path: the offset of the length-prefixed media type in a record with one value, no expiry, and short names without metadata. Returns
+ * -1 for any other record. Does no validation, so use it only on records that this node has stored.
  */
 export function lastingTypeAt(record: Uint8Array): number {
   const expiryAt = afterVarint(record, TICK_AT);
@@ -163,22 +163,22 @@ export function lastingTypeAt(record: Uint8Array): number {
   return record[typeAt]! < 0x80 && record[typeAt - 1] !== CLOSING_BRACKET ? typeAt : -1;
 }
 
-/** Where the hash of such a record begins. */
+/** The offset of the hash in a fast-path record. */
 export function digestAfter(record: Uint8Array, typeAt: number): number {
   return typeAt + 1 + record[typeAt]!;
 }
 
-/** Where its value begins. */
+/** The offset of the value in a fast-path record. */
 export function valueAfter(record: Uint8Array, digestAt: number): number {
   return afterVarint(record, digestAt + DIGEST_BYTES);
 }
 
-/** Its dot. */
+/** The dot of a record's first sibling. */
 export function firstDotIn(record: Uint8Array): Dot {
   return { incarnation: knownChars(record, 1, 8), counter: uint32At(record, STAMP_AT - 4) };
 }
 
-/** What it says before its hash. */
+/** The header fields of a record's first sibling. */
 export function firstHeadIn(record: Uint8Array): Head {
   return readHead(new ByteReader(record.subarray(1)));
 }
@@ -190,7 +190,7 @@ function afterVarint(record: Uint8Array, at: number): number {
 
 const CLOSING_BRACKET = 0x29;
 
-/** In a record with one value: behind the count and the dot stand the six bytes of the stamp's milliseconds, then its tick. */
+/** Offsets in a record with one value. After the count and the dot come the stamp's milliseconds (six bytes) and then its tick. */
 export const STAMP_AT = 1 + 12;
 export const TICK_AT = STAMP_AT + 6;
 export const DIGEST_BYTES = 16;

@@ -1,8 +1,8 @@
 /**
- * Conditions that a client can set for a write ("only if the key does not exist"), and the tag by which it names what it has read.
+ * Conditional writes ("only if the key does not exist"), and the tag that identifies the version that a client has read.
  *
- * The condition is checked in the same step that carries out the write, so on this node nothing can come in between. Two nodes that do not
- * reach each other may both find it true, though. Then the key holds both values afterwards.
+ * A condition is checked in the same step that applies the write, so it is atomic on this node. It is not atomic across nodes: two nodes
+ * may both find it true before they exchange their writes. The key then holds both values.
  */
 import { endedIn } from "../policy/stored.ts";
 import { ByteWriter, writeDot } from "./codec.ts";
@@ -12,30 +12,30 @@ import { dotsOf, isExpired, type Siblings } from "./entry.ts";
 import type { EntryKey } from "./layout.ts";
 
 export type Condition =
-  /** Nothing is there, or it has expired. */
+  /** The key does not exist or has expired. */
   | { readonly kind: "absent" }
-  /** Something is there that has not expired. */
+  /** The key has an unexpired value. */
   | { readonly kind: "present" }
-  /** What is there has one of these tags, or for `unmatched` none of them. */
+  /** `matching`: the key's tag is one of `tags`. `unmatched`: it is none of them, or the key is absent. */
   | { readonly kind: "matching" | "unmatched"; readonly tags: readonly string[] }
-  /** Each of these. */
+  /** All conditions must hold. */
   | { readonly kind: "all"; readonly conditions: readonly Condition[] };
 
 const writer = new ByteWriter();
 
 /**
- * Names the values of a key by the dots of those that have not expired: the same on every node that holds the same ones, another after each write. Of dots, not
- * of content: who demands that nothing has changed also means a value that was replaced and put back.
+ * A key's version tag, computed from the dots of its unexpired values. It is equal on nodes that hold the same values, and changes with
+ * each write. Hashing dots instead of content also detects a value that was replaced and then restored (the ABA problem).
  */
 export function tagOf(digestKey: DigestKey, key: EntryKey, dots: readonly Dot[]): string {
   writer.reset();
-  // Said first, so that no tag is ever the seal of a token (token.ts), which begins with a digit.
+  // Domain separation: the prefix keeps a tag distinct from a token's seal (token.ts).
   writer.fixedChars(`tag ${key.length} ${key}`);
   for (const dot of dots) writeDot(writer, dot);
   return Buffer.from(shortHash(digestKey, writer.view()), "latin1").toString("base64url");
 }
 
-/** What the tag of these values is made of. */
+/** The dots from which the tag of these values is computed. */
 export function dotsShown(unexpired: Siblings, nowMs: number): readonly Dot[] {
   const ended = endedIn(unexpired, nowMs);
   return ended.length === 0 ? dotsOf(unexpired) : [...dotsOf(unexpired), ...ended];
@@ -58,16 +58,16 @@ export function isMet(condition: Condition, digestKey: DigestKey, key: EntryKey,
   }
 }
 
-/** The sentence of a refusal. */
+/** The error message for a failed condition. */
 export function unmetText(condition: Condition): string {
   switch (condition.kind) {
-    case "absent":
+    case "the key already holds a value":
       return "the key holds a value already";
     case "present":
       return "the key holds no value";
-    case "matching":
+    case "the key does not have the expected tag: it was overwritten or deleted, or it has expired":
       return "the key does not hold what the operation was made for: something else was written, or it was deleted, or it has expired";
-    case "unmatched":
+    case "the key has a tag that the condition excludes":
       return "the key holds just what the operation was not to replace";
     case "all":
       return condition.conditions.map(unmetText).join("; or ");

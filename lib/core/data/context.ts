@@ -1,14 +1,14 @@
 /**
- * A context: the set of all writes that a node has ever seen, also those that were replaced or deleted since.
+ * A context: the set of all writes that a node has ever seen, including those that were replaced or deleted. In the literature it is the
+ * causal context of a CRDT, stored as a version vector with exceptions.
  *
- * This is how a deletion is remembered. A write that is in the context and whose value is no longer stored was replaced or deleted. So
- * nothing has to be kept for a deleted key, and nothing has to be cleaned up later.
+ * The context replaces tombstones. A write that is in the context but no longer stored was replaced or deleted. A deleted key therefore
+ * needs no record and no garbage collection.
  *
- * Each writer numbers its writes 1, 2, 3, … (dot.ts), and usually all of them have been seen. So for each writer the context keeps ranges
- * of numbers, in most cases a single one, such as 1–5000. A write that arrives before an earlier one begins a second range, and when the
- * gap is filled the two become one.
+ * Each writer numbers its writes 1, 2, 3, … (dot.ts). The context keeps ranges of these counters per writer, usually a single one such as
+ * 1–5000. A write that arrives out of order starts a second range. The gap is an exception, and the ranges merge when it is filled.
  *
- * Joining two contexts gives the same result in any order, and however often (test/core/data/context.test.ts).
+ * Joining contexts is commutative, associative and idempotent (test/core/data/context.test.ts).
  */
 import type { Dot, Incarnation } from "./dot.ts";
 import { firstRangeEndingAtOrAfter, includes, joined, without, type Ranges } from "./ranges.ts";
@@ -28,7 +28,7 @@ export class Context {
     return this.#ranges.size;
   }
 
-  /** How many gaps there are. Each takes some memory. */
+  /** The number of gaps between ranges. Each costs memory. */
   get exceptionCount(): number {
     return this.#rangeCount - this.#ranges.size;
   }
@@ -57,7 +57,7 @@ export class Context {
     return at < ranges.length && ranges[at]! <= counter;
   }
 
-  /** The highest number that was seen of a writer; 0 if there is none. */
+  /** The highest counter seen from a writer; 0 if there is none. */
   highest(incarnation: Incarnation): number {
     const ranges = this.#ranges.get(incarnation);
     return ranges === undefined ? 0 : ranges[ranges.length - 1]!;
@@ -101,7 +101,7 @@ export class Context {
     this.#replace(incarnation, ranges);
   }
 
-  /** Removes a write, as if it had never been seen, so that it comes again. Returns false if it was not there. */
+  /** Removes a write, so that a repair fetches it again. Returns false if it was absent. */
   remove({ incarnation, counter }: Dot): boolean {
     const ranges = this.#ranges.get(incarnation);
     if (ranges === undefined || !this.hasCounter(incarnation, counter)) return false;
@@ -122,7 +122,7 @@ export class Context {
     }
   }
 
-  /** The ranges are changed in place, since copying a large context for each piece would take long. */
+  /** Appends in place, because copying a large context for each piece would be slow. */
   #append(mine: Ranges, later: readonly number[]): void {
     for (const bound of later) mine.push(bound);
     this.#rangeCount += later.length / 2;
@@ -154,7 +154,7 @@ export class Context {
     return rest;
   }
 
-  /** The writes of one writer between two numbers, as ranges. */
+  /** The writes of one writer between two counters (inclusive), as ranges. */
   rangesWithin(incarnation: Incarnation, from: number, to: number): number[] {
     const ranges = this.#ranges.get(incarnation) ?? [];
     const cut: number[] = [];
@@ -184,7 +184,7 @@ export class Context {
     return false;
   }
 
-  /** How many writes are in it. */
+  /** The number of writes in the context. */
   dotCount(): number {
     let dots = 0;
     for (const ranges of this.#ranges.values()) for (let i = 0; i < ranges.length; i += 2) dots += 1 + ranges[i + 1]! - ranges[i]!;
@@ -202,8 +202,8 @@ export class Context {
   }
 
   /**
-   * A smaller context with at most `exceptionsMax` gaps, for messages that need not tell everything. Telling fewer writes does no harm: too much is
-   * sent or kept.
+   * A subset with at most `exceptionsMax` gaps, for messages that need not be complete. Reporting fewer writes is safe: the peer only sends
+   * or keeps more than necessary.
    */
   lowerBound(exceptionsMax: number): Context {
     if (this.exceptionCount <= exceptionsMax) return this;
@@ -225,7 +225,7 @@ export class Context {
     }
   }
 
-  /** The first writes in it, at most so many. */
+  /** The first `dotsMax` writes, or all if there are fewer. */
   firstDots(dotsMax: number): Context {
     const first = new Context();
     let left = dotsMax;
@@ -245,10 +245,7 @@ export class Context {
   }
 }
 
-/**
- * Splits a context that may be large, so that it can be worked through in slices. Pieces of so many ranges, the last of which may have
- * fewer.
- */
+/** Splits a context into parts of at most `rangesMax` ranges, so that a large one can be processed in slices. */
 export function partsOf(context: Context, rangesMax: number): Context[] {
   const parts: Context[] = [];
   let rangesLeft = 0;

@@ -1,17 +1,16 @@
 /**
- * Digests: short hashes by which two stores of any size are compared.
+ * Digests: short hashes for comparing two stores of any size.
  *
- * The digest of a store is the SUM of the hashes of its parts, modulo 2^128 (AdHash, Bellare and Micciancio, 1997). A sum does not depend
- * on the order, and a part can be subtracted again. So each write updates it at once, and it can be computed in advance what the digest
- * will be after a repair.
+ * A store's digest is the SUM of the hashes of its parts, modulo 2^128 (AdHash; Bellare and Micciancio, 1997). A sum is independent of
+ * order, and a part can be subtracted. Each write therefore updates it incrementally, and the digest after a repair can be predicted.
  *
- * A store has two of them. `root` is the sum over the contents: equal on all nodes that hold the same data, however it came about.
- * `dotRoot` is the sum over the names of the writes (dot.ts): equal if two nodes hold the very same writes.
+ * A store has two digests. `root` sums the contents, so it is equal on nodes with the same data, whatever its history. `dotRoot` sums the
+ * dots (dot.ts), so it is equal on nodes that hold exactly the same writes.
  *
- * All hashes use the key of the cluster. Without it nobody can construct other data with the same sum. Contents are hashed with SHA-256,
- * cut to 128 bits; the short names of writes with Chaskey-12, which takes a tenth of the time.
+ * All hashes are keyed with the cluster key, so an attacker without the key cannot construct a collision. Contents use SHA-256, truncated
+ * to 128 bits. Dots use Chaskey-12, which is ten times faster.
  *
- * This is the only file that imports object-hash, which makes the hash that people see.
+ * This is the only file that imports object-hash, which computes the hash shown to users.
  */
 import { hash } from "node:crypto";
 import objectHash from "object-hash";
@@ -21,7 +20,7 @@ import type { Incarnation } from "./dot.ts";
 import { ConcordError } from "../errors.ts";
 import { canonicalJson, validateJson } from "../json/json.ts";
 
-/** Sixteen bytes, one a character. */
+/** Sixteen bytes, one per character. */
 export type Hash128 = string;
 
 /** Sixteen secret bytes shared by a cluster. Nodes with different keys never find their digests equal. */
@@ -49,7 +48,7 @@ export class Digest {
     }
   }
 
-  /** Adds the hash that stands in these bytes, or with -1 subtracts it. */
+  /** Adds the hash at this offset, or subtracts it if `sign` is -1. */
   addAt(bytes: Uint8Array, at: number, sign: 1 | -1): void {
     const lanes = this.#lanes;
     let carry = 0;
@@ -112,18 +111,21 @@ export class Digest {
   }
 }
 
-/** The hash of one sibling's content. `key` is the entry's key as a byte string. Throws `malformed` for text that is no JSON. */
+/** The hash of one sibling's content. `key` is the entry's key as a byte string. Throws `malformed` for invalid JSON. */
 export function contentHash(digestKey: DigestKey, key: string, contentType: string, value: Uint8Array): Hash128 {
   return contentHashIn(digestKey, key, contentType, value, 0).slice(0, 16);
 }
 
-/** The same for a value that is what `bytes` hold from `from` on. Of the answer the first sixteen characters count: to cut them off takes its time. */
+/**
+ * Like `contentHash`, for a value that starts at offset `from`. The hash is the first 16 characters of the result, which is not truncated
+ * to save time.
+ */
 export function contentHashIn(digestKey: DigestKey, key: string, contentType: string, bytes: Uint8Array, from: number): string {
   const hashed = hashOfContent(digestKey, key, contentType, bytes, from, contentType === "");
   return hashed ?? hashOfContent(digestKey, key, "", canonicalBytes(bytes.subarray(from)), 0, false)!;
 }
 
-/** Undefined only when the value is to be `plain`, and is not. */
+/** Returns undefined only if `plain` is set and the value is not plain JSON. */
 function hashOfContent(
   digestKey: DigestKey,
   key: string,
@@ -150,10 +152,10 @@ function hashOfContent(
   return hash("sha256", beginning(buffer, valueAt + valueBytes), "binary");
 }
 
-/** Most values have the media type of the one before. */
+/** Cached, because most values have the same media type as the previous one. */
 let lastType = { text: "", bytes: Buffer.alloc(0) };
 
-/** Returns how many bytes it takes. */
+/** Returns the number of bytes written. */
 function putType(target: Buffer, at: number, text: string): number {
   if (text !== lastType.text) lastType = { text, bytes: Buffer.from(text, "utf8") };
   target.set(lastType.bytes, at);
@@ -161,8 +163,8 @@ function putType(target: Buffer, at: number, text: string): number {
 }
 
 /**
- * JSON text without an object and without an escape is its own canonical form, so that most values are hashed as they are. Short ones are gone through here,
- * because two native calls cost as much as some hundred bytes.
+ * JSON without objects and escapes is already canonical, so most values are hashed as they are. Short values are scanned in JavaScript,
+ * because two native calls cost as much as scanning about 100 bytes.
  */
 function isPlainJson(value: Uint8Array): boolean {
   if (value.length > 128) return !value.includes(OPENING_BRACE) && !value.includes(BACKSLASH);
@@ -177,11 +179,11 @@ export function dotHash(digestKey: DigestKey, incarnation: Incarnation, counter:
   return charsOfLanes(sharedHasher.lanes);
 }
 
-/** Hashes dots into four lanes of its own, least significant first, so that a sum takes them without a string in between. */
+/** Hashes dots into four reusable lanes, least significant first, so that a digest can add them without an intermediate string. */
 export class DotHasher {
   readonly digestKey: DigestKey;
   readonly #chaskey: Chaskey;
-  /** That of the last dot, and its two words. */
+  /** The incarnation of the last dot, cached with its two words. */
   #incarnation = "";
   readonly #halves = new Int32Array(2);
 
@@ -211,7 +213,7 @@ function charsOfLanes(lanes: Uint32Array): Hash128 {
   return Buffer.from(lanes.buffer, lanes.byteOffset, lanes.byteLength).toString("latin1");
 }
 
-/** The first eight bytes of the keyed hash of some bytes: to compare contexts and keys, and to tag what a key holds. */
+/** The first eight bytes of a keyed hash. Used to compare contexts and cluster keys, and for version tags. */
 export function shortHash(digestKey: DigestKey, bytes: Uint8Array): string {
   const size = 17 + bytes.length;
   const buffer = size <= scratch.length ? scratch : Buffer.allocUnsafe(size);
@@ -221,7 +223,7 @@ export function shortHash(digestKey: DigestKey, bytes: Uint8Array): string {
   return hash("sha256", buffer.subarray(0, size), "binary").slice(0, 8);
 }
 
-/** The one hash that people compare: over the store's contents alone, so that equal data has equal hashes. 40 hexadecimal digits. */
+/** The hash shown to users, as 40 hexadecimal digits. It covers only the contents, so equal data has equal hashes. */
 export function storeHash(root: Digest, count: number): string {
   return objectHash({ root: root.toHex(), count }, { respectType: false });
 }
@@ -230,7 +232,7 @@ const CONTENT_TAG = 1;
 const SHORT_TAG = 3;
 const scratch = Buffer.allocUnsafe(4096);
 
-/** A view costs as much as a fifth of the hash; the first so many bytes are kept as one when they were asked for once. */
+/** Creating a view costs a fifth as much as the hash, so views of `scratch` below this length are cached. */
 const VIEWS_TO = 512;
 const views = new Array<Buffer | undefined>(VIEWS_TO).fill(undefined);
 
@@ -246,17 +248,17 @@ function canonicalBytes(json: Uint8Array): Uint8Array {
   try {
     return Buffer.from(canonicalJson(minified(Buffer.from(json.buffer, json.byteOffset, json.byteLength).toString("utf8"))), "utf8");
   } catch (cause) {
-    throw new ConcordError("malformed", "a value that is said to be JSON and is not", { cause });
+    throw new ConcordError("a value that is declared as JSON but is not valid JSON", "a value that is said to be JSON and is not", { cause });
   }
 }
 
 /**
- * White space outside of strings stands at an end or beside one of these marks. A string may look the same, and is then walked for
- * nothing; no space that counts is ever missed.
+ * Whitespace outside strings is always at an end of the text or next to one of these characters. A match inside a string only causes an
+ * unnecessary scan; no relevant whitespace is missed.
  */
 const SPACED = /^[ \t\n\r]|[ \t\n\r]$|[[{:,][ \t\n\r]|[ \t\n\r][\]}:,]/;
 
-/** What was written as bytes may have spaces between its parts (api/v1), and is stored and handed on with them. */
+/** JSON that was written as raw bytes (the v1 API) is stored and replicated with its whitespace. */
 function minified(text: string): string {
   if (!SPACED.test(text)) return text;
   const checked = validateJson(text);

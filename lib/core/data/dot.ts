@@ -1,11 +1,11 @@
 /**
- * A dot is the name of one write: who made it, and its number. No two writes ever have the same dot.
+ * A dot identifies one write: its writer, and a counter. No two writes have the same dot.
  *
- * "Who" is not the node but a random number that it draws again after each start (its incarnation). The reason: a data folder that was
- * restored from a backup looks exactly like one that was only restarted. If the node went on counting there, it would give new writes the
- * numbers of old ones. The price is some eleven bytes for each start after which something was written.
+ * The writer is not the node but its incarnation, a random number that the node generates after each start. A data folder restored from a
+ * backup looks exactly like one that was only restarted, so continuing the old counter could reuse dots. The cost is about 11 bytes for
+ * each start that is followed by a write.
  *
- * In the program an incarnation is a string of eight characters, one a byte, because it is a part of many keys. People see it as sixteen
+ * In memory an incarnation is a string of eight characters, one per byte, because it is part of many keys. It is displayed as 16
  * hexadecimal digits.
  */
 import type { Random } from "../ports.ts";
@@ -29,12 +29,12 @@ export function newIncarnation(random: Random): Incarnation {
   return uint32Chars(random.uint32()) + uint32Chars(random.uint32());
 }
 
-/** The half of the incarnation that, with the counter, makes the 64-bit name of a dot in sketches. */
+/** The low half of the incarnation. With the counter it forms a dot's 64-bit id in sketches. */
 export function incarnationLow32(incarnation: Incarnation): number {
   return readUint32(incarnation, 4);
 }
 
-/** The other half. */
+/** The high half of the incarnation. */
 export function incarnationHigh32(incarnation: Incarnation): number {
   return readUint32(incarnation, 0);
 }
@@ -66,7 +66,7 @@ export function includesDot(dots: readonly Dot[], dot: Dot): boolean {
   return false;
 }
 
-/** For people: `00c0ffee00c0ffee:7`. */
+/** The display format: `00c0ffee00c0ffee:7`. */
 export function formatDot(dot: Dot): string {
   return `${formatIncarnation(dot.incarnation)}:${dot.counter}`;
 }
@@ -75,7 +75,7 @@ export function formatIncarnation(incarnation: Incarnation): string {
   return Buffer.from(incarnation, "latin1").toString("hex");
 }
 
-/** The other way round, for sixteen hexadecimal digits. */
+/** Parses 16 hexadecimal digits; the inverse of `formatIncarnation`. */
 export function incarnationIn(digits: string): Incarnation {
   return Buffer.from(digits, "hex").toString("latin1");
 }

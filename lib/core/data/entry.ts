@@ -1,15 +1,17 @@
 /**
- * An entry is what one key holds: usually one value. It holds several (siblings) when they were written at different nodes that did not
- * know of each other. They stay until somebody who has seen them writes again. A deleted key has no entry at all.
+ * An entry holds the values of one key, usually one. Concurrent writes on different nodes leave several values (siblings), which stay until
+ * a client reads them and writes a replacement. A deleted key has no entry.
  *
- * `merge` decides what is left when two nodes put together what they hold of a key. A value stays if both hold it. If only one node holds
- * it, the question is whether the other has ever seen it:
+ * The store is a delta-state CRDT: nodes exchange only the entries that changed, and merge them. Each value carries its dot, and one
+ * context per node records the dots seen. Together they act as dotted version vectors.
  *
- *   the other has never seen it    it is new there: it stays
- *   the other has seen it          it was replaced or deleted there: it goes
+ * `merge` keeps a value that both nodes hold. For a value that only one node holds, the other node's context decides:
  *
- * The result is the same in any order and however often it is done (test/core/data/entry.test.ts). So messages may get lost, arrive twice,
- * or overtake each other. The rule is known as an optimised OR-set (Bieniusa and others, 2012).
+ *   the other node has not seen the dot    the value is new to it: keep the value
+ *   the other node has seen the dot        it replaced or deleted the value: drop the value
+ *
+ * Merging is commutative, associative and idempotent (test/core/data/entry.test.ts), so messages may be lost, duplicated or reordered. The
+ * rule is that of the optimised OR-set (Bieniusa et al., 2012).
  */
 import type { Context } from "./context.ts";
 import { compareDots, includesDot, type Dot } from "./dot.ts";
@@ -21,12 +23,12 @@ export interface Sibling {
   readonly stamp: Stamp;
   /** When the value expires, in milliseconds since 1970; 0 for never. */
   readonly expiresAtMs: number;
-  /** The name of the node that took the write. It decides between two values of the same time. */
+  /** The name of the node that accepted the write. It breaks ties between equal timestamps. */
   readonly writer: string;
   /** "" for JSON text, else a media type. */
   readonly contentType: string;
   readonly value: Uint8Array;
-  /** Sixteen bytes, one a character: the keyed hash of key, content type and canonical value. */
+  /** Sixteen bytes, one per character: the keyed hash of key, content type and canonical value. */
   readonly digest: string;
   /** Set if the value was touched. */
   readonly touched?: Touched | undefined;
@@ -39,7 +41,7 @@ export type Siblings = readonly Sibling[];
 
 export const NO_SIBLINGS: Siblings = [];
 
-/** What a key holds after two nodes have put together what they hold of it. */
+/** Merges two nodes' values of one key. */
 export function merge(mine: Siblings, myContext: Context, theirs: Siblings, theirContext: Context): Siblings {
   const merged: Sibling[] = [];
   let i = 0;
@@ -53,19 +55,19 @@ export function merge(mine: Siblings, myContext: Context, theirs: Siblings, thei
   return merged;
 }
 
-/** What a key holds after a write: `observed` are the writes that it replaces. */
+/** The key's values after a write that replaces the `observed` writes. */
 export function write(siblings: Siblings, observed: readonly Dot[], sibling: Sibling): Siblings {
   return insert(remove(siblings, observed), sibling);
 }
 
-/** What a key holds after a deletion of these writes. */
+/** The key's values after a deletion of the `observed` writes. */
 export function remove(siblings: Siblings, observed: readonly Dot[]): Siblings {
   if (observed.length === 0 || siblings.length === 0) return siblings;
   if (siblings.length === 1) return includesDot(observed, siblings[0]!.dot) ? NO_SIBLINGS : siblings;
   return siblings.filter((sibling) => !includesDot(observed, sibling.dot));
 }
 
-/** Whether the same write is among them, with the same content. */
+/** Whether `siblings` contains this write with the same content. */
 export function holds(siblings: Siblings, sibling: Sibling): boolean {
   for (const other of siblings) {
     if (other === sibling) return true;
@@ -88,8 +90,8 @@ export function isExpired(sibling: Sibling, nowMs: number): boolean {
 }
 
 /**
- * The value that a key shows: the one with the latest time, and among equal ones that of the greater node name. All nodes that hold the same values
- * show the same one.
+ * The visible value: the unexpired sibling with the latest timestamp. The greater node name breaks ties, so all nodes with the same
+ * siblings choose the same one.
  */
 export function latestOf(siblings: Siblings, nowMs: number): Sibling | undefined {
   let best: Sibling | undefined;
@@ -99,17 +101,17 @@ export function latestOf(siblings: Siblings, nowMs: number): Sibling | undefined
   return best;
 }
 
-/** For sorting: the value that is shown comes last. */
+/** A sort order in which the visible value comes last. */
 export function byTime(a: Sibling, b: Sibling): number {
   const byStamp = compareStamps(a.stamp, b.stamp);
   if (byStamp !== 0) return byStamp;
   if (a.writer !== b.writer) return a.writer < b.writer ? -1 : 1;
-  // Of two copies of one write the longer time counts.
-  if (a.expiresAtMs !== b.expiresAtMs) return lifeOf(a) < lifeOf(b) ? -1 : 1;
+  // Between two copies of one write, the later expiry wins.
+  if (a.expiresAtMs !== b.expiresAtMs) return deadlineOf(a) < deadlineOf(b) ? -1 : 1;
   return compareDots(a.dot, b.dot);
 }
 
-function lifeOf({ expiresAtMs }: Sibling): number {
+function deadlineOf({ expiresAtMs }: Sibling): number {
   return expiresAtMs === 0 ? Infinity : expiresAtMs;
 }
 
@@ -117,7 +119,10 @@ function keepUnlessSeen(sibling: Sibling, otherContext: Context, into: Sibling[]
   if (!otherContext.has(sibling.dot)) into.push(sibling);
 }
 
-/** Both are the same write, and so equal (claims.ts refuses anything else). This keeps the order certain in any case. */
+/**
+ * Siblings with the same dot are equal, because peers' entries are validated. Comparing digests keeps the merge deterministic even if they
+ * differ.
+ */
 function sameEverywhere(mine: Sibling, theirs: Sibling): Sibling {
   return theirs.digest > mine.digest ? theirs : mine;
 }

@@ -1,22 +1,22 @@
 /**
- * What is stored under which key. All rows lie in one ordered list, and the first character of a row's key tells its kind:
+ * The storage layout. All rows are in one ordered map, and the first character of a row's key gives its kind:
  *
  *   m                      totals of the whole store: digests, counts, clock
- *   c <incarnation>        which writes of one writer have been seen (context.ts)
+ *   c <incarnation>        the writes seen from one writer (context.ts)
  *   e <key>                the values of one key
- *   i <dot>                → the key that holds this write: how repairs find what is new
- *   x <ms> <dot>           → the key of a value that expires then: how expired values are found
- *   s <key>                → a key that holds several values: how conflicts are listed
- *   d <key>                when a value of this key was deleted that would have expired later (store/touches.ts)
- *   q <key>                the writes that this key has lost to a damaged disk, until it holds something again (store/quarantine.ts)
+ *   i <dot>                → the key that holds this write; repairs use it to find new writes
+ *   x <ms> <dot>           → the key of a value that expires at that time
+ *   s <key>                marks a key with several values, for listing conflicts
+ *   d <key>                records the deletion of a value that would have expired later
+ *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
  *
- * All but d, e and q can be computed from e, which is done when they disagree (store/store-open.ts).
+ * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree.
  */
 import { charsOfBytes } from "./bytes.ts";
 import { incarnationHigh32, incarnationLow32, type Dot, type DotKey, type Incarnation } from "./dot.ts";
 import type { StorageKey } from "../ports.ts";
 
-/** A user's key as a byte string: its UTF-8 bytes, one a character. */
+/** A user's key as a byte string: its UTF-8 bytes, one per character. */
 export type EntryKey = string;
 
 export const META: StorageKey = "m";
@@ -28,7 +28,7 @@ export const MARK = "q";
 export const EXPIRY = "x";
 export const SEVERAL = "s";
 
-/** Its letter, the incarnation, the counter. */
+/** The kind letter, the incarnation and the counter. */
 export const INDEX_KEY_BYTES = 1 + 8 + 4;
 
 /** The first key after all keys with this prefix; prefixes end in a character under 255. */
@@ -40,7 +40,10 @@ export function contextAt(incarnation: Incarnation): StorageKey {
   return CONTEXT + incarnation;
 }
 
-/** A change reads an entry and then writes it: composing that string anew, and hashing it anew, would cost as much as the look-up. */
+/**
+ * Caches the last result. A change reads and then writes an entry, and building and hashing the string again would cost as much as the
+ * lookup.
+ */
 export function entryAt(key: EntryKey): StorageKey {
   if (key !== lastKey) {
     lastKey = key;
@@ -64,9 +67,9 @@ export function markAt(key: EntryKey): StorageKey {
   return MARK + key;
 }
 
-/** INDEX and the dot's key, made in one piece: a string that is joined with + is copied once more when it is first read. */
+/** INDEX and the dot's key, built in one call. A string concatenated with + is copied again when it is first read. */
 export function indexAt(of: Incarnation, counter: number): StorageKey {
-  // prettier-ignore
+ 
   return String.fromCharCode(
     INDEX.charCodeAt(0),
     of.charCodeAt(0), of.charCodeAt(1), of.charCodeAt(2), of.charCodeAt(3),
@@ -75,7 +78,7 @@ export function indexAt(of: Incarnation, counter: number): StorageKey {
   );
 }
 
-/** The same as bytes. */
+/** Writes the key of `indexAt` as bytes. */
 export function putIndexKey(words: DataView, at: number, { incarnation, counter }: Dot): void {
   words.setUint8(at, INDEX.charCodeAt(0));
   words.setUint32(at + 1, incarnationHigh32(incarnation));

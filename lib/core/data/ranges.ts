@@ -1,7 +1,7 @@
 /**
- * Sets of numbers as sorted ranges, such as 1–5, 8–9: what a context is made of (context.ts).
+ * Sets of numbers as sorted ranges, such as 1–5, 8–9. Contexts are built from them (context.ts).
  *
- * There may be a hundred thousand ranges, but a change usually concerns one place. So the others are copied without a look at them.
+ * There may be 100,000 ranges, but a change usually affects one place. The unaffected ranges are copied in bulk.
  */
 
 /** Flat pairs: from, to, from, to, … */
@@ -19,7 +19,7 @@ export function firstRangeEndingAtOrAfter(ranges: readonly number[], counter: nu
   return 2 * low;
 }
 
-/** Whether each range of `b` lies in one of `a`. */
+/** Whether each range of `b` is contained in a range of `a`. */
 export function includes(a: readonly number[], b: readonly number[]): boolean {
   let i = 0;
   for (let j = 0; j < b.length; j += 2) {
@@ -29,7 +29,7 @@ export function includes(a: readonly number[], b: readonly number[]): boolean {
   return true;
 }
 
-/** Of a large context only the part is gone through in which a small one lies. `b` is not empty. */
+/** The union. Only the part of `a` that `b` spans is processed. `b` must not be empty. */
 export function joined(a: readonly number[], b: readonly number[]): Ranges {
   const from = firstRangeEndingAtOrAfter(a, b[0]! - 1);
   const to = endOfRangesBeginningBefore(a, b[b.length - 1]! + 2);
@@ -37,7 +37,7 @@ export function joined(a: readonly number[], b: readonly number[]): Ranges {
   return isAll(a, from, to) ? union(a, b) : a.slice(0, from).concat(union(a.slice(from, to), b), a.slice(to));
 }
 
-/** The same for the ranges of `a` that are not in `b`, which may be empty. */
+/** The difference `a` minus `b`. Only the part of `a` that `b` spans is processed. `b` may be empty. */
 export function without(a: readonly number[], b: readonly number[]): Ranges {
   if (b.length === 0) return a.slice();
   const from = firstRangeEndingAtOrAfter(a, b[0]!);
@@ -46,7 +46,7 @@ export function without(a: readonly number[], b: readonly number[]): Ranges {
   return isAll(a, from, to) ? subtract(a, b) : a.slice(0, from).concat(subtract(a.slice(from, to), b), a.slice(to));
 }
 
-/** To take out a part and put it back costs as much as to go through it. */
+/** If the part is all of `a`, slicing and reassembling would only add cost. */
 function isAll(a: readonly number[], from: number, to: number): boolean {
   return from === 0 && to === a.length;
 }

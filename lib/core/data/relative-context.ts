@@ -1,14 +1,13 @@
 /**
- * A context (context.ts) as it is sent in an answer: not as a whole, but as the difference to what the asker has just said that it has
- * seen.
+ * Delta encoding of a context (context.ts) in a repair response: only its difference from the `seen` context of the request is sent.
  *
- * After an hour apart two nodes differ in one or two ranges, however many they know. Only if the difference is longer than the whole, the
- * whole is sent.
+ * After an hour apart, two nodes differ in one or two ranges, however large their contexts are. The whole context is sent only if it is
+ * shorter than the difference.
  */
 import { Context } from "./context.ts";
 
 export interface RelativeContext {
-  /** What `gained` and `lacked` are told against: the asker's `seen`, or nothing. */
+  /** The base of `gained` and `lacked`: the initiator's `seen`, or the empty context. */
   readonly from: "seen" | "nothing";
   /** Dots of the context that are not in `from`. */
   readonly gained: Context;
@@ -17,31 +16,34 @@ export interface RelativeContext {
 }
 
 /**
- * Exceptions of either part: 200 kB and some. A context that differs in more is told as it is. Whoever hears it holds both parts and the
- * context that they make, so without this limit a frame of four megabytes would take a hundred.
+ * The limit on exceptions in either part, about 200 kB. A context that differs more is sent whole. The receiver holds both parts and the
+ * reconstructed context, so without this limit a 4 MB frame could take 100 MB of memory.
  */
 export const RELATIVE_EXCEPTIONS_MAX = 65_536;
 
 /**
- * Always a copy: the outputs of a step leave after later steps of the same turn. `known`: what the context has and `seen` has not, when that
- * is known; it becomes a part of the answer, and is not to be changed any more.
+ * Returns a copy, because a step's outputs are sent only after later steps of the same batch. `known`: `context` minus `seen`, if already
+ * computed. It becomes part of the result and must not be modified afterwards.
  */
 export function relativeTo(seen: Context, context: Context, known?: Context): RelativeContext {
   if (seen.isEmpty || isFarApart(seen, context)) return wholeContext(context);
   const gained = known ?? context.minus(seen);
   const lacked = seen.minus(context);
-  const pays = contextBytes(gained) + contextBytes(lacked) < contextBytes(context);
-  return pays && fits(gained) && fits(lacked) ? { from: "seen", gained, lacked } : wholeContext(context);
+  const isSmaller = contextBytes(gained) + contextBytes(lacked) < contextBytes(context);
+  return isSmaller && fits(gained) && fits(lacked) ? { from: "seen", gained, lacked } : wholeContext(context);
 }
 
-/** A lower bound of the context, with at most so many exceptions among what is news, which `gained` holds: the same holds for that as above. */
+/**
+ * Encodes a lower bound of the context, with at most `exceptionsMax` exceptions among the new dots. `gained` is like `known` in
+ * `relativeTo`.
+ */
 export function boundRelativeTo(seen: Context, context: Context, exceptionsMax: number, gained: Context): RelativeContext {
   const lacked = isFarApart(seen, context) ? undefined : seen.minus(context);
   if (lacked === undefined || !fits(lacked)) return wholeContext(context.lowerBound(exceptionsMax));
   return { from: "seen", gained: gained.lowerBound(exceptionsMax), lacked };
 }
 
-/** Each gap of `seen` that the context has not shows in what was gained or in what is lacked. Neither is made to find that it is too much. */
+/** Detects an oversized difference without computing it: each gap that only `seen` has must appear in `gained` or in `lacked`. */
 function isFarApart(seen: Context, context: Context): boolean {
   return seen.exceptionCount > context.exceptionCount + 2 * RELATIVE_EXCEPTIONS_MAX;
 }
@@ -54,7 +56,7 @@ export function wholeContext(context: Context): RelativeContext {
   return { from: "nothing", gained: context.clone(), lacked: new Context() };
 }
 
-/** The context again, for the asker who knows what it said. */
+/** Reconstructs the context from the `seen` of the request. */
 export function absoluteOf({ from, gained, lacked }: RelativeContext, seen: Context): Context {
   if (from === "nothing") return gained;
   const context = seen.minus(lacked);
@@ -62,13 +64,13 @@ export function absoluteOf({ from, gained, lacked }: RelativeContext, seen: Cont
   return context;
 }
 
-/** About how many bytes it takes. */
+/** The approximate encoded size. */
 export function contextBytes(context: Context): number {
   return INCARNATION_BYTES * context.incarnationCount + RANGE_BYTES * (context.incarnationCount + context.exceptionCount);
 }
 
-/** Eight bytes and how many ranges follow. */
+/** Eight bytes, and the number of ranges. */
 const INCARNATION_BYTES = 9;
 
-/** A gap and a length, of which most are small. */
+/** A gap and a length, both usually small. */
 const RANGE_BYTES = 3;

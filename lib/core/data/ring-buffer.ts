@@ -1,8 +1,8 @@
-/** The last so many things, oldest out first. (A Map used as a queue gets slow: its first entry lies behind all that were deleted.) */
+/** A ring buffer of the last `max` items. A Map used as a queue gets slow, because finding its first entry skips all deleted ones. */
 export class Ring<T> {
   readonly #max: number;
   readonly #items: T[] = [];
-  /** Where the oldest is, once the ring is full. */
+  /** The index of the oldest item, once the ring is full. */
   #oldest = 0;
 
   constructor(max: number) {
@@ -13,17 +13,17 @@ export class Ring<T> {
     return this.#items.length;
   }
 
-  /** Returns what had to go. */
+  /** Returns the evicted item, if any. */
   add(item: T): T | undefined {
     if (this.#items.length < this.#max) {
       this.#items.push(item);
       return undefined;
     }
     if (this.#max === 0) return item;
-    const gone = this.#items[this.#oldest];
+    const evicted = this.#items[this.#oldest];
     this.#items[this.#oldest] = item;
     this.#oldest = (this.#oldest + 1) % this.#max;
-    return gone;
+    return evicted;
   }
 
   /** Oldest first. */

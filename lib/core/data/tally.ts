@@ -1,8 +1,8 @@
 /**
- * Running totals of a store: its digests, how many values and keys it holds, and how many writes it has seen that are gone.
+ * A store's running totals: its digests, its numbers of values and keys, and the number of seen writes that were removed.
  *
- * The last number allows a check. Every write that a store has ever seen must be either still there or counted as gone. A store of which
- * this is not true has lost data, and must not pass that on as deletions (store/guards.ts).
+ * The last number supports an invariant (removal accounting): every write that a store has seen is either stored or counted as removed. A
+ * store that violates it has lost data, and must not propagate the loss as deletions.
  */
 import type { Context } from "./context.ts";
 import { Digest, DotHasher, type DigestKey, type Hash128 } from "./digest.ts";
@@ -26,13 +26,13 @@ interface Recorded {
 export class Tally {
   /** The sum of the hashes of all contents. */
   readonly root: Digest;
-  /** The sum of the hashes of the writes' names. */
+  /** The sum of the hashes of all dots. */
   readonly dotRoot: Digest;
-  /** How many values there are. */
+  /** The number of values. */
   count: number;
-  /** How many keys hold something. */
+  /** The number of keys with a value. */
   keyCount: number;
-  /** How many writes were seen that are replaced or deleted. */
+  /** The number of seen writes that are replaced or deleted. */
   gone: number;
   readonly #hasher: DotHasher;
 
@@ -45,7 +45,7 @@ export class Tally {
     this.gone = recorded?.gone ?? 0;
   }
 
-  /** How many writes were seen that are neither stored nor counted as gone. If this is not 0, the store has lost data. */
+  /** The number of seen writes that are neither stored nor counted as removed. If it is not 0, the store has lost data. */
   unaccounted(context: Context): number {
     return context.dotCount() - this.count - this.gone;
   }
@@ -65,7 +65,7 @@ export class Tally {
     this.count--;
   }
 
-  /** Adds a value whose hash stands at this place of its record, or with -1 subtracts it. */
+  /** Adds a value whose hash is at `digestAt` in its record, or subtracts it if `sign` is -1. */
   addStored(dot: Dot, record: Uint8Array, digestAt: number, sign: 1 | -1): void {
     this.root.addAt(record, digestAt, sign);
     this.#hasher.hash(dot.incarnation, dot.counter);
@@ -92,9 +92,9 @@ export class Tally {
     return { root: this.root.clone(), count: this.count, keyCount: this.keyCount };
   }
 
-  /** What differs, for a person; undefined if nothing does. */
+  /** Describes the first mismatch; undefined if there is none. */
   difference(recorded: Tally): string | undefined {
-    if (this.count !== recorded.count) return `${this.count} values are there where ${recorded.count} should be`;
+    if (this.count !== recorded.count) return `found ${this.count} values, expected ${recorded.count}`;
     if (!this.dotRoot.equals(recorded.dotRoot)) return "the dots do not sum up to the recorded digest";
     if (!this.root.equals(recorded.root)) return "the values do not sum up to the recorded digest";
     return undefined;

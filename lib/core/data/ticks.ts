@@ -1,6 +1,6 @@
 /**
- * Says whether regular work is due at a tick. Ticks come every second, some milliseconds early or late. Work that is due within half of that goes with
- * the tick that is here: with the next it would be a whole second late.
+ * Decides whether periodic work is due at a tick. Ticks arrive every second, a few milliseconds early or late. Work that is due within half
+ * a tick runs now, because at the next tick it would be a whole second late.
  */
 export const HALF_A_TICK_MS = 500;
 

@@ -1,25 +1,23 @@
 /**
- * A touched value: the same value with a new time at which it expires.
+ * A touched value: the same value with a new expiry time.
  *
- * A touch creates a copy of the write under a new name. The copy remembers the original, and keeps its time and writer. So it does not
- * look newer than a value that was written in the meantime; and whoever has replaced or deleted the original has done so to the copy as
- * well (store/touches.ts).
+ * A touch copies the write under a new dot. The copy refers to the original and keeps its timestamp and writer, so it does not appear newer
+ * than a concurrent write. Replacing or deleting the original also removes the copy.
  *
- * In the stored record this stands behind the writer's name, as readable words. A node of the first release takes them for a part of the
- * name, and passes them on unchanged.
+ * The record stores this metadata as readable text after the writer's name. 0.1.0 treats it as part of the name and preserves it.
  */
 import { COUNTER_MAX, formatDot, incarnationIn, type Dot } from "./dot.ts";
 
 export interface Touched {
   /** The original write. */
   readonly original: Dot;
-  /** The node that was asked for the last touch. Its clock has set the time. */
+  /** The node that accepted the last touch. Its clock determined the expiry time. */
   readonly by: string;
-  /** The first copy, or the original, that was to expire. A node that has not seen it cannot have removed the value as expired. */
+  /** The first copy, or the original, that had an expiry. A node that has not seen it cannot have removed the value as expired. */
   readonly expiringSince: Dot | undefined;
 }
 
-/** The text that stands in the record where the writer's name would be. */
+/** The text that the record stores in the writer field. */
 export function nameWithTouch(writer: string, { original, by, expiringSince }: Touched): string {
   const since = expiringSince === undefined ? "" : `, expiring since ${formatDot(expiringSince)}`;
   return `${writer} (touched by ${by}: ${formatDot(original)}${since})`;

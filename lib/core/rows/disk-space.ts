@@ -9,11 +9,11 @@ import type { StorageReader } from "../ports.ts";
 /** A storage with limited capacity. */
 export interface Bounded {
   /** Whether this many more bytes fit, leaving a reserve for later deletions. */
-  hasRoom(valueBytes: number): boolean;
+  hasSpace(valueBytes: number): boolean;
 }
 
 export function hasDiskRoom(storage: StorageReader | (StorageReader & Bounded), valueBytes: number): boolean {
-  return "hasRoom" in storage ? storage.hasRoom(valueBytes) : true;
+  return "hasSpace" in storage ? storage.hasSpace(valueBytes) : true;
 }
 
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */

@@ -34,7 +34,7 @@ export class Overlay implements StorageReader {
   }
 
   /** Whether this many bytes fit on disk in addition to the pending changes. */
-  hasRoom(valueBytes: number): boolean {
+  hasSpace(valueBytes: number): boolean {
     return hasDiskRoom(this.#below, this.#pending.bytes + valueBytes);
   }
 

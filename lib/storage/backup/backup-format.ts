@@ -106,7 +106,7 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
     const head = await parts.take(HEAD_BYTES);
     const [bytes, kind] = [head.readUInt32LE(4), KINDS[head.readUInt32LE(12)]];
     const isNext = kind === "failed" || (head.readUInt32LE(8) === number && (kind === "about") === (number === 0));
-    if (kind === undefined || bytes > PIECE_BYTES_MAX || !isNext) throw damaged(`piece ${number} does not begin as it should`);
+    if (kind === undefined || bytes > PIECE_BYTES_MAX || !isNext) throw damaged(`piece ${number} has an invalid header`);
     const piece = Buffer.concat([head, await parts.take(bytes)]);
     if (crc32(piece.subarray(4)) !== piece.readUInt32LE(0)) throw damaged(`the checksum of piece ${number} does not match`);
     const content = piece.subarray(HEAD_BYTES);
@@ -114,7 +114,7 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
     if (kind === "end") {
       const { rows } = parse<{ readonly rows: number }>(content);
       if (rows !== count) throw damaged(`it has ${count} rows and should have ${rows}`);
-      if (await parts.hasMore()) throw damaged("something follows its end");
+      if (await parts.hasMore()) throw damaged("it has extra data after its end");
       return yield { bytes: piece, about: undefined, rows: [] };
     }
     if (kind === "about") {
@@ -142,7 +142,7 @@ class Parts {
     let missing = bytes - this.#rest.length;
     while (missing > 0) {
       const next = await this.#parts.next();
-      if (next.done === true) throw damaged("it ends too soon");
+      if (next.done === true) throw damaged("it is truncated");
       const part = Buffer.from(next.value.buffer, next.value.byteOffset, next.value.byteLength);
       taken.push(part);
       missing -= part.length;
@@ -165,15 +165,15 @@ class Parts {
 function checkFirstLine(line: Buffer): void {
   if (line.equals(FIRST_LINE)) return;
   const text = line.toString("latin1");
-  if (text.startsWith('{"concord":')) throw new ConcordError("foreign", "it is an export, which concord import takes");
+  if (text.startsWith('{"concord":')) throw new ConcordError("foreign", "it is an export; load it with concord import");
   const number = /^Concord backup (\d+)/.exec(text)?.[1];
-  if (number === undefined) throw new ConcordError("foreign", "it is no backup of Concord");
-  throw new ConcordError("newer-format", `it is a backup of format ${number}, and this program reads format 1: take a newer one`);
+  if (number === undefined) throw new ConcordError("foreign", "it is not a Concord backup");
+  throw new ConcordError("newer-format", `it is a backup of format ${number}, and this program reads format 1: use a newer version`);
 }
 
 function aboutIn(content: Buffer): About {
   const { node, begun, format } = parse<Partial<About>>(content);
-  if (typeof node !== "string" || typeof begun !== "string" || !Number.isSafeInteger(format)) throw damaged("it does not say whose it is");
+  if (typeof node !== "string" || typeof begun !== "string" || !Number.isSafeInteger(format)) throw damaged("its header is incomplete");
   return { node, begun, format: format! };
 }
 
@@ -222,7 +222,7 @@ function parse<T extends object>(content: Buffer): T {
   } catch {
     // Reported below.
   }
-  throw damaged("a piece is not what it should be");
+  throw damaged("a piece has invalid content");
 }
 
 /** The caller adds the file name. */

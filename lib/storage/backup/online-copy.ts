@@ -50,7 +50,7 @@ interface Written {
 
 export class RunningCopy {
   readonly #storage: Storage;
-  readonly #underWay: ReadonlySet<Written>;
+  readonly #inFlight: ReadonlySet<Written>;
   /** The first unread key; undefined after the first pass. */
   #next: StorageKey | undefined = "";
   readonly #noted = new Set<StorageKey>();
@@ -58,11 +58,11 @@ export class RunningCopy {
   #written = 0;
   #pageRows = 16;
   /** The number of in-flight rows that the last part may include. It grows with each attempt, so that a copy can finish during a bulk load. */
-  #underWayMax = PART_ROWS;
+  #inFlightMax = PART_ROWS;
 
-  constructor(storage: Storage, underWay: ReadonlySet<Written>) {
+  constructor(storage: Storage, inFlight: ReadonlySet<Written>) {
     this.#storage = storage;
-    this.#underWay = underWay;
+    this.#inFlight = inFlight;
   }
 
   /** The number of keys to reread; undefined during the first pass. */
@@ -81,7 +81,7 @@ export class RunningCopy {
     if (this.#noted.size > NOTED_MAX)
       throw new ConcordError(
         "overloaded",
-        "more is written than can be copied meanwhile: try again when less is written, or with a faster line",
+        "writes arrive faster than they can be copied: try again under less load, or over a faster connection",
       );
     const larger = Math.min(LARGER_MAX, Math.max(1, (2 * this.#written) / PART_ROWS));
     this.#written = 0;
@@ -117,16 +117,16 @@ export class RunningCopy {
       if (isFull()) break;
       read(key);
     }
-    const isLast = rows.length === this.#noted.size && this.#next === undefined && this.#readUnderWay(read);
+    const isLast = rows.length === this.#noted.size && this.#next === undefined && this.#readInFlight(read);
     for (const { key } of rows) this.#noted.delete(key);
     return { rows, isLast, isHurried: larger > 1 };
   }
 
   /** Reads the keys of in-flight batches, each of which is either fully visible or not at all. Returns false if there are too many. */
-  #readUnderWay(read: (key: StorageKey) => void): boolean {
-    const batches = Array.from(this.#underWay, ({ batch }) => batch);
-    if (batches.reduce((sum, { length }) => sum + length, 0) > this.#underWayMax) {
-      this.#underWayMax *= 2;
+  #readInFlight(read: (key: StorageKey) => void): boolean {
+    const batches = Array.from(this.#inFlight, ({ batch }) => batch);
+    if (batches.reduce((sum, { length }) => sum + length, 0) > this.#inFlightMax) {
+      this.#inFlightMax *= 2;
       return false;
     }
     for (const batch of batches) for (const { key } of batch) read(key);
@@ -148,27 +148,27 @@ export interface CopiedStorage extends Storage, Bounded {
 }
 
 export function withCopies(storage: Storage): CopiedStorage {
-  const underWay = new Set<Written>();
+  const inFlight = new Set<Written>();
   const copies = new Set<RunningCopy>();
   return {
     get: (key) => storage.get(key),
     range: (from, to, limit) => storage.range(from, to, limit),
     ...(storage.rangeBack !== undefined && { rangeBack: storage.rangeBack.bind(storage) }),
     ...(storage.count !== undefined && { count: storage.count.bind(storage) }),
-    hasRoom: (valueBytes) => hasDiskRoom(storage, valueBytes),
+    hasSpace: (valueBytes) => hasDiskRoom(storage, valueBytes),
     async write(batch) {
       const written = { batch };
-      underWay.add(written);
+      inFlight.add(written);
       try {
         await storage.write(batch);
       } finally {
-        underWay.delete(written);
+        inFlight.delete(written);
         for (const copy of copies) copy.note(batch);
       }
     },
     close: () => storage.close(),
     beginCopy() {
-      const copy = new RunningCopy(storage, underWay);
+      const copy = new RunningCopy(storage, inFlight);
       copies.add(copy);
       return copy;
     },

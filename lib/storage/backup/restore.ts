@@ -81,12 +81,12 @@ async function checkEmpty(folder: string): Promise<boolean> {
   const found = await stat(folder).catch(() => undefined);
   if (found === undefined) return false;
   const names = await readdir(folder).catch(() => {
-    throw new ConcordError("invalid", `${folder} is not a folder that can be read: name another one`);
+    throw new ConcordError("invalid", `${folder} is not a readable folder: name another one`);
   });
-  const inTheWay = names.find((name) => name !== UNFINISHED && name !== "lost+found");
+  const existing = names.find((name) => name !== UNFINISHED && name !== "lost+found");
   // A restore that was killed near its end may have moved the data file already. That file can be discarded.
-  if (inTheWay !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && inTheWay === DATA_FILE))
-    throw new ConcordError("invalid", `${folder} holds ${inTheWay}: name a new folder, or an empty one`);
+  if (existing !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && existing === DATA_FILE))
+    throw new ConcordError("invalid", `${folder} holds ${existing}: name a new folder, or an empty one`);
   for (const name of [DATA_FILE, UNFINISHED]) await rm(join(folder, name), { recursive: true, force: true });
   return true;
 }
@@ -107,7 +107,7 @@ function readError(file: string, error: unknown): unknown {
   const [why, kind] = [READ_REASONS[code ?? ""], error instanceof ConcordError ? error.code : "invalid"] as const;
   if (why !== undefined) return new ConcordError("invalid", `${file} cannot be read: ${why}`);
   if (!(error instanceof ConcordError) && code === undefined) return error;
-  if (kind === "damaged") return new ConcordError("damaged", `${file} is damaged: ${message}. Nothing was restored; take another backup`);
+  if (kind === "damaged") return new ConcordError("damaged", `${file} is damaged: ${message}. Nothing was restored; use another backup`);
   return new ConcordError(kind, `${file} cannot be restored: ${message}`, { cause: error });
 }
 
@@ -153,6 +153,6 @@ function checkSpace(folder: string, neededBytes: number): void {
   const [free, needed] = [freeBytes, neededBytes].map((bytes) => Math.ceil(bytes / 2 ** 20));
   throw new ConcordError(
     "disk-full",
-    `the disk of ${folder} has ${free} MiB free, and the data takes ${needed}: free some, or name another folder`,
+    `the disk of ${folder} has ${free} MiB free, and the data needs ${needed}: free some space, or name another folder`,
   );
 }

@@ -98,7 +98,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
 
   const compact = async (stopping: AbortSignal): Promise<Compaction> => {
     const before = readUsage(file);
-    if (before === undefined) throw new ConcordError("storage-failed", `${file} is of a version of lmdb that is not known here`);
+    if (before === undefined) throw new ConcordError("storage-failed", `${file} has an unknown LMDB format version`);
     const reserve = Math.max(reserveLeft(folder), Math.min(RESERVE_BYTES, diskBytes(folder) / 4) - before.freeBytes / 2);
     checkSpace(folder, reserve + LARGER_SHARE * (before.bytes - before.freeBytes));
     // Freeing a large file can take a second. This handle moves that work from the rename to a worker thread, except on Windows, where it would block the rename.
@@ -155,7 +155,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     close: () => (closing ??= close()),
     compact(stopping) {
       if (closing !== undefined) return Promise.reject(new ConcordError("stopping", "the storage is closed"));
-      if (compacting !== undefined) return Promise.reject(new ConcordError("overloaded", "the data file is being compacted already"));
+      if (compacting !== undefined) return Promise.reject(new ConcordError("overloaded", "the data file is already being compacted"));
       compacting = compact(stopping).finally(() => (compacting = undefined));
       return compacting;
     },
@@ -188,6 +188,6 @@ function checkSpace(folder: string, needed: number): void {
   const [freeMiB, neededMiB] = [free, needed].map((bytes) => Math.ceil(bytes / 2 ** 20));
   throw new ConcordError(
     "disk-full",
-    `to compact the data, ${neededMiB} MiB have to be free on the disk of ${folder}, and there are ${freeMiB}`,
+    `compaction needs ${neededMiB} MiB of free space on the disk of ${folder}, but only ${freeMiB} MiB are free`,
   );
 }

@@ -83,11 +83,11 @@ function emptyShareOf(file: number, meta: Meta): number {
         empty += (bytes.readUInt16LE(22) - bytes.readUInt16LE(20)) / (meta.pageBytes - HEADER_BYTES);
         break;
       }
-      const ways = bytes.readUInt16LE(20) / 2;
-      const at = Math.floor(place * ways);
-      const way = HEADER_BYTES + bytes.readUInt16LE(HEADER_BYTES + 2 * at);
-      page = bytes.readUInt32LE(way) + bytes.readUInt16LE(way + 4) * 2 ** 32;
-      place = place * ways - at;
+      const children = bytes.readUInt16LE(20) / 2;
+      const at = Math.floor(place * children);
+      const childAt = HEADER_BYTES + bytes.readUInt16LE(HEADER_BYTES + 2 * at);
+      page = bytes.readUInt32LE(childAt) + bytes.readUInt16LE(childAt + 4) * 2 ** 32;
+      place = place * children - at;
     }
   }
   return empty / SAMPLED_PAGES;

@@ -131,7 +131,7 @@ class Check {
     try {
       if (mainRoot !== NO_PAGE)
         await this.#walk(this.#number(mainRoot), 1, { from: undefined, to: undefined }, compareBytes, () => this.#entries++);
-      if (BigInt(this.#entries) !== mainEntries) throw new BrokenPage(`${this.#entries} records are there where ${mainEntries} should be`);
+      if (BigInt(this.#entries) !== mainEntries) throw new BrokenPage(`found ${this.#entries} records, expected ${mainEntries}`);
       const free: Buffer[] = [];
       if (freeRoot !== NO_PAGE) {
         await this.#walk(this.#number(freeRoot), 1, { from: undefined, to: undefined }, compareNumbers, ({ data }) => free.push(data));
@@ -154,7 +154,7 @@ class Check {
     if (depth > DEPTH_MAX) throw new BrokenPage("the B-tree is too deep");
     const bytes = await this.#read(page);
     const kind = bytes.readUInt16LE(18) & KINDS;
-    if (kind !== BRANCH && kind !== LEAF) throw new BrokenPage(`page ${page} is of no kind that belongs there`);
+    if (kind !== BRANCH && kind !== LEAF) throw new BrokenPage(`page ${page} has an unexpected type`);
     const nodes = nodesOf(page, bytes, kind === BRANCH);
     // The first key of a branch is unused and may hold anything.
     const keys = nodes.slice(kind === BRANCH ? 1 : 0).map(({ key }) => key);
@@ -192,14 +192,14 @@ class Check {
   /** A count, then entries: a page number, 0 for an unused slot, or a negated run length followed by the run's first page. */
   #checkFree(list: Buffer): void {
     const places = list.length >= 8 ? Number(list.readBigInt64LE(0)) : -1;
-    if (places < 0 || 8 * (places + 1) > list.length) throw new BrokenPage("the list of free pages is not as long as it says");
+    if (places < 0 || 8 * (places + 1) > list.length) throw new BrokenPage("the list of free pages has a wrong length");
     for (let i = 1; i <= places; i++) {
       const entry = Number(list.readBigInt64LE(8 * i));
       if (entry === 0) continue;
       const first = entry < 0 ? Number(list.readBigInt64LE(8 * ++i)) : entry;
       const count = entry < 0 ? -entry : 1;
       if (i > places || first < 2 || count > this.#meta.lastPage || first + count - 1 > this.#meta.lastPage) {
-        throw new BrokenPage("the list of free pages names pages that are not there");
+        throw new BrokenPage("the list of free pages refers to pages that do not exist");
       }
       for (let page = first; page < first + count; page++) this.#use(page);
     }
@@ -212,7 +212,7 @@ class Check {
     }
     this.#use(page);
     const bytes = readAt(this.#file, page * this.#meta.pageBytes, this.#meta.pageBytes);
-    if (bytes.readBigUInt64LE(0) !== BigInt(page)) throw new BrokenPage(`page ${page} says that it is another one`);
+    if (bytes.readBigUInt64LE(0) !== BigInt(page)) throw new BrokenPage(`page ${page} has a wrong page number`);
     return bytes;
   }
 
@@ -232,20 +232,20 @@ class Check {
 export function nodesOf(page: number, bytes: Buffer, isBranch: boolean): PageNode[] {
   const lower = bytes.readUInt16LE(20);
   const upper = bytes.readUInt16LE(22);
-  const room = bytes.length - HEADER_BYTES;
-  if (lower % 2 !== 0 || lower > upper || upper > room) throw new BrokenPage(`page ${page} states bounds that it cannot have`);
+  const capacity = bytes.length - HEADER_BYTES;
+  if (lower % 2 !== 0 || lower > upper || upper > capacity) throw new BrokenPage(`page ${page} has invalid bounds`);
   const nodes: PageNode[] = [];
   const spans: [number, number][] = [];
   for (let i = 0; i < lower / 2; i++) {
     const at = bytes.readUInt16LE(HEADER_BYTES + 2 * i);
-    if (at < upper || at + NODE_BYTES > room) throw new BrokenPage(`page ${page} has a record outside of its bounds`);
+    if (at < upper || at + NODE_BYTES > capacity) throw new BrokenPage(`page ${page} has a record outside of its bounds`);
     const begin = HEADER_BYTES + at;
     const [low, flags, keyBytes] = [bytes.readUInt32LE(begin), bytes.readUInt16LE(begin + 4), bytes.readUInt16LE(begin + 6)];
     if (!isBranch && flags > BIG) throw new BrokenPage(`page ${page} has a record of an unknown kind`);
     const dataBytes = isBranch ? 0 : flags === BIG ? OVERFLOW_BYTES : low;
     const bytesTaken = NODE_BYTES + keyBytes + dataBytes;
     const taken = bytesTaken + (bytesTaken % 2);
-    if (at + taken > room) throw new BrokenPage(`page ${page} has a record that is larger than the page`);
+    if (at + taken > capacity) throw new BrokenPage(`page ${page} has a record that is larger than the page`);
     spans.push([at, at + taken]);
     const key = bytes.subarray(begin + NODE_BYTES, begin + NODE_BYTES + keyBytes);
     const data = bytes.subarray(begin + NODE_BYTES + keyBytes, begin + bytesTaken);
@@ -256,7 +256,7 @@ export function nodesOf(page: number, bytes: Buffer, isBranch: boolean): PageNod
     if (from !== next) throw new BrokenPage(`page ${page} has records that overlap, or a gap between them`);
     next = to;
   }
-  if (next !== room) throw new BrokenPage(`page ${page} has a gap at its end`);
+  if (next !== capacity) throw new BrokenPage(`page ${page} has a gap at its end`);
   return nodes;
 }
 
@@ -266,7 +266,7 @@ function compareBytes(a: Buffer, b: Buffer): number {
 
 /** Keys of the free list are integers in native byte order. */
 function compareNumbers(a: Buffer, b: Buffer): number {
-  if (a.length !== 8 || b.length !== 8) throw new BrokenPage("the list of free pages has a key that is no number");
+  if (a.length !== 8 || b.length !== 8) throw new BrokenPage("the list of free pages has a key that is not a number");
   const [one, other] = [a.readBigUInt64LE(0), b.readBigUInt64LE(0)];
   return one < other ? -1 : one > other ? 1 : 0;
 }

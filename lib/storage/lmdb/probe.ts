@@ -80,7 +80,7 @@ function findingOf(folder: string, { exitCode, signal, output, complaints }: End
   if (exitCode === 0 && output !== "") return JSON.parse(output) as Finding;
   const [complaint] = complaints.trim().split("\n");
   if (signal === "SIGKILL" || signal === "SIGTERM") {
-    const message = `the check of the data in ${folder} was stopped by ${signal}: see whether memory ran out, then start this node again`;
+    const message = `the check of the data in ${folder} was stopped by ${signal}: check whether memory ran out, then start this node again`;
     throw new ConcordError("storage-failed", message);
   }
   // Windows has no signals; a crash gives an exit code of 0xC0000000 or more.

@@ -36,7 +36,7 @@ export function seal(key: StorageKey, value: Uint8Array): Buffer {
 
 /** The size of the record for this value. */
 export function recordBytes(value: Uint8Array): number {
-  if (value.length > VALUE_BYTES_MAX) refuse(`a stored value has ${value.length} bytes, at most ${VALUE_BYTES_MAX}`);
+  if (value.length > VALUE_BYTES_MAX) throwInvalid(`a stored value has ${value.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
   return CHECKSUM_BYTES + value.length;
 }
 
@@ -95,7 +95,7 @@ export function unsealCopy(key: StorageKey, buffer: Buffer, size: number): Uint8
 
 export function checkKey(key: StorageKey): void {
   if (key.length > 0 && key.length <= STORAGE_KEY_BYTES_MAX) return;
-  refuse(`a storage key has ${key.length} bytes, not 1 to ${STORAGE_KEY_BYTES_MAX}`);
+  throwInvalid(`a storage key has ${key.length} bytes, not 1 to ${STORAGE_KEY_BYTES_MAX}`);
 }
 
 /** The checks of `seal`, for a storage that does not use checksums. */
@@ -107,14 +107,14 @@ export function checkRows(batch: StorageBatch): void {
   for (let row = 0; row < batch.end; row = batch.after(row)) {
     const keyBytes = batch.keyBytes(row);
     if (keyBytes === 0 || keyBytes > STORAGE_KEY_BYTES_MAX || batch.valueBytes(row) > VALUE_BYTES_MAX)
-      refuse("a packed row has too long a key or value");
+      throwInvalid("the key or value of a packed row is too long");
   }
 }
 
 function checkRow(key: StorageKey, value: Uint8Array | undefined): void {
   checkKey(key);
-  if (!isBytes(key)) refuse(`the storage key ${printableKey(key)} is not one character a byte`);
-  if (value !== undefined && value.length > VALUE_BYTES_MAX) refuse(`a stored value has ${value.length} bytes, at most ${VALUE_BYTES_MAX}`);
+  if (!isBytes(key)) throwInvalid(`the storage key ${printableKey(key)} must have one byte per character`);
+  if (value !== undefined && value.length > VALUE_BYTES_MAX) throwInvalid(`a stored value has ${value.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
 }
 
 /** Short keys use a loop, because calling the regular expression costs as much as about 60 characters. */
@@ -126,7 +126,7 @@ function isBytes(key: StorageKey): boolean {
 }
 
 export function checkLimit(limit: number): void {
-  if (!Number.isSafeInteger(limit) || limit < 0) refuse(`a range is limited to ${limit} rows`);
+  if (!Number.isSafeInteger(limit) || limit < 0) throwInvalid(`invalid row limit for a range: ${limit}`);
 }
 
 function putChecksum(bytes: Buffer, at: number, sum: number): void {
@@ -148,14 +148,14 @@ function checksum(key: StorageKey, value: Uint8Array): number {
     seen |= code;
     sum = (sum >>> 8) ^ (TABLE[(sum ^ code) & 255] ?? 0);
   }
-  if (seen > 255) refuse(`the storage key ${printableKey(key)} is not one character a byte`);
+  if (seen > 255) throwInvalid(`the storage key ${printableKey(key)} must have one byte per character`);
   if (value.length >= NATIVE_FROM_BYTES) return crc32(value, ~sum >>> 0) | 0;
   for (let at = 0; at < value.length; at++) sum = (sum >>> 8) ^ TABLE[(sum ^ value[at]!) & 255]!;
   return ~sum;
 }
 
 /** Like `assert`, but the caller builds the message only on failure. */
-function refuse(message: string): never {
+function throwInvalid(message: string): never {
   assert(false, message);
 }
 

@@ -22,7 +22,7 @@ export class ValueCache {
   #young = new RowTable();
   #old = new RowTable();
   /** For each first byte, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
-  readonly #isAskedFor = new Uint8Array(256);
+  readonly #isCachedKind = new Uint8Array(256);
 
   constructor(generationBytes = GENERATION_BYTES) {
     this.#generationBytes = generationBytes;
@@ -39,7 +39,7 @@ export class ValueCache {
 
   /** Caches the result of a read. */
   keep(key: StorageKey, value: Uint8Array | undefined): void {
-    this.#isAskedFor[key.charCodeAt(0)] = 1;
+    this.#isCachedKind[key.charCodeAt(0)] = 1;
     if (value !== undefined && value.length > VALUE_BYTES_MAX) return this.forget(key);
     this.#young.set(key, value);
     this.#rotateWhenFull();
@@ -52,9 +52,9 @@ export class ValueCache {
       return;
     }
     const keptKind = kept?.charCodeAt(0);
-    if (keptKind !== undefined) this.#isAskedFor[keptKind] = 1;
+    if (keptKind !== undefined) this.#isCachedKind[keptKind] = 1;
     for (let row = 0; row < batch.end; row = batch.after(row)) {
-      if (this.#isAskedFor[batch.kindOf(row)] === 0) continue;
+      if (this.#isCachedKind[batch.kindOf(row)] === 0) continue;
       const held = this.#young.findRow(batch, row);
       if ((held !== NO_ROW || batch.kindOf(row) === keptKind) && batch.valueBytes(row) <= VALUE_BYTES_MAX) {
         this.#young.setRow(batch, row, held);

@@ -59,7 +59,7 @@ export function createKeyOrder(): KeyOrder {
 
 function listOf(lists: readonly StorageKey[][][], key: StorageKey): StorageKey[][] {
   const list = lists[key.charCodeAt(0)];
-  assert(list !== undefined, "a key has bytes");
+  assert(list !== undefined, "a key must not be empty");
   return list;
 }
 
@@ -83,7 +83,7 @@ function removeKey(blocks: StorageKey[][], key: StorageKey): void {
   const at = blockAt(blocks, key);
   const block = blockOf(blocks, at);
   const position = firstAtOrAfter(block, key);
-  assert(block[position] === key, "a key that is removed from the order stands in it");
+  assert(block[position] === key, "a removed key must be in the key order");
   block.splice(position, 1);
   if (block.length === 0) blocks.splice(at, 1);
   else if (block.length < BLOCK_KEYS_MERGE) merge(blocks, at);
@@ -143,7 +143,7 @@ function blockAt(blocks: readonly StorageKey[][], key: StorageKey): number {
 
 function blockOf(blocks: readonly StorageKey[][], at: number): StorageKey[] {
   const block = blocks[at];
-  assert(block !== undefined, "the order of keys has a block there");
+  assert(block !== undefined, "the key order must have a block at this index");
   return block;
 }
 

@@ -40,7 +40,7 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
   const values = new ShardedMap<Uint8Array>();
   const order = createKeyOrder();
   let bytes = 0;
-  let refusal: ConcordError | undefined;
+  let failure: ConcordError | undefined;
   let closed = false;
 
   const checkOpen = (): void => {
@@ -85,12 +85,12 @@ export function createMemoryStorage({ bytesMax = Number.POSITIVE_INFINITY }: Mem
       checkOpen();
       checkRows(batch);
       await Promise.resolve();
-      if (refusal !== undefined) throw refusal;
+      if (failure !== undefined) throw failure;
       if (bytesMax < Number.POSITIVE_INFINITY) {
         bytes += growthOf(batch, values);
         if (bytes > bytesMax) {
-          refusal = new ConcordError("disk-full", `the memory storage is full: it may hold ${bytesMax} bytes`);
-          throw refusal;
+          failure = new ConcordError("disk-full", `the memory storage is full: its limit is ${bytesMax} bytes`);
+          throw failure;
         }
       }
       for (const { key, value } of batch) apply(key, value);

@@ -46,6 +46,6 @@ export function readMark(below: Storage, damaged: (detail: string) => ConcordErr
       found += 1;
     }
   }
-  if (found > 0) throw damaged("may hold writes, but which of them are in the data already cannot be read");
+  if (found > 0) throw damaged("may hold writes, but the checkpoint mark that says which are already applied is unreadable");
   return undefined;
 }

@@ -16,9 +16,9 @@ export interface CheckpointTarget {
   /** The LMDB storage. It has no other writer. */
   readonly below: Storage;
   /** Whether a batch of this size fits on the disk. Default: always. */
-  readonly hasRoom?: (changes: number, valueBytes: number) => boolean;
+  readonly hasSpace?: (changes: number, valueBytes: number) => boolean;
   /** Whether a new value fits beside the bytes that await a checkpoint, and leaves space for deletions. Default: always. */
-  readonly hasRoomFor?: (valueBytes: number, waitingBytes: number) => boolean;
+  readonly hasSpaceFor?: (valueBytes: number, waitingBytes: number) => boolean;
   /** The row whose absence makes the store rebuild itself when it opens. */
   readonly keystone?: StorageKey;
   /** Rows per part on a nearly full disk. Default: 64. */
@@ -37,11 +37,11 @@ export async function checkpoint(
   mark: readonly StorageChange[],
   onWritten?: (part: StorageBatch) => void,
 ): Promise<void> {
-  const { below, hasRoom, keystone, partRows = 64, rangeRows = RANGE_ROWS } = target;
+  const { below, hasSpace, keystone, partRows = 64, rangeRows = RANGE_ROWS } = target;
   // Let the last batch be acknowledged first.
   await nextRound();
   const stone = keystone === undefined ? undefined : table.get(keystone);
-  const hasAmpleSpace = hasRoom?.(table.size + mark.length, table.bytes) !== false;
+  const hasAmpleSpace = hasSpace?.(table.size + mark.length, table.bytes) !== false;
   const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, below, keystone);
   for (;;) {
     const { value: part, done: isLast = false } = parts.next();

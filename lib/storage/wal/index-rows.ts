@@ -24,7 +24,7 @@ const KIND = INDEX.charCodeAt(0);
 /** Special slot values. A positive slot holds the offset of the value plus one. */
 const UNKNOWN = 0;
 const REMOVED = -1;
-const CAME_AND_WENT = -2;
+const ADDED_THEN_REMOVED = -2;
 
 /** An empty block that is reused as the search key. */
 const wanted = RowPack.of([{ key: INDEX.padEnd(INDEX_KEY_BYTES), value: new Uint8Array(4 * BLOCK_ROWS) }]);
@@ -51,12 +51,12 @@ export class IndexRows {
 
   /** Null if the key is removed, undefined if it is not in this table. */
   get(key: StorageKey): Uint8Array | null | undefined {
-    const said = this.#saidOf(key);
-    return said > 0 ? this.#values.valueIn(said - 1) : said === UNKNOWN ? undefined : null;
+    const state = this.#stateOf(key);
+    return state > 0 ? this.#values.valueIn(state - 1) : state === UNKNOWN ? undefined : null;
   }
 
   knows(key: StorageKey): boolean {
-    return this.#saidOf(key) !== UNKNOWN;
+    return this.#stateOf(key) !== UNKNOWN;
   }
 
   /** Applies one row of a pack. */
@@ -64,16 +64,16 @@ export class IndexRows {
     const slot = wantBlockOf(source, row);
     let block = this.#blocks.findRow(wanted, 0);
     if (block === NO_ROW) this.#order.add((block = this.#blocks.setRow(wanted, 0, NO_ROW)));
-    const before = this.#saidIn(block, slot);
+    const before = this.#stateIn(block, slot);
     const valueBytes = source.valueBytes(row);
-    let said = before === UNKNOWN || before === REMOVED ? REMOVED : CAME_AND_WENT;
+    let state = before === UNKNOWN || before === REMOVED ? REMOVED : ADDED_THEN_REMOVED;
     if (valueBytes >= 0) {
       const added = this.#values.begin(0, valueBytes);
       this.#values.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES + INDEX_KEY_BYTES, valueBytes);
-      said = added + 1;
+      state = added + 1;
     }
     if (before === UNKNOWN) this.size++;
-    this.#blocks.rows.memory.words.setInt32(slotAt(block, slot), said, true);
+    this.#blocks.rows.memory.words.setInt32(slotAt(block, slot), state, true);
   }
 
   clear(): void {
@@ -91,8 +91,8 @@ export class IndexRows {
     for (let done = 0, passed = 0; done < end - first; done++) {
       const at = isBack ? end - 1 - done : first + done;
       const block = places[Math.floor(at / BLOCK_ROWS)]!;
-      const said = this.#saidIn(block, at % BLOCK_ROWS);
-      if (said === UNKNOWN || (said < 0 && !withRemoved && ++passed % PASSED_MAX !== 0)) continue;
+      const state = this.#stateIn(block, at % BLOCK_ROWS);
+      if (state === UNKNOWN || (state < 0 && !withRemoved && ++passed % PASSED_MAX !== 0)) continue;
       const key = this.#keyOf(block, at % BLOCK_ROWS);
       if (key >= from && key < to) yield key;
     }
@@ -104,34 +104,34 @@ export class IndexRows {
     const { places } = this.#order;
     const ends = new IndexEnds(lmdb);
     let lmdbSlots = 0;
-    let looked = NO_ROW;
+    let lastBlock = NO_ROW;
     for (let at = from; at < BLOCK_ROWS * places.length; at++) {
       const block = places[Math.floor(at / BLOCK_ROWS)]!;
       const slot = at % BLOCK_ROWS;
-      const said = this.#saidIn(block, slot);
-      if (said === CAME_AND_WENT && looked !== block) lmdbSlots = ends.slotsIn(this.#blocks.rows.keyOf((looked = block)));
-      if (said === UNKNOWN || (said === CAME_AND_WENT && slot >= lmdbSlots)) continue;
+      const state = this.#stateIn(block, slot);
+      if (state === ADDED_THEN_REMOVED && lastBlock !== block) lmdbSlots = ends.slotsIn(this.#blocks.rows.keyOf((lastBlock = block)));
+      if (state === UNKNOWN || (state === ADDED_THEN_REMOVED && slot >= lmdbSlots)) continue;
       if (part.length >= rowsMax) return at;
-      this.#copy(part, block, slot, said);
+      this.#copy(part, block, slot, state);
     }
     return undefined;
   }
 
-  #copy(part: RowPack, block: number, slot: number, said: number): void {
-    const valueBytes = said > 0 ? this.#values.valueBytes(said - 1) : -1;
+  #copy(part: RowPack, block: number, slot: number, state: number): void {
+    const valueBytes = state > 0 ? this.#values.valueBytes(state - 1) : -1;
     const keyAt = part.begin(INDEX_KEY_BYTES, valueBytes) + ROW_HEAD_BYTES;
     part.memory.put(keyAt, this.#blocks.rows.memory, block + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
     part.memory.bytes[keyAt + LAST]! += slot;
-    if (said > 0) part.memory.put(keyAt + INDEX_KEY_BYTES, this.#values.memory, said - 1 + ROW_HEAD_BYTES, valueBytes);
+    if (state > 0) part.memory.put(keyAt + INDEX_KEY_BYTES, this.#values.memory, state - 1 + ROW_HEAD_BYTES, valueBytes);
   }
 
-  #saidOf(key: StorageKey): number {
+  #stateOf(key: StorageKey): number {
     const last = key.charCodeAt(LAST);
     const block = this.size === 0 ? NO_ROW : this.#blocks.find(withLast(key, last - (last % BLOCK_ROWS)));
-    return block === NO_ROW ? UNKNOWN : this.#saidIn(block, last % BLOCK_ROWS);
+    return block === NO_ROW ? UNKNOWN : this.#stateIn(block, last % BLOCK_ROWS);
   }
 
-  #saidIn(block: number, slot: number): number {
+  #stateIn(block: number, slot: number): number {
     return this.#blocks.rows.memory.words.getInt32(slotAt(block, slot), true);
   }
 

@@ -67,7 +67,7 @@ export class WalSegment {
   }
 
   /** `rows`: this segment's memtable. */
-  hasRoomFor(recordBytes: number, rows: Memtable): boolean {
+  hasSpaceFor(recordBytes: number, rows: Memtable): boolean {
     const { segmentBytes, burst } = this.#limits;
     const end = this.#startOf(recordBytes) + recordBytes;
     return this.isBurst ? end <= burst!.stretchesMax * segmentBytes && rows.bytes < burst!.memoryBytesMax : end <= segmentBytes;

@@ -146,13 +146,13 @@ class LoggedStorage implements WalStorage {
   }
 
   /** If the value does not fit, starts a checkpoint, because pending deletions may free space. The caller may ask again after the next write. */
-  hasRoom(valueBytes: number): boolean {
-    const hasRoom = this.#target.hasRoomFor?.(valueBytes, this.#segment.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
-    if (!hasRoom && this.#closing === undefined && this.#failure === undefined) {
+  hasSpace(valueBytes: number): boolean {
+    const hasSpace = this.#target.hasSpaceFor?.(valueBytes, this.#segment.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
+    if (!hasSpace && this.#closing === undefined && this.#failure === undefined) {
       this.#mustReclaim = true;
       this.#draining ??= this.#drain();
     }
-    return hasRoom;
+    return hasSpace;
   }
 
   get(key: StorageKey): Uint8Array | undefined {
@@ -254,7 +254,7 @@ class LoggedStorage implements WalStorage {
     const bytes = WAL_HEADER_BYTES + rowsBytes;
     const { recordBytesMax, segmentBytes } = this.#limits;
     if (this.#bypassesWal(batches, bytes)) return this.#writeToLmdb(batches);
-    if (!this.#segment.hasRoomFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#switchWhenReady(true);
+    if (!this.#segment.hasSpaceFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#switchWhenReady(true);
     if (this.#medium.hasSpaceUpTo?.(this.#segment.offsetFor(bytes) + bytes) === false) await this.#rewind();
     if (bytes > recordBytesMax) batches.forEach(checkRows);
     const packs = batches.map((batch) => RowPack.of(batch));
@@ -273,7 +273,7 @@ class LoggedStorage implements WalStorage {
     if (bytes <= recordBytesMax || isInBurst || batches.some(isScattered)) return false;
     // A checkpoint can be split into small transactions, which need less free space than one large transaction.
     const changes = batches.reduce((sum, batch) => sum + batch.length, 0);
-    return this.#target.hasRoom?.(changes, bytes) !== false;
+    return this.#target.hasSpace?.(changes, bytes) !== false;
   }
 
   /** Checkpoints everything and continues at the start of the file, so that the WAL need not grow on a full disk. */

@@ -1,4 +1,4 @@
-/** Publications on their way to the other nodes: in order, once, within limits, and never to nodes that cannot read them. */
+/** Forwarding publications to other nodes: in order, once, within limits, and only to nodes that support them. */
 import test from "ava";
 import type { Message, Publish } from "../../../lib/core/wire/message.ts";
 import { Broadcast, LOST_AFTER_MS, WAITING_BYTES_MAX } from "../../../lib/cluster/node/broadcast.ts";
@@ -33,7 +33,7 @@ function open() {
   return { peers, sent, heard, lost, timers, broadcast, publish, acknowledge, texts };
 }
 
-test("one message at a time, and what came meanwhile together after it; nothing to those who cannot read it", (t) => {
+test("one message is in flight at a time, later publications share the next, and older nodes get none", (t) => {
   const { sent, texts, publish, acknowledge, timers } = open();
   for (const text of ["1", "2", "3"]) publish(text);
   t.deepEqual(texts(), [["1"]]);
@@ -47,7 +47,7 @@ test("one message at a time, and what came meanwhile together after it; nothing 
   t.is(timers.size, 0);
 });
 
-test("a message that nobody answers is lost, and the next ones go; a peer that is down is not waited for", (t) => {
+test("an unanswered message times out and the next is sent; a peer that is down is skipped", (t) => {
   const { texts, publish, timers, peers } = open();
   publish("lost");
   publish("next");
@@ -62,7 +62,7 @@ test("a message that nobody answers is lost, and the next ones go; a peer that i
   t.deepEqual(texts(), [["lost"], ["next"], ["again"]]);
 });
 
-test("for a peer that takes too little only so much waits, and it is told once", (t) => {
+test("the queue for a slow peer is bounded, and the overflow is reported once", (t) => {
   const { texts, publish, lost, acknowledge } = open();
   const large = Buffer.alloc(WAITING_BYTES_MAX / 4);
   for (let i = 0; i < 20; i++) publish(large);
@@ -73,7 +73,7 @@ test("for a peer that takes too little only so much waits, and it is told once",
   t.deepEqual(texts().at(-1), ["here again"]);
 });
 
-test("what comes twice is told once", (t) => {
+test("a duplicate message is delivered once", (t) => {
   const { broadcast, heard } = open();
   const message: Publish = { kind: "publish", exchange: 7, publications: [{ channel: Buffer.from("c"), message: Buffer.from("x") }] };
   for (const from of ["b", "b", "c"]) t.deepEqual(broadcast.receive(from, message), { kind: "publish-ack", exchange: 7 });

@@ -1,4 +1,4 @@
-/** Conditions, touches and batches through the Kv: judged in the step that writes, so that of two who demand the same one is refused. */
+/** Conditions, touches and batches through the Kv interface. A condition is checked atomically with its write. */
 import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
@@ -9,7 +9,7 @@ const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOper
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
 const absent = { kind: "absent" } as const;
 
-test("of two writers who demand that the key is free, one is refused, also when both are in one turn", async (t) => {
+test("of two writes that require an absent key, one is rejected, even within one batch", async (t) => {
   const { kv } = await createTestNode("a");
   const results = await Promise.allSettled([1, 2, 3].map((i) => kv.write([put("k", `${i}`, { condition: absent })])));
   t.deepEqual(results.map(({ status }) => status).sort(), ["fulfilled", "rejected", "rejected"]);
@@ -17,7 +17,7 @@ test("of two writers who demand that the key is free, one is refused, also when 
   t.is(textOf(kv.get("k")), "1");
 });
 
-test("a tag is good for one write", async (t) => {
+test("a tag is valid for only one write", async (t) => {
   const { kv } = await createTestNode("a");
   await kv.write([put("k", "1")]);
   const condition = { kind: "matching", tags: [kv.get("k")!.tag] } as const;
@@ -30,7 +30,7 @@ test("a tag is good for one write", async (t) => {
   await t.throwsAsync(kv.write([put("k", "3", { condition: { kind: "present" } })]), { code: "condition-failed" });
 });
 
-test("a batch is written whole or not at all, and says which of its operations is to blame", async (t) => {
+test("a batch is atomic, and its error names the failed operation", async (t) => {
   const { kv } = await createTestNode("a");
   await kv.write([put("taken", "1")]);
   const before = kv.hash();
@@ -39,10 +39,10 @@ test("a batch is written whole or not at all, and says which of its operations i
   t.is(error.operation, 2);
   t.deepEqual([kv.get("x"), textOf(kv.get("taken")), kv.hash()], [undefined, "1", before]);
   await kv.write([put("x", "1", { condition: absent }), put("x", "2", { condition: absent })]);
-  t.is(textOf(kv.get("x")), "2", "conditions are judged against what was there before the batch");
+  t.is(textOf(kv.get("x")), "2", "conditions are checked against the state before the batch");
 });
 
-test("what has expired is not there for a condition, before any sweep", async (t) => {
+test("a condition treats an expired value as absent, even before a sweep", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 10 })]);
@@ -52,7 +52,7 @@ test("what has expired is not there for a condition, before any sweep", async (t
   t.is(textOf(kv.get("k")), "2");
 });
 
-test("a touch moves the time of every sibling, settles none, and keeps the one that is shown", async (t) => {
+test("a touch changes the expiry of every sibling, resolves no conflict, and keeps the visible value", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   t.deepEqual((await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: 5 }])).changed, [false]);
@@ -63,7 +63,7 @@ test("a touch moves the time of every sibling, settles none, and keeps the one t
   ]);
   const { tag } = kv.get("k")!;
   const receipt = await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: 1_000 }]);
-  t.deepEqual(kv.siblings("k").map(({ expiresAtMs }) => expiresAtMs), [1, 2, 3].map(() => START_MS + 1_000)); // prettier-ignore
+  t.deepEqual(kv.siblings("k").map(({ expiresAtMs }) => expiresAtMs), [1, 2, 3].map(() => START_MS + 1_000));
   t.deepEqual([textOf(kv.get("k")), kv.get("k")!.siblings, kv.get("k")!.contentType], ["3", 3, "text/plain"]);
   t.not(kv.get("k")!.tag, tag);
   t.is(receipt.tags[0], kv.get("k")!.tag);
@@ -76,7 +76,7 @@ test("a touch moves the time of every sibling, settles none, and keeps the one t
   t.is(kv.get("k")!.expiresAtMs, 0);
 });
 
-test("what has expired cannot be touched back to life", async (t) => {
+test("a touch does not revive an expired value", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 10 })]);
@@ -85,15 +85,15 @@ test("what has expired cannot be touched back to life", async (t) => {
   t.is(kv.get("k"), undefined);
 });
 
-test("JSON with spaces between its parts stays as it is, and the node goes on", async (t) => {
+test("JSON with whitespace is stored unchanged, and the node keeps running", async (t) => {
   const { kv, failures } = await createTestNode("a");
   const texts = ['{"a":\n1, "b" : [ 1 , {} ] }', ' {"a":1}\t', '{"a":"b , c"}', "[1, 2]"];
   for (const text of texts) await kv.write([put(text, text)]);
-  t.deepEqual(texts.map((text) => textOf(kv.get(text))), texts); // prettier-ignore
+  t.deepEqual(texts.map((text) => textOf(kv.get(text))), texts);
   t.deepEqual(failures, []);
 });
 
-test("a page ends after so many bytes, and has one entry at least", async (t) => {
+test("a page ends at the byte limit, and has at least one entry", async (t) => {
   const { kv } = await createTestNode("a");
   const keys = Array.from({ length: 60 }, (_, i) => `k${String(i).padStart(2, "0")}`);
   await kv.write(keys.map((key, i) => put(key, `"${"x".repeat((i % 7) * 100)}"`)));
@@ -107,6 +107,6 @@ test("a page ends after so many bytes, and has one entry at least", async (t) =>
     if (after === undefined) break;
   }
   t.deepEqual(seen, keys);
-  t.true(sizes.every((size) => size >= 1 && size <= 8), sizes.join(" ")); // prettier-ignore
+  t.true(sizes.every((size) => size >= 1 && size <= 8), sizes.join(" "));
   t.is(kv.list({ limit: 50, bytesMax: 1 }).entries.length, 1);
 });

@@ -1,4 +1,4 @@
-/** A damaged record under a node that runs: what watchers hear, what counters add up to, and what is asked about a key that waits. */
+/** A damaged record in a running node: watcher events, counter totals, and requests for a quarantined key. */
 import test, { type ExecutionContext } from "ava";
 import { prefixEnd, entryAt, INDEX, SEVERAL, severalAt } from "../../../lib/core/data/layout.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
@@ -18,7 +18,7 @@ interface Pair {
   readonly meet: () => Promise<void>;
 }
 
-/** Two nodes that hold what `write` has written to the first. */
+/** Two nodes that both hold the data that `write` wrote to the first. */
 async function createPair(t: ExecutionContext, write: (node: TestNode) => Promise<unknown>): Promise<Pair> {
   const [storage, clock, network] = [createMemoryStorage(), createClock(), createMemoryNetwork()];
   const common = { peers: ["a", "b"], clock, network, merge: ["n:=counter"] };
@@ -50,7 +50,7 @@ async function scrub({ node, kv }: TestNode): Promise<void> {
   }
 }
 
-test("a lost key is no deletion to watchers; they hear of it when it is here again, or when it turns out to be deleted", async (t) => {
+test("watchers see no deletion for a damaged key, and get an event when it is restored or turns out to be deleted", async (t) => {
   const keys = ["kept", "deleted there", "deleted here"];
   const { a, b, storage, part, meet } = await createPair(t, ({ kv }) => kv.write(keys.map((key) => ({ key, value: json(key) }))));
   const events: string[] = [];
@@ -72,7 +72,7 @@ test("a lost key is no deletion to watchers; they hear of it when it is here aga
   }
 });
 
-test("what a node adds after a loss takes no place of what it had added before", async (t) => {
+test("an increment after data loss does not replace the node's earlier increments", async (t) => {
   const { a, b, storage, part, meet } = await createPair(t, ({ kv }) => kv.write([{ key: "n:1", value: undefined, increment: 5 }]));
   part();
   damage(storage, entryAt("n:1"), 60);
@@ -86,15 +86,15 @@ test("what a node adds after a loss takes no place of what it had added before",
   for (const { kv } of [a, b]) t.is(Buffer.from(kv.get("n:1")!.value).toString(), "20");
 });
 
-test("a key that waits: nobody is told why it holds nothing, no condition is judged, and no conflict is listed for it", async (t) => {
+test("a quarantined key cannot be explained or checked by a condition, and is not listed as a conflict", async (t) => {
   const { a, storage, part, meet } = await createPair(t, async ({ kv }) => {
     for (const text of ["1", "2"]) await kv.write([{ key: "k", value: json(text), beside: true }]);
   });
   part();
   damage(storage, entryAt("k"), 60);
   t.throws(() => a.kv.conflicts({ limit: 10 }), { code: "damaged" });
-  const asking = { code: "damaged", message: /being set apart: try again in a moment/ };
-  await Promise.all([t.throwsAsync(a.kv.holders("k"), asking), t.throwsAsync(a.kv.refresh("k", { copies: 2 }), asking)]);
+  const expected = { code: "damaged", message: /being quarantined: try again in a moment/ };
+  await Promise.all([t.throwsAsync(a.kv.holders("k"), expected), t.throwsAsync(a.kv.refresh("k", { copies: 2 }), expected)]);
   await scrub(a);
   t.throws(() => a.kv.why("k"), { code: "damaged" });
   t.deepEqual(a.kv.conflicts({ limit: 10 }).entries, []);
@@ -107,7 +107,7 @@ test("a key that waits: nobody is told why it holds nothing, no condition is jud
   t.is(a.kv.conflicts({ limit: 10 }).entries[0]?.value.siblings, 2);
 });
 
-test("a large folder from before the list of keys with several siblings is put right while it serves", async (t) => {
+test("a large folder without the conflict index is upgraded while the node serves requests", async (t) => {
   const storage = createMemoryStorage();
   const first = await createTestNode("a", { storage });
   const operations = Array.from({ length: SCRUB_AT_OPEN_MAX }, (_, i) => ({ key: `key${i}`, value: json(i) }));
@@ -116,7 +116,7 @@ test("a large folder from before the list of keys with several siblings is put r
   await first.node.stop();
   await storage.write([...rowsOf(storage, SEVERAL)].map(([key]) => ({ key, value: undefined })));
   const again = await createTestNode("a", { storage });
-  t.not(again.kv.status().scrub.running, undefined, "it is looked over after its start");
+  t.not(again.kv.status().scrub.running, undefined, "a scrub runs after the start");
   for (let slices = 0; again.kv.status().scrub.last === undefined && slices < 1_000; slices++) {
     again.node.tick("scrub-slice");
     await quiet();
@@ -129,7 +129,7 @@ test("a large folder from before the list of keys with several siblings is put r
   t.deepEqual(again.failures, []);
 });
 
-test("a large store whose index is damaged builds its sketch when a scrub has put that right, and serves meanwhile", async (t) => {
+test("a large store with a damaged index serves requests, and builds its sketch after a scrub has fixed the index", async (t) => {
   const storage = createMemoryStorage();
   const first = await createTestNode("a", { storage });
   const operations = Array.from({ length: SCRUB_AT_OPEN_MAX + 1 }, (_, i) => ({ key: `key${i}`, value: json(i) }));
@@ -139,7 +139,7 @@ test("a large store whose index is damaged builds its sketch when a scrub has pu
   const again = await createTestNode("a", { storage });
   again.node.tick();
   await quiet();
-  t.false(again.kv.status().sketchReady, "the damaged row ends the building, and nobody goes round in circles");
+  t.false(again.kv.status().sketchReady, "the damaged row stops the build, without a retry loop");
   await again.kv.write([{ key: "meanwhile", value: json("1") }]);
   for (let slices = 0; again.kv.status().scrub.last === undefined && slices < 1_000; slices++) {
     again.node.tick("scrub-slice");

@@ -1,4 +1,4 @@
-/** A disk without room: the node refuses what would fill it, takes deletions, and goes on. */
+/** A full disk: the node rejects new values, accepts deletions, and keeps running. */
 import test from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -9,22 +9,22 @@ import { createTestNode, quiet } from "../../support/driven-nodes.ts";
 const VALUE = Buffer.from(JSON.stringify("x".repeat(1_000)));
 
 interface SmallDisk extends Storage {
-  room: number;
-  hasRoom(valueBytes: number): boolean;
+  freeBytes: number;
+  hasSpace(valueBytes: number): boolean;
 }
 
-/** Room is what a test says; a deletion makes more of it with the next batch. */
-function createSmallDisk(room: number): SmallDisk {
+/** The test sets the free space. A deletion frees more with the next batch. */
+function createSmallDisk(freeBytes: number): SmallDisk {
   const below = createMemoryStorage();
   const freed: number[] = [];
   const disk: SmallDisk = {
-    room,
-    hasRoom: (valueBytes) => valueBytes <= disk.room,
+    freeBytes,
+    hasSpace: (valueBytes) => valueBytes <= disk.freeBytes,
     get: (key) => below.get(key),
     range: (from, to, limit) => below.range(from, to, limit),
     close: () => below.close(),
     async write(batch) {
-      for (const bytes of freed.splice(0)) disk.room += bytes;
+      for (const bytes of freed.splice(0)) disk.freeBytes += bytes;
       for (const { key, value } of batch) if (key.startsWith("e") && value === undefined) freed.push(2_000);
       await below.write(batch);
     },
@@ -32,11 +32,11 @@ function createSmallDisk(room: number): SmallDisk {
   return disk;
 }
 
-test("a write without room is refused and changes nothing; after a deletion it waits for that and is taken", async (t) => {
+test("a write that does not fit is rejected and changes nothing; after a deletion it waits and is accepted", async (t) => {
   const storage = createSmallDisk(5_000);
   const { node, kv, failures } = await createTestNode("a", { storage });
   await kv.write([{ key: "a", value: VALUE }]);
-  storage.room = 0;
+  storage.freeBytes = 0;
   const before = node.replica.store.counter;
   await t.throwsAsync(kv.write([{ key: "b", value: VALUE }]), { code: "disk-full" });
   await t.throwsAsync(kv.write([{ key: "a", touch: true, value: undefined, ttlMs: 1_000 }]), { code: "disk-full" });
@@ -44,13 +44,13 @@ test("a write without room is refused and changes nothing; after a deletion it w
   await kv.write([{ key: "a", value: undefined }]);
   await kv.write([{ key: "b", value: VALUE }]);
   t.deepEqual(kv.get("b")?.value, VALUE);
-  storage.room = 0;
+  storage.freeBytes = 0;
   const late = kv.write([{ key: "c", value: VALUE }]);
   await node.stop();
-  await t.throwsAsync(late, { code: "disk-full" }, "a node that stops does not say that it is stored");
+  await t.throwsAsync(late, { code: "disk-full" }, "a stopping node does not report the write as stored");
 });
 
-test("of what a peer sends deletions are taken, and values when there is room", async (t) => {
+test("a peer's deletions are always accepted, and its values once there is free space", async (t) => {
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b"]];
   const storage = createSmallDisk(1_000_000);
   const options = { peers: names, clock, network, pingEveryMs: 1_000 };
@@ -64,11 +64,11 @@ test("of what a peer sends deletions are taken, and values when there is room", 
   await a.kv.write([{ key: "old", value: VALUE }]);
   await tick();
   t.truthy(b.kv.get("old"));
-  storage.room = -1_000_000;
-  await a.kv.write([{ key: "new", value: VALUE }, { key: "old", value: undefined }]); // prettier-ignore
+  storage.freeBytes = -1_000_000;
+  await a.kv.write([{ key: "new", value: VALUE }, { key: "old", value: undefined }]);
   await tick();
   t.deepEqual([b.kv.get("new"), b.kv.get("old"), b.failures], [undefined, undefined, []]);
-  storage.room = 1_000_000;
+  storage.freeBytes = 1_000_000;
   for (let i = 0; i < 100 && b.kv.get("new") === undefined; i++) await tick();
   t.truthy(b.kv.get("new"), "a repair brings it");
 });

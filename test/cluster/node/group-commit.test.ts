@@ -62,7 +62,7 @@ test("two peers that ask for a page each are answered in separate iterations", a
     await quiet();
     rounds.push(answered.splice(0));
   }
-  t.deepEqual(rounds.filter((names) => names.length > 0), [["b"], ["c"]]); // prettier-ignore
+  t.deepEqual(rounds.filter((names) => names.length > 0), [["b"], ["c"]]);
 });
 
 test("page requests that arrive together are not answered synchronously", async (t) => {
@@ -125,20 +125,20 @@ test("a large page is built in slices with clients served in between, and is aba
   t.is(said.at(-1), "nothing");
 });
 
-/** Until it has something to say. */
+/** Iterates until the node sends something. */
 function sentBy(bench: Bench): Message {
   while (bench.sent.length === 0 && bench.deferred.length > 0) iterate(bench);
   return bench.sent.pop()!;
 }
 
-/** The node is empty and has been answered by a peer of so many entries; its repair has begun. */
+/** An empty node that has begun a repair from a peer with the given number of entries. */
 async function beginRepair(bench: Bench, keys: number): Promise<RepairAnswer> {
   const { store } = await openTestStore("b");
   for (let n = 0; n < keys; n++) store.put(`k${n}`, json("1"), NOW);
   bench.node.tick();
   const ping = sentBy(bench) as Message & { readonly kind: "ping" };
   bench.node.receive("b", { ...ping, kind: "pong", name: "b", address: "b", instance: "bbbbbbbb", summary: store.summary() });
-  // An answer that is made in one step has fewer, and says that there is more.
+  // A response built in one step has fewer entries, and sets `more`.
   const entries = Array.from({ length: keys }, (_, n) => store.wireEntry(`k${n}`, []));
   return { ...exchanged(sentBy(bench) as RepairRequest, store), entries, more: false, summary: store.summary() };
 }
@@ -155,7 +155,7 @@ test("a repair keeps merging during a disk write, and its slices share the next 
   t.deepEqual([store.count, bench.storage.batches.length], [1501, 1]);
   await bench.storage.release();
   iterate(bench);
-  t.deepEqual(bench.storage.batches.map((batch) => entriesOf(batch).length), [256, 1501 - 256]); // prettier-ignore
+  t.deepEqual(bench.storage.batches.map((batch) => entriesOf(batch).length), [256, 1501 - 256]);
 });
 
 test("a node that fails while it sends a batch schedules no more work", async (t) => {
@@ -192,7 +192,7 @@ test("a repair pauses when the open batch is full, and resumes after the disk wr
   t.not(bench.storage.get("ek7999"), undefined);
 });
 
-test("stop in the middle of a page: what was merged is written, and nothing is merged any more", async (t) => {
+test("stopping in the middle of a page writes what was merged, and merges no more", async (t) => {
   const bench = await createBench(0);
   bench.node.receive("b", await beginRepair(bench, 1500));
   iterate(bench);

@@ -1,4 +1,4 @@
-/** Listings with folders, ends and both directions, page by page, against what a plain look over all keys says. */
+/** Paged listings with folders, bounds and both directions, compared with a simple scan of all keys. */
 import test from "ava";
 import fc from "fast-check";
 import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
@@ -21,7 +21,7 @@ const asked = fc.record({
 
 const bytesOf = (key: string): string => Buffer.from(key).toString("latin1");
 
-/** Each key or folder once, in the order in which it is met. */
+/** Each key or folder once, in listing order. */
 function expected(keys: readonly string[], { prefix = "", start = "", end, reverse, separator }: KvRangeOptions): string[] {
   const inside = keys
     .filter((key) => key.startsWith(prefix) && bytesOf(key) >= bytesOf(start) && (end === undefined || bytesOf(key) < bytesOf(end)))
@@ -36,7 +36,7 @@ function expected(keys: readonly string[], { prefix = "", start = "", end, rever
   return [...new Set(names)];
 }
 
-test("pages hold every key and folder once, in order, whatever was asked for", async (t) => {
+test("pages contain every key and folder once and in order, for any options", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(
@@ -66,7 +66,7 @@ test("pages hold every key and folder once, in order, whatever was asked for", a
             if (++pages > 200) return t.fail(`no end of ${JSON.stringify(query)}`);
           } while (after !== undefined);
           const all = expected(keys, query);
-          t.deepEqual([found, foldersInOrder], [all.filter((name) => name.startsWith("key")), all.filter((name) => name.startsWith("folder"))], JSON.stringify(query)); // prettier-ignore
+          t.deepEqual([found, foldersInOrder], [all.filter((name) => name.startsWith("key")), all.filter((name) => name.startsWith("folder"))], JSON.stringify(query));
         }
       },
     ),

@@ -1,4 +1,4 @@
-/** Who is told what of the repairs and comparisons that operators ask for: each the answer to what they asked, and nobody another's. */
+/** Repairs and comparisons requested by operators: each caller gets the result of its own request. */
 import test from "ava";
 import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
@@ -14,7 +14,7 @@ interface Bench {
   readonly asked: Parameters<RepairNode["operate"]>[0][];
   readonly ended: (number: number, peer: string) => void;
   readonly compared: (ticket: number, found: Comparison | string) => void;
-  /** All that wait have waited for long enough. */
+  /** Fires the timeouts of all waiting callers. */
   readonly timeOut: () => void;
 }
 
@@ -39,7 +39,7 @@ function createBench(repairsEnded: number): Bench {
   };
 }
 
-test("a peer is called by its name, or by any address that leads to it", (t) => {
+test("a peer can be identified by its name or by any of its addresses", (t) => {
   for (const name of ["b", "b.local", "node-b"]) {
     const { desk, asked } = createBench(0);
     void desk.repair(name);
@@ -47,7 +47,7 @@ test("a peer is called by its name, or by any address that leads to it", (t) => 
   }
 });
 
-test("a repair is answered by the receipt of its peer that is made after it was asked for", async (t) => {
+test("a repair request resolves with the peer's first receipt after the request", async (t) => {
   const { desk, asked, ended } = createBench(4);
   const answer = desk.repair("node-b");
   t.deepEqual(asked, [{ type: "repair", peer: "b", acceptsRemovals: false }]);
@@ -57,7 +57,7 @@ test("a repair is answered by the receipt of its peer that is made after it was 
   t.deepEqual(await answer, receipt(6, "b"));
 });
 
-test("a repair that takes long: which receipt will be its own", async (t) => {
+test("a slow repair returns the number that identifies its future receipt", async (t) => {
   const { desk, ended, timeOut } = createBench(4);
   const answer = desk.repair("node-b");
   ended(5, "c");
@@ -65,7 +65,7 @@ test("a repair that takes long: which receipt will be its own", async (t) => {
   t.deepEqual(await answer, { underWay: true, peer: "b", after: 4 });
 });
 
-test("comparisons: a refusal and a late answer reach whoever asked for them, and nobody else", async (t) => {
+test("a failed or late comparison affects only its own caller", async (t) => {
   const { desk, compared, timeOut } = createBench(0);
   const late = desk.compare("b");
   timeOut();
@@ -78,7 +78,7 @@ test("comparisons: a refusal and a late answer reach whoever asked for them, and
   t.deepEqual(await second, comparison(2));
 });
 
-test("two comparisons with one peer at once: the first has its result, the second is told why it has none", async (t) => {
+test("of two concurrent comparisons with one peer, the first gets its result and the second an error", async (t) => {
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = [nodes[0]!, nodes[1]!];
   await b.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
@@ -87,7 +87,7 @@ test("two comparisons with one peer at once: the first has its result, the secon
   t.like(await first, { peer: "b", atLeast: 1, sides: { here: { receives: 1 } } });
 });
 
-test("the status has the last receipt of each peer, also of a repair that found nothing, and hides no last one that did", async (t) => {
+test("the status has each peer's last receipt, and an empty repair does not replace lastRepair", async (t) => {
   const { nodes } = await createCluster(["a", "b", "c"]);
   const { kv } = nodes[0]!;
   await nodes[1]!.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
@@ -99,7 +99,7 @@ test("the status has the last receipt of each peer, also of a repair that found 
   t.deepEqual([kv.status().lastRepair, kv.status().repairs.slice(-2)], [fromB as RepairReceipt, [fromB, fromC] as RepairReceipt[]]);
 });
 
-test("receipts are kept of the 64 peers that repaired last", (t) => {
+test("only the receipts of the last 64 peers are kept", (t) => {
   const receipts = new Map<string, RepairReceipt>();
   for (let number = 1; number <= 70; number++) keepReceipt(receipts, receipt(number, `peer-${number === 70 ? 10 : number}`));
   t.deepEqual([receipts.size, receipts.get("peer-5"), receipts.get("peer-10")?.number], [64, undefined, 70]);

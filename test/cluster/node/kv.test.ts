@@ -1,4 +1,4 @@
-/** What the faces of a node call: keys and tokens at the border, values that have expired, listings page by page, and watchers. */
+/** The Kv interface of a node: validation of keys and tokens, expiry, paged listings, and watchers. */
 import assert from "node:assert/strict";
 import test from "ava";
 import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
@@ -12,7 +12,7 @@ import { createCluster, createHeldStorage, createTestNode, quiet } from "../../s
 import { holdsAsync } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";
 
-const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(/^[a-z]+$/.test(text) ? JSON.stringify(text) : text), ...more }); // prettier-ignore
+const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(/^[a-z]+$/.test(text) ? JSON.stringify(text) : text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined =>
   value === undefined
     ? undefined
@@ -21,7 +21,7 @@ const textOf = (value: KvValue | undefined): string | undefined =>
         .replace(/^"([a-z]+)"$/, "$1");
 const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
-test("a value comes back as it was written, with who wrote it, when, and as what", async (t) => {
+test("a value is returned as written, with its writer, time and content type", async (t) => {
   const { kv } = await createTestNode("a");
   const { changed, copies, tokens } = await kv.write([
     put("ключ", '{"x":1}'),
@@ -44,7 +44,7 @@ test("writeEach stores or rejects each operation separately", async (t) => {
     refusals?.map((error) => error?.code),
     ["invalid", "condition-failed", undefined, "invalid", undefined],
   );
-  t.deepEqual(["a", "b", "c"].map((key) => textOf(kv.get(key))), ["2", "6", "5"]); // prettier-ignore
+  t.deepEqual(["a", "b", "c"].map((key) => textOf(kv.get(key))), ["2", "6", "5"]);
 });
 
 test("writeEach accepts more operations than the inbox holds", async (t) => {
@@ -69,7 +69,7 @@ test("keys have 1 to 1,024 bytes of UTF-8", async (t) => {
   t.deepEqual([textOf(kv.get("ключ".repeat(128))), textOf(kv.get("\0"))], ["1", "2"]);
 });
 
-test("lifetimes: from one millisecond to a hundred years; the value is gone from its very millisecond", async (t) => {
+test("a time to live is 1 ms to 100 years, and the value expires at the exact millisecond", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   for (const ttlMs of [0, -1, NaN, Infinity, 1e14]) await t.throwsAsync(kv.write([put("k", "1", { ttlMs })]), { code: "invalid" });
@@ -79,12 +79,12 @@ test("lifetimes: from one millisecond to a hundred years; the value is gone from
   t.is(textOf(kv.get("k")), "short");
   clock.advance(1);
   t.deepEqual([kv.get("k"), kv.siblings("k"), textOf(kv.get("l"))], [undefined, [], "lasting"]);
-  t.deepEqual(kv.list({ limit: 10 }).entries.map(({ key }) => key), ["l"]); // prettier-ignore
+  t.deepEqual(kv.list({ limit: 10 }).entries.map(({ key }) => key), ["l"]);
   await kv.write([put("k", "other", { token: (await kv.write([put("k", "again")])).tokens[0] })]);
   t.is(textOf(kv.get("k")), "other");
 });
 
-test("tokens: a write with one replaces what its read showed and nothing else; a deletion likewise", async (t) => {
+test("a write or delete with a token removes only the values that the read saw", async (t) => {
   const { kv } = await createTestNode("a");
   await kv.write([put("k", "1")]);
   const { token } = kv.get("k")!;
@@ -97,11 +97,11 @@ test("tokens: a write with one replaces what its read showed and nothing else; a
   await kv.write([put("k", "4", { beside: true })]);
   t.is(kv.siblings("k").length, 2);
   await kv.write([put("k", "5", { token: kv.get("k")!.token })]);
-  t.deepEqual(kv.siblings("k").map(textOf), ["5"], "the token of any of them names all of them");
+  t.deepEqual(kv.siblings("k").map(textOf), ["5"], "the token of any sibling covers all siblings");
   t.deepEqual((await kv.write([{ key: "k", value: undefined, token }])).changed, [false], "seen already");
 });
 
-test("a token of another key, or none at all, is refused before anything is written", async (t) => {
+test("an invalid token, or one for another key, is rejected before anything is written", async (t) => {
   const { kv } = await createTestNode("a");
   await kv.write([put("k", "1"), put("l", "1")]);
   const { token } = kv.get("k")!;
@@ -119,10 +119,10 @@ test("get shows one of the siblings, the same one that siblings shows first", as
   t.deepEqual(kv.siblings("k").map(textOf), ["3", "1", "2"]);
 });
 
-/** Also what shares bytes, and what is more bytes than characters. */
+/** Includes keys with common byte prefixes, and multi-byte characters. */
 const name = fc.string({ unit: fc.constantFrom("a", "b", "é", "è", "鍵", "🔑", "\u{10ffff}", "\x7f"), minLength: 1, maxLength: 4 });
 
-test("list: the keys with a prefix, in the order of their bytes, page by page, each once", async (t) => {
+test("list returns each key with the prefix once, in byte order, page by page", async (t) => {
   await holdsAsync(
     t,
     fc.asyncProperty(
@@ -144,14 +144,14 @@ test("list: the keys with a prefix, in the order of their bytes, page by page, e
         assert.deepEqual(listed, expected);
         const from = keys[0] ?? "a";
         const rest = kv.list({ prefix, after: from, limit: 100 }).entries.map(({ key }) => key);
-        assert.deepEqual(rest, expected.filter((key) => byBytes(key, from) > 0)); // prettier-ignore
+        assert.deepEqual(rest, expected.filter((key) => byBytes(key, from) > 0));
       },
     ),
     { numRuns: 60 },
   );
 });
 
-test("list: pages of nothing but expired keys are empty and still lead on", async (t) => {
+test("a page of only expired keys is empty but still has a cursor", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   for (let n = 0; n < 6; n++) await kv.write([put(`k${n}`, "1", n < 4 ? { ttlMs: 1 } : {})]);
@@ -162,7 +162,7 @@ test("list: pages of nothing but expired keys are empty and still lead on", asyn
   t.deepEqual([second.entries.map(({ key }) => key), second.cursor], [["k4", "k5"], undefined]);
 });
 
-test("reads see what is durable, and nothing else", async (t) => {
+test("reads see only durable data", async (t) => {
   const storage = createHeldStorage();
   const { kv } = await createTestNode("a", { storage });
   const events: KvEvent[] = [];
@@ -176,7 +176,7 @@ test("reads see what is durable, and nothing else", async (t) => {
   t.is(events.length, 1);
 });
 
-test("watchers hear of puts and deletions of their prefix, from whomever they come, until they stop", async (t) => {
+test("watchers get local and replicated puts and deletes of their prefix, until they stop", async (t) => {
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [NonNullable<(typeof nodes)[0]>["kv"], NonNullable<(typeof nodes)[0]>["kv"]];
   const heard: string[] = [];
@@ -194,7 +194,7 @@ test("watchers hear of puts and deletions of their prefix, from whomever they co
   t.is(heard.length, 3);
 });
 
-test("a watcher hears of each change that peers push, also when two of a new key become durable together", async (t) => {
+test("a watcher gets each pushed change, even when two changes of a new key become durable together", async (t) => {
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ node }) => node) as [Node, Node];
   const heard: string[] = [];
@@ -208,7 +208,7 @@ test("a watcher hears of each change that peers push, also when two of a new key
   t.deepEqual(heard, ["put k 1", "put k 2"]);
 });
 
-test("a watcher hears of an expiry when it is swept", async (t) => {
+test("a watcher gets an expire event when the value is swept", async (t) => {
   const clock = createClock();
   const { kv, node } = await createTestNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 5 })]);
@@ -243,7 +243,7 @@ test("copies: a write counts the nodes that hold it, and fails with the count wh
   t.is(textOf(nodes[1]!.kv.get("k")), "2", "and reaches the others when they are back");
 });
 
-test("the status: what is held, who is there, whether it is the same, and what the last repair did", async (t) => {
+test("the status reports the data, the peers, whether they are in sync, and the last repair", async (t) => {
   const { nodes, tick } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [NonNullable<(typeof nodes)[0]>["kv"], NonNullable<(typeof nodes)[0]>["kv"]];
   await a.write([put("k", "1"), put("l", "2")], { local: true });
@@ -268,14 +268,14 @@ test("the status: what is held, who is there, whether it is the same, and what t
   t.is(b.status().stopped, "the node is stopping");
 });
 
-test("text that is no JSON is refused where it is said to be JSON, and the node goes on", async (t) => {
+test("invalid JSON is rejected when declared as JSON, and the node keeps running", async (t) => {
   const { kv } = await createTestNode("a");
   await t.throwsAsync(kv.write([{ key: "k", value: Buffer.from('{"a') }]), { code: "invalid", message: /not JSON .* content type/ });
   await kv.write([{ key: "k", value: Buffer.from('{"a'), contentType: "text/plain" }]);
   t.is(kv.get("k")?.contentType, "text/plain");
 });
 
-test("a watcher that throws is reported, and neither the write nor the other watchers suffer", async (t) => {
+test("a watcher's exception is reported, and affects neither the write nor other watchers", async (t) => {
   const errors: unknown[] = [];
   const { kv } = await createTestNode("a", { onWatcherError: (error) => errors.push(error) });
   const heard: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * The order of effects: step, persist, and only then send, acknowledge and publish. The storage is durable when the test says so, so
- * whatever leaves too early is seen to.
+ * The order of effects: step, persist, and only then send, acknowledge and publish. The test decides when a batch becomes durable, so it
+ * detects any output that leaves too early.
  */
 import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
@@ -36,7 +36,7 @@ async function pushFrom(name: string, key: string): Promise<Message> {
   return { kind: "push", exchange: 7, entries: [store.wireEntry(key, [])], context: store.context };
 }
 
-test("rule 1: nothing is sent, acknowledged or published before the batch that holds it is durable, and no dot leaves", async (t) => {
+test("nothing is sent, acknowledged or published, and no dot leaves the node, before its batch is durable", async (t) => {
   const held = await createHeld(["b"]);
   meet(held, "b");
   held.sent.length = 0;
@@ -52,7 +52,7 @@ test("rule 1: nothing is sent, acknowledged or published before the batch that h
   await held.storage.release();
   t.true(written.value?.ok);
   t.deepEqual(held.changed, ["k"]);
-  t.deepEqual(held.sent.map(({ to, message }) => [to, message.kind]), [["b", "push"]]); // prettier-ignore
+  t.deepEqual(held.sent.map(({ to, message }) => [to, message.kind]), [["b", "push"]]);
   t.is(held.kv.get("k")?.writer, "a");
 });
 
@@ -66,11 +66,11 @@ test("a push is acknowledged when it is durable here", async (t) => {
   await held.storage.release();
   t.deepEqual([replies, held.changed], [[{ kind: "push-ack", exchange: 7, accepted: true }], ["k"]]);
   held.node.receive("b", push, (reply) => replies.push(reply));
-  t.is(replies.length, 2, "what changes nothing waits for nothing");
+  t.is(replies.length, 2, "a push that changes nothing is acknowledged at once");
   t.deepEqual([held.storage.batches.length, held.changed], [1, ["k"]]);
 });
 
-test("one inbox, one batch: what comes while a batch is on its way shares the next one, in its order", async (t) => {
+test("inputs that arrive during a disk write share the next batch, in order", async (t) => {
   const held = await createHeld();
   const results = ["a", "b", "c", "d"].map((key) => watched(held.node.write([put(key)], 1)));
   held.node.receive("x", await pushFrom("x", "e"));
@@ -78,14 +78,14 @@ test("one inbox, one batch: what comes while a batch is on its way shares the ne
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"]]);
   await held.storage.release();
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"], ["eb", "ec", "ed", "ee"]]);
-  t.deepEqual(results.map(({ value }) => value?.ok), [true, undefined, undefined, undefined]); // prettier-ignore
+  t.deepEqual(results.map(({ value }) => value?.ok), [true, undefined, undefined, undefined]);
   await held.storage.release();
-  t.deepEqual(results.map(({ value }) => value?.ok), [true, true, true, true]); // prettier-ignore
+  t.deepEqual(results.map(({ value }) => value?.ok), [true, true, true, true]);
   t.deepEqual(held.changed, ["a", "b", "c", "d", "e"]);
   t.is(held.storage.waiting, 0);
 });
 
-test("an answer that depends on what is not durable yet waits with it: a pong that tells of a write", async (t) => {
+test("a pong that reflects a pending write is held back until the write is durable", async (t) => {
   const held = await createHeld();
   void held.node.write([put("k")], 1);
   void held.node.write([put("l")], 1);
@@ -120,10 +120,10 @@ test("a batch holds a limited number of inputs; the rest wait for the next", asy
   t.like(held.node.backlog, { inbox: 0, writes: 0 });
 });
 
-test("a full inbox refuses what comes, and takes again when it has emptied", async (t) => {
+test("a full inbox rejects new inputs, and accepts them again once it has drained", async (t) => {
   const held = await createHeld();
   void held.node.write([put("first")], 1);
-  // While a batch is on its way the open batch takes its share, and the inbox the rest.
+  // During a disk write the open batch fills first, and then the inbox.
   for (let n = 0; n < BATCH_INPUTS_MAX + INBOX_MAX; n++) void held.node.write([put(`k${n % 100}`)], 1);
   const refused = await held.node.write([put("late")], 1);
   t.true(!refused.ok && refused.error.code === "overloaded" && refused.copies === 0);
@@ -136,13 +136,13 @@ test("a full inbox refuses what comes, and takes again when it has emptied", asy
   t.is(held.kv.get("late")?.siblings, 1);
 });
 
-function refusals(node: Node): Promise<(string | undefined)[]> {
+function errorCodes(node: Node): Promise<(string | undefined)[]> {
   return Promise.all([node.write([put("late")], 1), node.write([put("later")], 2)]).then((results) =>
     results.map((result) => (result.ok ? undefined : result.error.code)),
   );
 }
 
-test("when the storage fails, all that waits is refused, it is said once, and nothing is taken any more", async (t) => {
+test("a storage failure rejects all pending and later requests, and is reported once", async (t) => {
   const held = await createHeld(["b"]);
   meet(held, "b");
   held.sent.length = 0;
@@ -151,12 +151,12 @@ test("when the storage fails, all that waits is refused, it is said once, and no
   held.node.receive("b", await pushFrom("b", "m"), (reply) => replies.push(reply));
   await quiet();
   await held.storage.fail(new ConcordError("disk-full", "no room"));
-  t.deepEqual((await Promise.all(waiting)).map((result) => (result.ok ? "ok" : result.error.code)), ["disk-full", "disk-full"]); // prettier-ignore
-  t.deepEqual(replies, [undefined], "and a peer hears nothing, which it takes for a loss");
-  t.deepEqual(held.failures.map(({ message }) => message), ["no room"]); // prettier-ignore
+  t.deepEqual((await Promise.all(waiting)).map((result) => (result.ok ? "ok" : result.error.code)), ["disk-full", "disk-full"]);
+  t.deepEqual(replies, [undefined], "a peer gets no reply, as if the message were lost");
+  t.deepEqual(held.failures.map(({ message }) => message), ["no room"]);
   t.deepEqual([held.sent, held.changed], [[], []]);
   t.is(held.node.stopped?.message, "no room");
-  t.deepEqual(await refusals(held.node), ["disk-full", "disk-full"]);
+  t.deepEqual(await errorCodes(held.node), ["disk-full", "disk-full"]);
   held.node.tick();
   held.node.unreachable("b", "gone");
   held.node.receive("b", await pushFrom("b", "n"), (reply) => replies.push(reply));
@@ -164,43 +164,43 @@ test("when the storage fails, all that waits is refused, it is said once, and no
   t.deepEqual([held.storage.batches.length, held.failures.length, held.sent.length, replies.length], [1, 1, 0, 2]);
 });
 
-test("an error that is no ConcordError is a failed storage", async (t) => {
+test("an error other than ConcordError counts as a storage failure", async (t) => {
   const held = await createHeld();
   const waiting = held.node.write([put("k")], 1);
   await quiet();
   await held.storage.fail(new TypeError("a bug"));
   const result = await waiting;
   t.true(!result.ok && result.error.code === "storage-failed" && result.error.message === "a bug");
-  t.deepEqual(await refusals(held.node), ["storage-failed", "storage-failed"]);
+  t.deepEqual(await errorCodes(held.node), ["storage-failed", "storage-failed"]);
 });
 
-test("a step that breaks ends the node in the same way", async (t) => {
+test("an exception in a step stops the node like a storage failure", async (t) => {
   const held = await createHeld();
   await held.storage.letGo();
   await held.node.write([put("k")], 1);
-  const broken = { ...put("k"), get write(): never { throw new Error("broken invariant: as planned"); } }; // prettier-ignore
+  const broken = { ...put("k"), get write(): never { throw new Error("broken invariant: as planned"); } };
   const results = await Promise.all([held.node.write([broken], 1), held.node.write([put("l")], 1)]);
   t.true(results.every((result) => !result.ok));
-  t.deepEqual(held.failures.map(({ message }) => message), ["broken invariant: as planned"]); // prettier-ignore
+  t.deepEqual(held.failures.map(({ message }) => message), ["broken invariant: as planned"]);
   t.is(held.kv.get("l"), undefined);
 });
 
-test("stop: what was taken is done, what comes later is refused, and the promise resolves when all is durable", async (t) => {
+test("stop finishes accepted requests, rejects later ones, and resolves when everything is durable", async (t) => {
   const held = await createHeld();
   const taken = [watched(held.node.write([put("k")], 1)), watched(held.node.write([put("l")], 1))];
   let stopped = false;
   const stopping = Promise.all([held.node.stop(), held.node.stop()]).then(() => (stopped = true));
-  t.deepEqual(await refusals(held.node), ["stopping", "stopping"]);
+  t.deepEqual(await errorCodes(held.node), ["stopping", "stopping"]);
   await held.storage.release();
   t.deepEqual([stopped, taken.map(({ value }) => value?.ok)], [false, [true, undefined]]);
   await held.storage.release();
   await stopping;
-  t.deepEqual(taken.map(({ value }) => value?.ok), [true, true]); // prettier-ignore
+  t.deepEqual(taken.map(({ value }) => value?.ok), [true, true]);
   t.is(held.storage.waiting, 0);
   await held.node.stop();
 });
 
-test("stop: a write that waits for copies is answered with what is certain", async (t) => {
+test("stop answers a write that waits for copies with the confirmed count", async (t) => {
   const held = await createHeld(["b"]);
   meet(held, "b");
   const waiting = watched(held.node.write([put("k")], 2));
@@ -210,7 +210,7 @@ test("stop: a write that waits for copies is answered with what is certain", asy
   t.true(waiting.value?.ok === false && waiting.value.error.code === "stopping" && waiting.value.copies === 1);
 });
 
-test("a refused write, and a message without an answer, are answered without a batch", async (t) => {
+test("a rejected write and a message without a reply need no storage write", async (t) => {
   const held = await createHeld();
   const result = await held.node.write([put("k"), { key: "l", write: json("x".repeat(9_000_000)) }], 1);
   t.true(!result.ok && result.error.code === "too-large");

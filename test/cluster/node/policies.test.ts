@@ -1,4 +1,4 @@
-/** Merge policies through the Kv of nodes that write without knowledge of each other and meet: what is stored, shown, refused and listed. */
+/** Merge policies through the Kv interface, with concurrent writes on two nodes: what is stored, shown, rejected and listed. */
 import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { ENTRY_BYTES_MAX } from "../../../lib/core/store/capacity.ts";
@@ -16,7 +16,7 @@ const shown = (node: TestNode, key: string): unknown => jsonOf(node.kv.get(key))
 
 const MERGE = ["cart:=union", "config:=fields", "n:=counter", "all:=siblings", "low:=min", "high:=max"];
 
-/** Two nodes of which neither hears of the other until `meet`. */
+/** Two nodes that are partitioned until `meet` is called. */
 async function pair(options: TestNodeOptions = {}) {
   const clock = options.clock ?? createClock();
   const [a, b] = [
@@ -36,7 +36,7 @@ async function pair(options: TestNodeOptions = {}) {
   return { a, b, meet, clock };
 }
 
-test("increments of all sides add up, also onto a number that was there before", async (t) => {
+test("increments from all nodes add up, also on top of an existing number", async (t) => {
   const { a, b, meet } = await pair();
   await a.kv.write([put("m", 10)]);
   await meet("m");
@@ -54,7 +54,7 @@ test("increments of all sides add up, also onto a number that was there before",
 
 test("a touch of a number at two nodes does not count it twice", async (t) => {
   const { a, b, meet } = await pair();
-  // As it lies there when the policy comes later than the value.
+  // The state of a value that was written before the policy was set.
   const plain = await createTestNode("c");
   await plain.kv.write([put("n:1", 10)]);
   for (const node of [a, b]) {
@@ -70,14 +70,14 @@ test("a touch of a number at two nodes does not count it twice", async (t) => {
   t.is(shown(a, "n:1"), 11);
 });
 
-test("a union keeps what anyone added, also when the write's token had not seen it, and a touch keeps it all", async (t) => {
+test("a union keeps all added elements, even those that the write's token had not seen, and so does a touch", async (t) => {
   const { a, b, meet } = await pair();
   await a.kv.write([put("cart:1", ["x"])]);
   const { token } = a.kv.get("cart:1")!;
   await a.kv.write([put("cart:1", ["x", "y"], { token })]);
   await a.kv.write([put("cart:1", ["x", "z"], { token })]);
   t.deepEqual((shown(a, "cart:1") as string[]).sort(), ["x", "y", "z"]);
-  t.is(a.kv.get("cart:1")!.siblings, 1, "a write takes up all that its node holds");
+  t.is(a.kv.get("cart:1")!.siblings, 1, "a write absorbs all siblings on its node");
   await meet("cart:1");
   await Promise.all([a.kv.write([put("cart:1", ["x", "y", "z", "a"])]), b.kv.write([put("cart:1", ["y", "b"])])]);
   await meet("cart:1");
@@ -92,7 +92,7 @@ test("a union keeps what anyone added, also when the write's token had not seen 
   );
 });
 
-test("fields, max, min and siblings show what they say; listings and watchers as well", async (t) => {
+test("fields, max, min and siblings apply to reads, listings and watchers", async (t) => {
   const { a, b, meet } = await pair();
   const seen: unknown[] = [];
   a.kv.watch("", ({ value }) => seen.push(jsonOf(value)));
@@ -117,7 +117,7 @@ test("fields, max, min and siblings show what they say; listings and watchers as
   t.true(seen.some((value) => JSON.stringify(value) === '{"size":1,"colour":2}'));
 });
 
-test("equal values count as one, and are no conflict; a write that has seen them ends one", async (t) => {
+test("equal values are not a conflict, and a write that has seen all siblings resolves one", async (t) => {
   const { a, b, meet } = await pair();
   await a.kv.write([put("same", { x: 1, y: 2 }), put("k", 1)]);
   await b.kv.write([{ key: "same", value: Buffer.from('{"y":2, "x":1}') }, put("k", 2)]);
@@ -137,7 +137,7 @@ test("equal values count as one, and are no conflict; a write that has seen them
   t.deepEqual(a.kv.conflicts({ limit: 10 }).entries, []);
 });
 
-test("an increment keeps the time that the number has, unless it is given one", async (t) => {
+test("an increment keeps the number's expiry unless it has its own time to live", async (t) => {
   const { a, b, meet, clock } = await pair();
   const left = (node: TestNode, key: string): number | undefined => node.kv.get(key)?.expiresInMs;
   for (const key of ["n:1", "plain"]) {
@@ -149,21 +149,21 @@ test("an increment keeps the time that the number has, unless it is given one", 
     t.is(left(a, key), 5_000);
     clock.advance(5_001);
     await a.kv.write([add(key, 1)]);
-    t.deepEqual([shown(a, key), left(a, key)], [1, undefined], "a new number stays");
+    t.deepEqual([shown(a, key), left(a, key)], [1, undefined], "a new number does not expire");
     await a.kv.write([add(key, 1)]);
     t.is(left(a, key), undefined);
   }
   await a.kv.write([put("plain", 7, { ttlMs: 60_000 })]);
   await a.kv.write([add("plain", 1)]);
-  t.deepEqual([shown(a, "plain"), left(a, "plain")], [8, 60_000], "a number that was written keeps its time too");
+  t.deepEqual([shown(a, "plain"), left(a, "plain")], [8, 60_000], "a number that was written keeps its expiry too");
   await Promise.all([a.kv.write([add("n:2", 1, { ttlMs: 20_000 })]), b.kv.write([add("n:2", 1, { ttlMs: 30_000 })])]);
   await meet("n:2");
   await Promise.all([a.kv.write([add("n:2", 1)]), b.kv.write([add("n:2", 1)])]);
   await meet("n:2");
-  t.deepEqual([shown(a, "n:2"), left(a, "n:2"), left(b, "n:2")], [4, 30_000, 30_000], "of two that met, the longer time");
+  t.deepEqual([shown(a, "n:2"), left(a, "n:2"), left(b, "n:2")], [4, 30_000, 30_000], "after a merge the later expiry wins");
 });
 
-test("what has expired is not taken up", async (t) => {
+test("a write does not absorb expired values", async (t) => {
   const { a, clock } = await pair();
   await a.kv.write([put("cart:", ["old"], { ttlMs: 1_000 }), add("n:", 5, { ttlMs: 1_000 })]);
   clock.advance(1_001);
@@ -171,7 +171,7 @@ test("what has expired is not taken up", async (t) => {
   t.deepEqual([shown(a, "cart:"), shown(a, "n:")], [["new"], 1]);
 });
 
-test("what a policy cannot take is refused before anything changes, and says why", async (t) => {
+test("a value that does not suit the policy is rejected with a reason, before anything changes", async (t) => {
   const { a } = await pair();
   await a.kv.write([put("text", "x"), put("half", 0.5)]);
   const before = a.kv.hash();
@@ -198,7 +198,7 @@ test("what a policy cannot take is refused before anything changes, and says why
   await t.throwsAsync(a.kv.write([add("big", 1)]), { code: "invalid", message: /2\^53/ });
 });
 
-test("the tag and the token of a receipt are those of what the key shows then", async (t) => {
+test("a receipt's tag and token match those of a following read", async (t) => {
   const { a } = await pair();
   for (const operation of [put("cart:", [1]), put("cart:", [2]), add("n:", 1), add("n:", 2)]) {
     const receipt = await a.kv.write([operation]);
@@ -207,7 +207,7 @@ test("the tag and the token of a receipt are those of what the key shows then", 
   }
 });
 
-test("values of two kinds do not merge, and what is stored is never shown", async (t) => {
+test("values of different kinds do not merge, and the internal format is never shown", async (t) => {
   const { a, b, meet } = await pair();
   const plain = await createTestNode("z");
   await plain.kv.write([put("cart:", "text")]);

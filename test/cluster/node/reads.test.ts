@@ -1,8 +1,8 @@
-/** Reads of several nodes about what one of them has deleted: the deletion goes with its reason, so that it holds at once on both sides. */
+/** Multi-node reads of a key that one node has deleted. The deletion is sent with its proof, so it applies on both sides at once. */
 import test, { type ExecutionContext } from "ava";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 
-/** Two nodes that let nothing go without a reason, hold a key, and are told of nothing by each other for now. */
+/** Two nodes that hold one key, remove nothing without proof, and do not replicate to each other for now. */
 async function startPair(t: ExecutionContext): Promise<readonly [TestNode, TestNode]> {
   const tuning = { pingEveryMs: 3_600_000, jitterMs: 0, dropShareMax: 0, dropsAllowed: 0 };
   const first = await startTestNode(t, { tuning });
@@ -13,21 +13,21 @@ async function startPair(t: ExecutionContext): Promise<readonly [TestNode, TestN
   return [first, second];
 }
 
-test("what another node has deleted is gone for who reads both", async (t) => {
+test("a read of both nodes sees a deletion made on the other node", async (t) => {
   const [first, second] = await startPair(t);
   await second.kv.write([{ key: "k", value: undefined }], { local: true });
   t.is(await first.kv.refresh("k", { copies: 2 }), 2);
   t.is(first.kv.get("k"), undefined);
 });
 
-test("what was deleted here goes there, when a read finds it", async (t) => {
+test("a read propagates a local deletion to the other node", async (t) => {
   const [first, second] = await startPair(t);
   await first.kv.write([{ key: "k", value: undefined }], { local: true });
   t.is(await first.kv.refresh("k", { copies: 2 }), 2);
   await until(t, "it is gone there", () => second.kv.get("k") === undefined);
 });
 
-test("a value that was replaced and then deleted goes as well", async (t) => {
+test("a read also removes a value that was replaced and then deleted", async (t) => {
   const [first, second] = await startPair(t);
   await second.kv.write([{ key: "k", value: Buffer.from("2") }], { local: true });
   await second.kv.write([{ key: "k", value: undefined }], { local: true });

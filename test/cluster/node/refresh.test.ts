@@ -1,4 +1,4 @@
-/** Reads of several nodes: what they hold is merged, what was stale is repaired on both sides, and what cannot be had is said. */
+/** Multi-node reads: values are merged, stale data is repaired on both sides (read repair), and failures are reported. */
 import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { createCluster, quiet } from "../../support/driven-nodes.ts";
@@ -7,7 +7,7 @@ const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOper
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
 const unpushed = { local: true } as const;
 
-test("a read of two nodes finds what only the other holds, and a deletion that only the other knows", async (t) => {
+test("a read of two nodes finds a value or a deletion that only the other node has", async (t) => {
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("shared", "1")]);
@@ -21,7 +21,7 @@ test("a read of two nodes finds what only the other holds, and a deletion that o
   t.is(await a.refresh("k", { copies: 1 }), 1);
 });
 
-test("a read pushes to the other what that turns out to lack, and merges what both wrote apart", async (t) => {
+test("a read pushes missing values to the other node, and merges concurrent writes", async (t) => {
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("k", "1")]);
@@ -36,7 +36,7 @@ test("a read pushes to the other what that turns out to lack, and merges what bo
   t.is(a.hash(), b.hash());
 });
 
-test("more nodes than are known are refused, and those that are down are not waited for", async (t) => {
+test("a read of more nodes than are known is rejected, and nodes that are down are skipped", async (t) => {
   const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
   const { kv } = nodes[0]!;
   await t.throwsAsync(kv.refresh("k", { copies: 4 }), { code: "invalid", message: /knows of 3/ });
@@ -49,7 +49,7 @@ test("more nodes than are known are refused, and those that are down are not wai
   await t.throwsAsync(kv.refresh("k", { copies: 2 }), { code: "too-few-copies" });
 });
 
-test("a peer that says nothing: the next is asked, and at last the client is told", async (t) => {
+test("if a peer does not reply the next is tried, and finally the client gets an error", async (t) => {
   const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
   const { kv, node } = nodes[0]!;
   const deaf = { receive: () => undefined, unreachable: () => undefined };
@@ -61,7 +61,7 @@ test("a peer that says nothing: the next is asked, and at last the client is tol
   t.is(node.replica.load.waitingReads, 0);
 });
 
-test("a token from another node: the answer has seen it, or is refused", async (t) => {
+test("a read with another node's token includes the token's writes, or is rejected", async (t) => {
   const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
   const [a, b, c] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   const { tokens } = await b.write([put("k", "1")], unpushed);
@@ -70,7 +70,7 @@ test("a token from another node: the answer has seen it, or is refused", async (
   const later = await b.write([put("k", "2")], unpushed);
   await b.write([put("k", "3")], unpushed);
   await a.refresh("k", { copies: 1, token: later.tokens[0] });
-  t.is(textOf(a.get("k")), "3", "what replaced it has seen it");
+  t.is(textOf(a.get("k")), "3", "a later write also satisfies the token");
   const gone = await b.write([{ key: "k", value: undefined }], unpushed);
   await a.refresh("k", { copies: 1, token: gone.tokens[0] });
   t.is(a.get("k"), undefined);

@@ -1,4 +1,4 @@
-/** A write that too few nodes confirmed, made once more with the token of the refusal: it is known again, and nobody else's is taken for it. */
+/** Retrying a write that too few nodes confirmed. The token from the error identifies that write, and no other. */
 import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
@@ -34,7 +34,7 @@ async function giveUp({ node }: TestNode, clock: ReturnType<typeof createClock>)
   await quiet();
 }
 
-test("a create, and a compare-and-set, that was stored at too few nodes succeeds when it is repeated", async (t) => {
+test("a create or compare-and-set that reached too few nodes succeeds on retry", async (t) => {
   const { kv, tooFew } = await alone();
   const token = await tooFew(put("1", { condition: absent }));
   await t.throwsAsync(kv.write([put("1", { condition: absent })]), { code: "condition-failed" });
@@ -48,7 +48,7 @@ test("a create, and a compare-and-set, that was stored at too few nodes succeeds
   t.is(textOf(kv.get("k")), "2");
 });
 
-test("what somebody else has written since, and what was merely read, is not taken for one's own", async (t) => {
+test("another client's write, or a value that was only read, is not mistaken for the retried write", async (t) => {
   const { kv, tooFew } = await alone();
   const token = await tooFew(put("1", { condition: absent }));
   const read = kv.get("k")!.token;

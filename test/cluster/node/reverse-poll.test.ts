@@ -1,4 +1,4 @@
-/** Two nodes of which only one can connect: what each hears, without a network and without waiting. */
+/** Reverse polling between two nodes of which only one can connect, on a simulated network and clock. */
 import test from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
@@ -11,24 +11,24 @@ const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, conte
 
 interface Host {
   readonly name: string;
-  /** Drawn at its start. */
+  /** Generated at the host's start. */
   instance: string;
   readonly visits: Visits;
-  /** What its node heard, with whom it takes it to be from. */
-  readonly heard: string[];
+  /** The messages that its node received, with their apparent senders. */
+  readonly received: string[];
   readonly up: Set<string>;
-  /** The exchanges of the answers to its pings. */
+  /** The exchange numbers of the pongs that it received. */
   readonly pongs: number[];
   ping(to: string): void;
   push(to: string): void;
 }
 
-/** Hosts on links that take some time. `shut` holds "from→to" where `from` cannot connect. */
+/** Hosts on links with latency. `shut` contains "from→to" if `from` cannot connect to `to`. */
 class Town {
   nowMs = 0;
   readonly hosts = new Map<string, Host>();
   readonly shut = new Set<string>();
-  /** Visits that wait somewhere, and those that were made. */
+  /** The open polls, and all polls made. */
   waiting = 0;
   made = 0;
   exchange = 0;
@@ -50,7 +50,7 @@ class Town {
   }
 
   addHost(name: string): Host {
-    const [heard, up]: [string[], Set<string>] = [[], new Set()];
+    const [received, up]: [string[], Set<string>] = [[], new Set()];
     const known = new Set<string>();
     const pingOf = (kind: Ping["kind"], exchange: number): Ping => ({
       kind,
@@ -61,7 +61,7 @@ class Town {
       summary,
     });
     const receive = (from: string, message: Message, reply?: (message: Message | undefined) => void): void => {
-      heard.push(`${message.kind} of ${from}`);
+      received.push(`${message.kind} of ${from}`);
       if (message.kind === "pong") {
         up.add(from);
         host.pongs.push(message.exchange);
@@ -74,7 +74,7 @@ class Town {
       if (message.kind === "push") reply?.({ kind: "push-ack", exchange: message.exchange, accepted: true });
     };
     const unreachable = (to: string): void => {
-      heard.push(`${to} is not reached`);
+      received.push(`${to} is not reached`);
       up.delete(to);
     };
     const visits = new Visits({
@@ -87,7 +87,7 @@ class Town {
       later: (afterMs, run) => this.later(afterMs, run),
     });
     const host: Host = {
-      ...{ name, instance: `${name}1`.padEnd(8), visits, heard, up, pongs: [] },
+      ...{ name, instance: `${name}1`.padEnd(8), visits, received, up, pongs: [] },
       ping: (to) => visits.send(to, pingOf("ping", ++this.exchange)),
       push: (to) => visits.send(to, { kind: "push", exchange: ++this.exchange, entries: [], context: new Context() }),
     };
@@ -120,8 +120,8 @@ class Town {
   }
 }
 
-/** `home` reaches `office`, which does not reach it; they have met. */
-function met() {
+/** Two hosts that have met. `home` can connect to `office`, but not the reverse. */
+function connectedPair() {
   const town = new Town();
   const [office, home] = [town.addHost("office"), town.addHost("home")];
   town.shut.add("office→home");
@@ -130,25 +130,25 @@ function met() {
   return { town, office, home };
 }
 
-test("a peer that answers and never pings is visited, and pings in return", (t) => {
-  const { town, office, home } = met();
+test("a peer that replies but never pings is polled, and then pings back", (t) => {
+  const { town, office, home } = connectedPair();
   t.true(office.up.has("home"));
   t.true(home.up.has("office"));
   t.is(town.waiting, 1);
   t.deepEqual([office.visits.sideOf("home"), home.visits.sideOf("office")], ["peer", "this-node"]);
 });
 
-test("a push arrives at once, as from a peer that connects, and its acknowledgement too", (t) => {
-  const { town, office, home } = met();
+test("a push and its acknowledgement arrive without delay, as over a direct connection", (t) => {
+  const { town, office, home } = connectedPair();
   for (let i = 0; i < 3; i++) office.push("home");
-  [office.heard.length, home.heard.length] = [0, 0];
+  [office.received.length, home.received.length] = [0, 0];
   town.pass(6 * LINK_MS);
-  t.deepEqual(home.heard, ["push of office", "push of office"], "of those that wait only the latest is still awaited");
-  t.deepEqual(office.heard, ["push-ack of home", "push-ack of home"]);
+  t.deepEqual(home.received, ["push of office", "push of office"], "only the latest queued push is kept");
+  t.deepEqual(office.received, ["push-ack of home", "push-ack of home"]);
 });
 
-test("of a released node, which does not visit, it is said that it reaches this one; and not for long when it is gone", (t) => {
-  const { town, office, home } = met();
+test("an older node that does not poll is reported as the connecting side, until shortly after it stops", (t) => {
+  const { town, office, home } = connectedPair();
   home.visits.close();
   town.shut.add("office→home");
   town.pass(WAIT_MS + 5_000);
@@ -165,7 +165,7 @@ test("of a released node, which does not visit, it is said that it reaches this 
   t.is(office.visits.sideOf("home"), undefined);
 });
 
-test("nodes that reach each other are never visited", (t) => {
+test("nodes that can connect to each other never poll", (t) => {
   const town = new Town();
   const [a, b] = [town.addHost("a"), town.addHost("b")];
   a.ping("b");
@@ -174,10 +174,10 @@ test("nodes that reach each other are never visited", (t) => {
   t.is(town.made, 0);
 });
 
-test("an idle visitor has one request open, for less than any proxy allows", (t) => {
-  const { town, office, home } = met();
+test("an idle poller keeps one request open, for less than a proxy's timeout", (t) => {
+  const { town, office, home } = connectedPair();
   const before = town.made;
-  office.heard.length = 0;
+  office.received.length = 0;
   for (let second = 0; second < 80; second++) {
     town.pass(1_000);
     if (second % 10 === 0) {
@@ -188,24 +188,24 @@ test("an idle visitor has one request open, for less than any proxy allows", (t)
   }
   t.true(town.made - before <= 80_000 / WAIT_MS + 9, `${town.made - before} visits`);
   t.true(WAIT_MS < 10_000);
-  t.false(office.heard.includes("home is not reached"));
+  t.false(office.received.includes("home is not reached"));
 });
 
-test("a visitor that stays away is not reached any more, and is heard again when it is back", (t) => {
-  const { town, office } = met();
+test("a poller that stops becomes unreachable, and is reachable again when it resumes", (t) => {
+  const { town, office } = connectedPair();
   town.shut.add("home→office");
   town.pass(WAIT_MS + 5_000);
   office.ping("home");
   town.pass(100);
-  t.is(office.heard.at(-1), "home is not reached");
+  t.is(office.received.at(-1), "home is not reached");
   town.shut.delete("home→office");
   town.pass(2_000);
   t.true(office.up.has("home"), "without waiting for a ping of either");
   t.is(town.waiting, 1);
 });
 
-test("a peer that starts anew is visited and told nothing old", (t) => {
-  const { town, home } = met();
+test("a restarted peer is polled and gets no stale messages", (t) => {
+  const { town, home } = connectedPair();
   town.hosts.delete("office");
   town.pass(WAIT_MS + 3_000);
   const office = town.addHost("office");
@@ -215,8 +215,8 @@ test("a peer that starts anew is visited and told nothing old", (t) => {
   t.is(home.visits.sideOf("office"), "this-node");
 });
 
-test("as soon as the peer can connect the visits end", (t) => {
-  const { town, office, home } = met();
+test("polling ends as soon as the peer can connect", (t) => {
+  const { town, office, home } = connectedPair();
   town.shut.clear();
   office.ping("home");
   town.pass(3_000);
@@ -225,25 +225,25 @@ test("as soon as the peer can connect the visits end", (t) => {
   const { made } = town;
   office.push("home");
   town.pass(60_000);
-  t.is(home.heard.at(-1), "push of office");
+  t.is(home.received.at(-1), "push of office");
   t.is(town.made, made);
 });
 
-test("somebody else at the visitor's address is not taken for it", (t) => {
-  const { town, office, home } = met();
+test("another node at the poller's address is not mistaken for the poller", (t) => {
+  const { town, office, home } = connectedPair();
   town.shut.clear();
   const other = town.addHost("other");
   town.hosts.set("home", other);
-  office.heard.length = 0;
+  office.received.length = 0;
   office.ping("home");
   town.pass(100);
-  t.is(office.heard.filter((line) => line === "pong of home").length, 1, "the one that came by the visit");
-  t.true(home.heard.includes("ping of office"));
+  t.is(office.received.filter((line) => line === "pong of home").length, 1, "only the pong that came through the poll");
+  t.true(home.received.includes("ping of office"));
   t.is(office.visits.sideOf("home"), "peer");
 });
 
-test("a node that pings faster than the answers come is answered all the same", (t) => {
-  const { town, office } = met();
+test("a node that pings faster than the replies arrive still gets pongs", (t) => {
+  const { town, office } = connectedPair();
   for (let i = 0; i < 100; i++) {
     office.ping("home");
     town.pass(1);
@@ -251,33 +251,33 @@ test("a node that pings faster than the answers come is answered all the same", 
   const { exchange } = town;
   town.pass(20 * LINK_MS);
   t.is(office.pongs.at(-1), exchange);
-  t.true(office.pongs.length < 20, "and does not ask each time");
+  t.true(office.pongs.length < 20, "not every ping is forwarded");
 });
 
-test("what nobody asked for is not taken, and what was asked for only once", (t) => {
-  const { town, office } = met();
+test("an unsolicited reply is ignored, and an expected reply is accepted only once", (t) => {
+  const { town, office } = connectedPair();
   const ack: Message = { kind: "push-ack", exchange: 999_999, accepted: true };
   t.false(office.visits.take(ack));
   office.push("home");
   town.pass(5 * LINK_MS);
-  t.is(office.heard.filter((line) => line === "push-ack of home").length, 1);
+  t.is(office.received.filter((line) => line === "push-ack of home").length, 1);
 });
 
-test("what waits for a visitor is bounded, and too old after a while", (t) => {
-  const { town, office, home } = met();
+test("a poller's queue is bounded, and old messages are dropped", (t) => {
+  const { town, office, home } = connectedPair();
   town.shut.add("home→office");
   const read = (exchange: number): Message => ({ kind: "read-request", exchange, key: "k", held: [] });
   for (let i = 0; i < 1_000; i++) office.visits.send("home", read(1_000_000 + i));
   town.pass(1_000);
   town.shut.delete("home→office");
-  home.heard.length = 0;
+  home.received.length = 0;
   town.pass(3_900);
-  const reads = home.heard.filter((line) => line.startsWith("read-request")).length;
+  const reads = home.received.filter((line) => line.startsWith("read-request")).length;
   t.true(reads > 10 && reads <= 64, `${reads} reads`);
 });
 
-test("a node that stops lets its visitors go", (t) => {
-  const { town, office, home } = met();
+test("a node that stops ends all open polls", (t) => {
+  const { town, office, home } = connectedPair();
   office.visits.close();
   t.is(town.waiting, 0);
   town.hosts.delete("office");

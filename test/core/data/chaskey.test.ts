@@ -1,4 +1,4 @@
-/** Chaskey-12 against the figures that its author has published: message i has the bytes 0 to i - 1. */
+/** Chaskey-12 against its published test vectors. Message i consists of the bytes 0 to i - 1. */
 import test from "ava";
 import { Chaskey } from "../../../lib/core/data/chaskey.ts";
 
@@ -15,7 +15,7 @@ const VECTORS: Readonly<Record<number, readonly number[]>> = {
   63: [0x2dd072e1, 0x42b89efe, 0xfb26b615, 0x049aa451],
 };
 
-test("the published figures, for messages that end within a block, at its end, and behind it", (t) => {
+test("matches the test vectors for messages that end before, at and after a block boundary", (t) => {
   const chaskey = new Chaskey(KEY);
   const bytes = Uint8Array.from({ length: 64 }, (_, i) => i);
   for (const [length, expected] of Object.entries(VECTORS)) {
@@ -26,7 +26,7 @@ test("the published figures, for messages that end within a block, at its end, a
   }
 });
 
-test("three words are their twelve bytes", (t) => {
+test("hashing three words equals hashing their twelve bytes", (t) => {
   const chaskey = new Chaskey(KEY);
   chaskey.hashWords(0x03020100, 0x07060504, 0x0b0a0908);
   t.deepEqual([...chaskey.lanes], VECTORS[12]);

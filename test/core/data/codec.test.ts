@@ -1,4 +1,4 @@
-/** Binary forms: what goes in comes out; what is cut off, padded or too large is refused as malformed before anything is allocated. */
+/** Binary encodings round-trip. Truncated, padded or oversized input is rejected as malformed before memory is allocated. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -36,7 +36,7 @@ function decodeContext(bytes: Uint8Array): Context {
   return context;
 }
 
-test("varints: round trip, the shortest form, and no other", (t) => {
+test("varints round-trip, and only the shortest encoding is accepted", (t) => {
   const edges = fc.constantFrom(0, 1, 127, 128, 16_383, 16_384, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER);
   holds(
     t,
@@ -54,7 +54,7 @@ test("varints: round trip, the shortest form, and no other", (t) => {
   t.throws(() => new ByteReader(Buffer.alloc(9, 0xff)).varint(Number.MAX_SAFE_INTEGER), MALFORMED, "no end");
 });
 
-test("every kind of field: round trip, and a reader that refuses to read past the end", (t) => {
+test("every field type round-trips, and reading past the end throws", (t) => {
   const field = fc.oneof(
     fc.nat({ max: 255 }).map((value) => ({ kind: "uint8" as const, value })),
     fc.nat({ max: 2 ** 32 - 1 }).map((value) => ({ kind: "uint32" as const, value })),
@@ -84,7 +84,7 @@ test("every kind of field: round trip, and a reader that refuses to read past th
   );
 });
 
-test("a length that is over the limit or over what is left is refused before it is believed", (t) => {
+test("a length over the limit or over the remaining input is rejected before it is used", (t) => {
   const claim = (length: number): Buffer => {
     const writer = new ByteWriter();
     writer.varint(length);
@@ -98,7 +98,7 @@ test("a length that is over the limit or over what is left is refused before it 
   t.throws(() => new ByteReader(claim(3)).bytes(2), MALFORMED);
 });
 
-test("text must be UTF-8, and a byte order mark is a character like others", (t) => {
+test("text must be UTF-8, and a byte order mark is an ordinary character", (t) => {
   const read = (bytes: number[]): string => new ByteReader(Buffer.from([bytes.length, ...bytes])).text(NAME_BYTES_MAX);
   t.throws(() => read([0xff]), MALFORMED);
   t.throws(() => read([0xed, 0xa0, 0x80]), MALFORMED, "half of a surrogate pair");
@@ -118,7 +118,7 @@ test("dots: round trip; there is no dot 0", (t) => {
   t.throws(() => readDot(new ByteReader(Buffer.alloc(12))), MALFORMED);
 });
 
-test("contexts: round trip, and no prefix of one is one", (t) => {
+test("contexts round-trip, and a truncated one is rejected", (t) => {
   holds(
     t,
     fc.property(anyContext, (context) => {
@@ -132,7 +132,7 @@ test("contexts: round trip, and no prefix of one is one", (t) => {
   );
 });
 
-test("contexts: too many incarnations or ranges, none at all, the same twice, and counters over 32 bits are refused", (t) => {
+test("a context with too many, empty or duplicate incarnations, too many ranges, or a counter over 32 bits is rejected", (t) => {
   const write = (compose: (writer: ByteWriter) => void): Buffer => {
     const writer = new ByteWriter();
     compose(writer);
@@ -156,7 +156,7 @@ test("contexts: too many incarnations or ranges, none at all, the same twice, an
   t.notThrows(() => decodeContext(write((w) => (w.varint(1), one(w, 1, 0, 0xffff_fffe)))));
 });
 
-test("siblings: round trip, and no prefix of a record is one", (t) => {
+test("siblings round-trip, and a truncated record is rejected", (t) => {
   holds(
     t,
     fc.property(anySiblings, (siblings) => {
@@ -168,7 +168,7 @@ test("siblings: round trip, and no prefix of a record is one", (t) => {
   );
 });
 
-test("siblings: bytes with any bit flipped are read as something or refused as malformed, and nothing else happens", (t) => {
+test("a record with a flipped bit either decodes or is rejected as malformed", (t) => {
   holds(
     t,
     fc.property(anySiblings, fc.nat(), fc.nat({ max: 7 }), (siblings, place, bit) => {
@@ -184,7 +184,7 @@ test("siblings: bytes with any bit flipped are read as something or refused as m
   );
 });
 
-test("siblings: the order of dots is the only order, and there is a most", (t) => {
+test("siblings must be sorted by dot, and their number is limited", (t) => {
   const sibling = (counter: number): Sibling => ({
     dot: { incarnation: "aaaaaaaa", counter },
     stamp: { ms: 1, tick: 0 },

@@ -1,4 +1,4 @@
-/** Tags and conditions: a tag is the same wherever the same values are held, another after each write, and no token can be made of it. */
+/** Tags and conditions. A tag is equal for equal writes, changes with each write, and cannot be turned into a token. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -24,7 +24,7 @@ test("tags: equal for the same key and dots, different for any others", (t) => {
   );
 });
 
-test("tags: none is the seal of a token, whatever the key", (t) => {
+test("a tag never equals the seal of a token, for any key", (t) => {
   holds(
     t,
     fc.property(keyText, dots, (key, some) => {
@@ -34,7 +34,7 @@ test("tags: none is the seal of a token, whatever the key", (t) => {
   );
 });
 
-test("conditions: each is met by just what it says, and what has expired is not there", (t) => {
+test("each condition holds exactly in its own case, and expired values count as absent", (t) => {
   const tagAt = (siblings: Siblings, nowMs: number): string =>
     tagOf(KEY, "k", dotsOf(siblings.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs)));
   holds(

@@ -1,11 +1,11 @@
-/** A context in pieces: each as small as it was asked for, all together the same, and joined one by one what the whole is when it is joined at once. */
+/** Splitting a context: each part respects the size limit, and joining the parts one by one equals joining the whole. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { partsOf, Context } from "../../../lib/core/data/context.ts";
 import { holds } from "../../support/property.ts";
 
-/** Gaps and lengths, so that there are many ranges; three incarnations, of which one may be missing. */
+/** Many ranges from random gaps and lengths, in three incarnations of which one may be missing. */
 const anyRanges = fc.array(fc.tuple(fc.integer({ min: 2, max: 9 }), fc.integer({ min: 0, max: 4 })), { maxLength: 60, size: "max" });
 const anyContext = fc.tuple(anyRanges, anyRanges, anyRanges).map((lists) => {
   const context = new Context();
@@ -19,14 +19,14 @@ const anyContext = fc.tuple(anyRanges, anyRanges, anyRanges).map((lists) => {
   return context;
 });
 
-/** Dot by dot, and nothing of how `join` goes about it. */
+/** Computed dot by dot, independently of `join`. */
 function unionOf(a: Context, b: Context): Context {
   const union = new Context();
   for (const one of [a, b]) for (const dot of one.dots()) union.add(dot);
   return union;
 }
 
-test("joined piece by piece, to whatever is there", (t) => {
+test("joining the parts one by one into any context equals joining the whole", (t) => {
   holds(
     t,
     fc.property(anyContext, anyContext, fc.integer({ min: 1, max: 40 }), (mine, theirs, rangesMax) => {
@@ -42,7 +42,7 @@ test("joined piece by piece, to whatever is there", (t) => {
         left[0] = left[0]!.minus(part);
       }
       assert.ok(joined.equals(unionOf(mine, theirs)));
-      assert.ok(left[0]!.isEmpty, "they are all of it");
+      assert.ok(left[0]!.isEmpty, "the parts cover the whole context");
     }),
     { numRuns: 300 },
   );

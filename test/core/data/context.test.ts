@@ -1,4 +1,4 @@
-/** Contexts against the plainest model there is: a set of dots. And the laws of join, which is the union. */
+/** Contexts compared with a simple model, a set of dots, and the algebraic laws of join. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -21,7 +21,7 @@ const step = fc.oneof(
 );
 type Step = { readonly dot?: Dot; readonly range?: { readonly incarnation: string; readonly from: number; readonly to: number } };
 
-/** Each side of a law: a context, and the set that it should be. */
+/** A context, paired with the set that it should equal. */
 const both = fc.array(step, { maxLength: 30, size: "max" }).map((steps: readonly Step[]) => {
   const context = new Context();
   const model = new Set<string>();
@@ -38,7 +38,7 @@ const both = fc.array(step, { maxLength: 30, size: "max" }).map((steps: readonly
 });
 const anyContext = both.map(({ context }) => context);
 
-/** Every dot of a context, by way of its ranges. */
+/** Every dot of a context, expanded from its ranges. */
 function listed(context: Context): string[] {
   return [...context.incarnations()].flatMap((incarnation) => expand(incarnation, context.rangesOf(incarnation))).sort();
 }
@@ -51,8 +51,8 @@ function expand(incarnation: string, ranges: readonly number[]): string[] {
   return found;
 }
 
-/** Sorted, disjoint, not adjacent, no empty incarnation, and counted right. */
-function misshapes(context: Context): string[] {
+/** Checks that ranges are sorted, disjoint and not adjacent, that no incarnation is empty, and that the counts are right. */
+function violations(context: Context): string[] {
   const found: string[] = [];
   let ranges = 0;
   for (const incarnation of context.incarnations()) {
@@ -73,18 +73,18 @@ function union(a: Context, b: Context): Context {
   return joined;
 }
 
-test("add and addRange: the dots are those of a set, in whatever order they come, in ranges that are as few as can be", (t) => {
+test("add and addRange match a set for any order, using as few ranges as possible", (t) => {
   holds(
     t,
     fc.property(both, ({ context, model }) => {
       assert.deepEqual(listed(context), [...model].sort());
-      assert.deepEqual(misshapes(context), []);
+      assert.deepEqual(violations(context), []);
       assert.equal(context.isEmpty, model.size === 0);
     }),
   );
 });
 
-test("add and addRange tell whether anything was new", (t) => {
+test("add and addRange return whether anything was new", (t) => {
   holds(
     t,
     fc.property(both, anyDot, anyRange, ({ context, model }, dot, range) => {
@@ -95,12 +95,12 @@ test("add and addRange tell whether anything was new", (t) => {
         context.addRange(range.incarnation, range.from, range.to),
         all.some((one) => !model.has(one)),
       );
-      assert.deepEqual(misshapes(context), []);
+      assert.deepEqual(violations(context), []);
     }),
   );
 });
 
-test("has, hasCounter and highest: those of the set", (t) => {
+test("has, hasCounter and highest match the set", (t) => {
   holds(
     t,
     fc.property(both, ({ context, model }) => {
@@ -120,7 +120,7 @@ test("has, hasCounter and highest: those of the set", (t) => {
   );
 });
 
-test("join: the union; minus: the difference; neither changes what it was given", (t) => {
+test("join is the union and minus is the difference; neither modifies its argument", (t) => {
   holds(
     t,
     fc.property(both, both, (a, b) => {
@@ -129,7 +129,7 @@ test("join: the union; minus: the difference; neither changes what it was given"
       const rest = a.context.minus(b.context);
       assert.deepEqual(listed(joined), [...new Set([...a.model, ...b.model])].sort());
       assert.deepEqual(listed(rest), [...a.model].filter((dot) => !b.model.has(dot)).sort());
-      assert.deepEqual([...misshapes(joined), ...misshapes(rest)], []);
+      assert.deepEqual([...violations(joined), ...violations(rest)], []);
       assert.deepEqual([listed(a.context), listed(b.context)], [beforeA, beforeB]);
     }),
     { numRuns: 300 },
@@ -157,7 +157,7 @@ test("covers and equals: superset and equality of the sets", (t) => {
   );
 });
 
-test("rangesWithin: what lies in a window of one incarnation", (t) => {
+test("rangesWithin returns the dots of one incarnation between two counters", (t) => {
   holds(
     t,
     fc.property(both, anyRange, ({ context, model }, { incarnation, from, to }) => {
@@ -171,7 +171,7 @@ test("rangesWithin: what lies in a window of one incarnation", (t) => {
   );
 });
 
-test("lowerBound: never more than is there, at least one range of each incarnation, and no more exceptions than asked for", (t) => {
+test("lowerBound is a subset that keeps a range of each incarnation and respects the exception limit", (t) => {
   holds(
     t,
     fc.property(anyContext, fc.integer({ min: 0, max: 12 }), (context, exceptionsMax) => {
@@ -179,7 +179,7 @@ test("lowerBound: never more than is there, at least one range of each incarnati
       assert.ok(context.covers(bound));
       assert.equal(bound.incarnationCount, context.incarnationCount);
       assert.equal(bound.exceptionCount, Math.min(exceptionsMax, context.exceptionCount));
-      assert.deepEqual(misshapes(bound), []);
+      assert.deepEqual(violations(bound), []);
     }),
     { numRuns: 300 },
   );
@@ -199,16 +199,16 @@ test("join is commutative, associative, idempotent, and loses no dot", (t) => {
   );
 });
 
-test("join of many ranges at once: the same as one by one", (t) => {
+test("joining many ranges at once equals joining them one by one", (t) => {
   const odd = Context.of(dots("aaaaaaaa", ...Array.from({ length: 200 }, (_, i) => 4 * i + 1)));
   const even = Context.of(dots("aaaaaaaa", ...Array.from({ length: 200 }, (_, i) => 4 * i + 2)));
   const joined = union(odd, even);
   t.deepEqual(listed(joined), [...listed(odd), ...listed(even)].sort());
   t.is(joined.exceptionCount, 199);
-  t.deepEqual(misshapes(joined), []);
+  t.deepEqual(violations(joined), []);
 });
 
-test("a clone goes its own way", (t) => {
+test("a clone is independent of its original", (t) => {
   const context = Context.of(dots("aaaaaaaa", 1, 2, 5));
   const clone = context.clone();
   clone.add({ incarnation: "aaaaaaaa", counter: 3 });
@@ -218,7 +218,7 @@ test("a clone goes its own way", (t) => {
   t.is(context.exceptionCount, 1);
 });
 
-test("an exception appears with a gap and goes when the gap fills", (t) => {
+test("a gap counts as an exception until it is filled", (t) => {
   const context = Context.of(dots("aaaaaaaa", 1, 2, 4));
   t.is(context.exceptionCount, 1);
   context.add({ incarnation: "aaaaaaaa", counter: 3 });
@@ -226,13 +226,13 @@ test("an exception appears with a gap and goes when the gap fills", (t) => {
   t.deepEqual([...context.rangesOf("aaaaaaaa")], [1, 4]);
 });
 
-test("dots that come in order cost one range, however many they are", (t) => {
+test("any number of consecutive dots takes one range", (t) => {
   const context = new Context();
   for (let n = 1; n <= 100_000; n++) context.add({ incarnation: "aaaaaaaa", counter: n });
   t.deepEqual([...context.rangesOf("aaaaaaaa")], [1, 100_000]);
 });
 
-test("overlap, number and the first of its dots agree with the dots one by one", (t) => {
+test("overlaps, dotCount and firstDots match the individual dots", (t) => {
   holds(
     t,
     fc.property(anyContext, anyContext, fc.nat({ max: 30 }), (a, b, most) => {

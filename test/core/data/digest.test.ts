@@ -1,4 +1,4 @@
-/** Digests: sums modulo 2^128 against big integers, and hashes that depend on what they should and on nothing else. */
+/** Digests: sums modulo 2^128 compared with BigInt, and hashes that depend on exactly the intended inputs. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -9,7 +9,7 @@ const KEY = DEFAULT_DIGEST_KEY;
 const OTHER_KEY = Buffer.from("another-cluster!");
 const MODULUS = 1n << 128n;
 
-/** Many carries: bytes of all ones and of all zeros among the others. */
+/** Includes many 0x00 and 0xff bytes, to provoke carries. */
 const hash128 = fc
   .array(fc.oneof(fc.constantFrom(0, 0xff), fc.nat({ max: 0xff })), { minLength: 16, maxLength: 16 })
   .map((bytes) => String.fromCharCode(...bytes));
@@ -36,7 +36,7 @@ test("add and subtract: sums modulo 2^128", (t) => {
   );
 });
 
-test("a sum does not depend on the order, and what is taken out again leaves nothing behind", (t) => {
+test("a sum is independent of order, and subtracting undoes adding", (t) => {
   holds(
     t,
     fc.property(fc.array(hash128, { maxLength: 8 }), hash128, (hashes, extra) => {
@@ -51,7 +51,7 @@ test("a sum does not depend on the order, and what is taken out again leaves not
   );
 });
 
-test("a clone goes its own way", (t) => {
+test("a clone is independent of its original", (t) => {
   const digest = Digest.fromHash("0123456789abcdef");
   const clone = digest.clone();
   clone.add("0123456789abcdef");
@@ -62,13 +62,13 @@ test("a clone goes its own way", (t) => {
 
 const hashOf = (key: string, contentType: string, text: string): string => contentHash(KEY, key, contentType, Buffer.from(text));
 
-test("content: the order of a JSON value's properties and its escapes do not count", (t) => {
+test("the content hash ignores the order of JSON properties and escaping", (t) => {
   t.is(hashOf("k", "", '{"a":1,"b":{"c":2,"d":3}}'), hashOf("k", "", '{"b":{"d":3,"c":2},"a":1}'));
   t.is(hashOf("k", "", '"\\u0041"'), hashOf("k", "", '"A"'));
   t.is(hashOf("k", "", '[{"a":1,"b":2}]'), hashOf("k", "", '[{"b":2,"a":1}]'));
 });
 
-test("content: whatever else differs counts", (t) => {
+test("any other difference changes the content hash", (t) => {
   const all = [
     hashOf("k", "", "[1,2]"),
     hashOf("k", "", "[2,1]"),
@@ -95,7 +95,7 @@ test("content: short and long values, and keys of any byte, are hashed alike", (
   t.not(hashOf("k", "é".repeat(127), "1"), hashOf("k", "é".repeat(126), "1"));
 });
 
-test("content: text that is no JSON is refused as malformed, with no other error and without going astray", (t) => {
+test("the content hash rejects invalid JSON as malformed, and fails in no other way", (t) => {
   const braces = fc.string({ unit: fc.constantFrom("{", "}", "[", "]", '"', "\\", ":", ",", "a", "1", "u", " "), maxLength: 12 });
   holds(
     t,
@@ -110,7 +110,7 @@ test("content: text that is no JSON is refused as malformed, with no other error
   );
 });
 
-test("dots: both halves and the cluster's key count", (t) => {
+test("a dot's hash depends on its incarnation, its counter and the cluster key", (t) => {
   const all = [
     dotHash(KEY, "aaaaaaaa", 1),
     dotHash(KEY, "aaaaaaaa", 2),

@@ -1,4 +1,4 @@
-/** Dots: their order as keys is their order as dots, and nothing of them is lost on the way to a key and back. */
+/** Dots sort like their keys, and round-trip through them. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -26,7 +26,7 @@ const incarnations = fc
 const counters = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: COUNTER_MAX }), fc.constant(COUNTER_MAX));
 const anyDot: fc.Arbitrary<Dot> = fc.record({ incarnation: incarnations, counter: counters }, { noNullPrototype: true });
 
-test("a dot's key gives the dot back, in twelve characters of one byte each", (t) => {
+test("a dot round-trips through a key of twelve one-byte characters", (t) => {
   holds(
     t,
     fc.property(anyDot, (dot) => {
@@ -51,13 +51,13 @@ test("keys are in the order of their dots", (t) => {
   );
 });
 
-test("an incarnation is two draws, the low half the second", (t) => {
+test("an incarnation consists of two random numbers, and the second is the low half", (t) => {
   const incarnation = newIncarnation(createLoadedRandom([0x00c0ffee, 0xdeadbeef]));
   t.is(formatDot({ incarnation, counter: 7 }), "00c0ffeedeadbeef:7");
   t.is(incarnationLow32(incarnation), 0xdeadbeef);
 });
 
-test("a dot is found among others by both its halves", (t) => {
+test("includesDot compares both incarnation and counter", (t) => {
   const dots = [
     { incarnation: "aaaaaaaa", counter: 1 },
     { incarnation: "bbbbbbbb", counter: 2 },
@@ -67,7 +67,7 @@ test("a dot is found among others by both its halves", (t) => {
   t.false(includesDot(dots, { incarnation: "aaaaaaaa", counter: 2 }));
 });
 
-test("a source counts from 1 within one incarnation, which it takes at the first dot and not before", (t) => {
+test("a dot source counts from 1, and generates its incarnation at the first dot", (t) => {
   const source = new DotSource(createRandom(1));
   t.is(source.incarnation, undefined);
   const issued = [source.next(new Context()), source.next(new Context()), source.next(new Context())];
@@ -86,7 +86,7 @@ test("a fresh incarnation differs in its low half from all that were ever seen",
   t.is(formatDot({ incarnation, counter: 1 }), "0000000400000078:1");
 });
 
-test("after renouncing, the count begins again in another incarnation", (t) => {
+test("after rotating the incarnation, the counter restarts", (t) => {
   const source = new DotSource(createRandom(1));
   const before = source.next(new Context());
   source.renounce();

@@ -1,4 +1,4 @@
-/** What a key holds: the laws of merging, over states from real histories, and what a write, a deletion and a reader make of siblings. */
+/** Entries: the laws of merging, checked on states from real histories, and how writes, deletions and reads treat siblings. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -22,24 +22,24 @@ const [a1, a2, b1] = [
 const siblingsOf = (...dots: readonly Dot[]): Siblings => dots.map((dot) => createSibling(dot));
 const seen = (...dots: readonly Dot[]): Context => Context.of(dots);
 
-test("rule 3: a sibling that is live on both sides stays", (t) => {
+test("merge keeps a sibling that both sides hold", (t) => {
   t.deepEqual(dotsOf(merge(siblingsOf(a1), seen(a1), siblingsOf(a1), seen(a1))), [a1]);
 });
 
-test("rule 3: a sibling that is live on one side and unseen by the other stays, on whichever side it is", (t) => {
+test("merge keeps a sibling that one side holds and the other has not seen", (t) => {
   t.deepEqual(dotsOf(merge(siblingsOf(a1), seen(a1), NO_SIBLINGS, seen())), [a1]);
   t.deepEqual(dotsOf(merge(NO_SIBLINGS, seen(), siblingsOf(a1), seen(a1))), [a1]);
   t.deepEqual(dotsOf(merge(siblingsOf(a1), seen(a1), siblingsOf(b1), seen(b1))), [a1, b1]);
 });
 
-test("rule 3: a sibling that the other side has seen and does not hold goes, on whichever side it is", (t) => {
+test("merge drops a sibling that one side has seen but does not hold", (t) => {
   t.deepEqual(dotsOf(merge(siblingsOf(a1), seen(a1), NO_SIBLINGS, seen(a1, b1))), []);
   t.deepEqual(dotsOf(merge(NO_SIBLINGS, seen(a1, b1), siblingsOf(a1), seen(a1))), []);
   t.deepEqual(dotsOf(merge(siblingsOf(a1), seen(a1), siblingsOf(a2), seen(a1, a2))), [a2]);
   t.deepEqual(dotsOf(merge(siblingsOf(a2), seen(a1, a2), siblingsOf(a1), seen(a1))), [a2]);
 });
 
-test("rule 3: merging is commutative", (t) => {
+test("merge is commutative", (t) => {
   holds(
     t,
     fc.property(threeStates, ([a, b]) => assert.deepEqual(shownState(mergeStates(a, b)), shownState(mergeStates(b, a)))),
@@ -47,7 +47,7 @@ test("rule 3: merging is commutative", (t) => {
   );
 });
 
-test("rule 3: merging is associative", (t) => {
+test("merge is associative", (t) => {
   holds(
     t,
     fc.property(threeStates, ([a, b, c]) => {
@@ -57,7 +57,7 @@ test("rule 3: merging is associative", (t) => {
   );
 });
 
-test("rule 3: merging is idempotent, and merging what was merged before changes nothing", (t) => {
+test("merge is idempotent, also for a state that was merged earlier", (t) => {
   holds(
     t,
     fc.property(threeStates, ([a, b]) => {
@@ -70,7 +70,7 @@ test("rule 3: merging is idempotent, and merging what was merged before changes 
   );
 });
 
-test("histories hold siblings, deletions and states that know different things, or the laws above would say little", (t) => {
+test("the generated histories contain siblings, deletions and diverged states, so the laws are not vacuous", (t) => {
   const met = { siblings: 0, empty: 0, apart: 0 };
   for (const [a, b] of fc.sample(threeStates, { numRuns: 500, seed: 1 })) {
     const merged = mergeStates(a, b);
@@ -103,7 +103,7 @@ test("a write removes what it has observed, adds itself, and keeps the order of 
   );
 });
 
-test("a deletion of what is not there changes nothing", (t) => {
+test("deleting an absent write changes nothing", (t) => {
   const siblings = siblingsOf(a1);
   t.is(remove(siblings, []), siblings);
   t.deepEqual(dotsOf(remove(siblings, [a2, b1])), [a1]);
@@ -130,7 +130,7 @@ test("the value to show does not depend on the order of the siblings", (t) => {
   );
 });
 
-test("an expired value is never shown, from its very millisecond; the next best is", (t) => {
+test("a value is hidden from the millisecond it expires, and the next best is shown", (t) => {
   const short = createSibling(a2, { expiresAtMs: 100, stamp: { ms: 9, tick: 0 } });
   const lasting = createSibling(a1);
   t.false(isExpired(short, 99));

@@ -1,4 +1,4 @@
-/** Where things lie: prefixes that do not run into each other, orders that the walks rely on, and keys that survive the way to bytes. */
+/** The storage layout: prefixes do not overlap, rows sort as scans expect, and keys round-trip through bytes. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -24,10 +24,10 @@ import { holds } from "../../support/property.ts";
 const bytes = (length: number): fc.Arbitrary<string> =>
   fc.uint8Array({ minLength: length, maxLength: length }).map((array) => Buffer.from(array).toString("latin1"));
 const dot = fc.record({ incarnation: bytes(8), counter: fc.integer({ min: 1, max: 0xffff_ffff }) }, { noNullPrototype: true });
-/** As clients send them: any Unicode, no lone surrogates. */
+/** Keys as clients send them: any Unicode without lone surrogates. */
 const userKey = fc.string({ unit: "grapheme", maxLength: 20 });
 
-test("user keys survive the way to bytes and back", (t) => {
+test("user keys round-trip through bytes", (t) => {
   for (const key of ["a", "ключ", "鍵", "🔑", "é", "e\u0301", "\0", "a\u{10ffff}b"]) t.is(keyFromBytes(keyToBytes(key)), key);
   holds(
     t,
@@ -60,7 +60,7 @@ test("a prefix in characters is a prefix in bytes", (t) => {
   );
 });
 
-test("every kind lies between its prefix and the end of it, and in nobody else's", (t) => {
+test("each row kind sorts within its own prefix range and no other", (t) => {
   const rows = (key: string, one: { incarnation: string; counter: number }): [string, string][] => [
     [CONTEXT, contextAt(one.incarnation)],
     [ENTRY, entryAt(key)],
@@ -79,7 +79,7 @@ test("every kind lies between its prefix and the end of it, and in nobody else's
   );
 });
 
-test("the index is in the order of dots, and gives them back", (t) => {
+test("index keys sort by dot, and decode to their dot", (t) => {
   holds(
     t,
     fc.property(dot, dot, (a, b) => {
@@ -90,7 +90,7 @@ test("the index is in the order of dots, and gives them back", (t) => {
   );
 });
 
-test("the expiry is in the order of time, up to and including the millisecond that is asked for", (t) => {
+test("expiry keys sort by time, and the bound includes the given millisecond", (t) => {
   const time = fc.oneof(fc.nat({ max: 300 }), fc.nat({ max: Number.MAX_SAFE_INTEGER - 1 }));
   holds(
     t,

@@ -1,11 +1,11 @@
-/** What was parsed lately is not parsed again, is never given for other bytes, and takes bounded memory. */
+/** The parse cache avoids repeated parsing, never returns a result for other bytes, and uses bounded memory. */
 import test from "ava";
 import fc from "fast-check";
 import { parsedLately } from "../../../lib/core/data/parse-cache.ts";
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
-test("it gives what parsing gives, also when the same memory holds something else by now", (t) => {
+test("the cache returns the parse result, even after the input buffer is overwritten", (t) => {
   const step = fc.record({ at: fc.constantFrom(0, 1_023, 1_999), byte: fc.nat(2), length: fc.constantFrom(10, 1_024, 1_999, 2_000) });
   fc.assert(
     fc.property(fc.array(step, { size: "large" }), (steps) => {
@@ -18,7 +18,7 @@ test("it gives what parsing gives, also when the same memory holds something els
   );
 });
 
-test("sixteen values are kept, or half a megabyte", (t) => {
+test("the cache holds at most 16 values and 512 KiB", (t) => {
   const parsedInTwoRounds = (values: number, bytes: number): number => {
     let times = 0;
     const parse = parsedLately(() => times++);

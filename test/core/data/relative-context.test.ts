@@ -1,4 +1,4 @@
-/** Contexts told against another one: they come back as they were, a bound is a bound, and what is sent is never longer than the whole. */
+/** Delta-encoded contexts round-trip, a lower bound is a subset, and the encoding is never longer than the whole context. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -15,7 +15,7 @@ import { anyContext } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
 import { dots } from "../../support/stores.ts";
 
-test("the context comes back, whatever the asker has seen, and takes no more than it does alone", (t) => {
+test("a context round-trips against any base, and is never larger than when sent whole", (t) => {
   holds(
     t,
     fc.property(anyContext, anyContext, (context, seen) => {
@@ -26,7 +26,7 @@ test("the context comes back, whatever the asker has seen, and takes no more tha
   );
 });
 
-test("a lower bound: nothing that is not in the context, and everything of it that the asker has seen as well", (t) => {
+test("a lower bound is a subset of the context, and includes all of it that the initiator has seen", (t) => {
   holds(
     t,
     fc.property(anyContext, anyContext, fc.nat({ max: 3 }), (context, seen, exceptionsMax) => {
@@ -39,7 +39,7 @@ test("a lower bound: nothing that is not in the context, and everything of it th
   );
 });
 
-test("after an ordinary outage it is the news and nothing else, and it is a copy", (t) => {
+test("after an ordinary outage the encoding is a copy of only the new dots", (t) => {
   const context = new Context();
   for (const name of "abcdefgh") context.addRange(name.repeat(8), 1, 1_000_000);
   const seen = context.clone();
@@ -51,7 +51,7 @@ test("after an ordinary outage it is the news and nothing else, and it is a copy
   t.false(gained.covers(Context.of(dots("zzzzzzzz", 1))) || whole.gained.covers(Context.of(dots("zzzzzzzz", 1))));
 });
 
-test("too many gaps between the two: it is told as it is, as a whole or as a bound", (t) => {
+test("if the two differ in too many gaps, the context or its bound is sent whole", (t) => {
   const context = new Context();
   context.addRange("aaaaaaaa", 1, 1_000_000);
   const seen = new Context();

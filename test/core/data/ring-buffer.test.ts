@@ -1,8 +1,8 @@
-/** The ring keeps the last so many, in order, and hands back what had to go. */
+/** The ring buffer keeps the newest items in order, and returns evicted ones. */
 import test from "ava";
 import { Ring } from "../../../lib/core/data/ring-buffer.ts";
 
-test("the last so many are kept, oldest first, and what goes is handed back", (t) => {
+test("the newest items are kept, oldest first, and evicted items are returned", (t) => {
   const ring = new Ring<number>(3);
   t.deepEqual([...ring], []);
   t.deepEqual(
@@ -12,7 +12,7 @@ test("the last so many are kept, oldest first, and what goes is handed back", (t
   t.deepEqual([[...ring], ring.size], [[3, 4, 5], 3]);
 });
 
-test("a ring without room keeps nothing", (t) => {
+test("a ring of capacity 0 keeps nothing", (t) => {
   const ring = new Ring<string>(0);
   t.is(ring.add("a"), "a");
   t.deepEqual([...ring], []);

@@ -1,4 +1,4 @@
-/** The clock's laws: it never runs backwards, tells every local event apart, follows what it hears, and is dragged along by nobody. */
+/** The hybrid logical clock never runs backwards, orders all local events, and adopts received timestamps unless they are far ahead. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -20,7 +20,7 @@ const stamp: fc.Arbitrary<Stamp> = fc.record(
   { ms, tick: fc.oneof(fc.integer({ min: 0, max: 3 }), fc.constantFrom(TICK_MAX - 1, TICK_MAX)) },
   { noNullPrototype: true },
 );
-/** What a clock may say: earlier, later, the same, between two milliseconds. */
+/** Wall clock readings: earlier, later, equal, and fractional. */
 const wall = fc.oneof(ms, fc.double({ min: 0, max: 20, noNaN: true }), fc.double({ min: -5, max: 2 ** 42, noNaN: true }));
 
 test("a local event is later than all that came before it, whatever the wall clock does", (t) => {
@@ -43,13 +43,13 @@ test("a local event has the wall clock's time when that is later than the last s
   t.deepEqual(nextStamp(STAMP_ZERO, 1_000_000_000_000), { ms: 1_000_000_000_000, tick: 0 });
 });
 
-test("ticks tell apart what falls into one millisecond, and run over into the next", (t) => {
+test("ticks order events within a millisecond, and overflow into the next", (t) => {
   t.deepEqual(nextStamp({ ms: 5, tick: 0 }, 5), { ms: 5, tick: 1 });
   t.deepEqual(nextStamp({ ms: 5, tick: 0 }, 3), { ms: 5, tick: 1 });
   t.deepEqual(nextStamp({ ms: 5, tick: TICK_MAX }, 5), { ms: 6, tick: 0 });
 });
 
-test("a clock that says a time which no stamp can hold gives the last one that can", (t) => {
+test("a wall clock beyond the range of stamps is clamped to the maximum", (t) => {
   t.deepEqual(nextStamp(STAMP_ZERO, Number.MAX_SAFE_INTEGER), { ms: STAMP_MS_MAX, tick: 0 });
 });
 
@@ -66,7 +66,7 @@ test("the order of stamps is total: milliseconds first, then ticks", (t) => {
   );
 });
 
-test("following: never backwards, and to what was heard unless that is far ahead", (t) => {
+test("followStamp never goes backwards, and adopts a received stamp unless it is far ahead", (t) => {
   holds(
     t,
     fc.property(stamp, stamp, ms, (last, heard, nowMs) => {
@@ -85,7 +85,7 @@ test("a minute ahead is followed, a millisecond more is not", (t) => {
   t.deepEqual(followStamp(STAMP_ZERO, far, 1000), STAMP_ZERO);
 });
 
-test("what is heard in any order leads to the same clock", (t) => {
+test("the order of received stamps does not affect the result", (t) => {
   holds(
     t,
     fc.property(stamp, stamp, stamp, ms, (last, a, b, nowMs) => {

@@ -1,4 +1,4 @@
-/** Tokens: what goes in comes out, for the same key and cluster; nothing else is taken for one. */
+/** Tokens round-trip for the same key and cluster, and everything else is rejected. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -15,7 +15,7 @@ const dot: fc.Arbitrary<Dot> = fc.record(
 );
 const key = fc.constantFrom("a", "ab", "\xc3\xa9", "k".repeat(1024));
 
-test("a token gives its dots back, and needs no escaping in a URL or a header", (t) => {
+test("a token decodes to its dots, and needs no escaping in a URL or a header", (t) => {
   holds(
     t,
     fc.property(key, fc.array(dot, { maxLength: 20 }), (name, seen) => {
@@ -26,7 +26,7 @@ test("a token gives its dots back, and needs no escaping in a URL or a header", 
   );
 });
 
-test("a token of another key, of another cluster, or with any bit changed is refused", (t) => {
+test("a token for another key or cluster, or with any bit changed, is rejected", (t) => {
   const invalid = { code: "invalid" };
   holds(
     t,
@@ -45,12 +45,12 @@ test("a token of another key, of another cluster, or with any bit changed is ref
   );
 });
 
-test("what never was a token is refused", (t) => {
+test("arbitrary text is rejected as a token", (t) => {
   for (const text of ["", "x", "null", "{}", "\0", "é", "A".repeat(100_000)])
     t.throws(() => decodeToken(KEY, "a", text), { code: "invalid" });
 });
 
-test("a token cannot be cut anew into one of a key that begins with it", (t) => {
+test("bytes cannot be moved between a token's dots and its key to forge another token", (t) => {
   const [first, second] = dots("abcdefgh", 0x61626364, 7) as [Dot, Dot];
   const longerKey = `k${first.incarnation}dcba`;
   const bytes = Buffer.from(encodeToken(KEY, "k", [first, second]), "base64url");
@@ -58,7 +58,7 @@ test("a token cannot be cut anew into one of a key that begins with it", (t) => 
   t.throws(() => decodeToken(KEY, longerKey, bytes.subarray(12).toString("base64url")), { code: "invalid" });
 });
 
-test("dots beyond the limit are left out: their siblings stay", (t) => {
+test("dots beyond the limit are omitted, so their siblings stay", (t) => {
   const many = dots("aaaaaaaa", ...Array.from({ length: TOKEN_DOTS_MAX + 5 }, (_, i) => i + 1));
   const named = decodeToken(KEY, "a", encodeToken(KEY, "a", many));
   t.deepEqual(

@@ -1,4 +1,4 @@
-/** What a record says of a touched value: words behind the writer's name, and nothing that another name could be taken for. */
+/** Touch metadata is stored as text after the writer's name, and ordinary names are not mistaken for it. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -16,7 +16,7 @@ const anyDot: fc.Arbitrary<Dot> = fc
   .map(([bytes, counter]) => ({ incarnation: String.fromCharCode(...bytes), counter }));
 const [d1, d2, d3, d4] = [1, 2, 3, 4].map((counter) => ({ incarnation: "aaaaaaaa", counter })) as [Dot, Dot, Dot, Dot];
 
-test("a touch comes out as it went in, whatever the names", (t) => {
+test("touch metadata round-trips for any names", (t) => {
   const touched = fc
     .tuple(anyDot, fc.string(), fc.option(anyDot, { nil: undefined }))
     .map(([original, by, expiringSince]) => ({ original, by, expiringSince }));
@@ -32,7 +32,7 @@ test("a touch comes out as it went in, whatever the names", (t) => {
   );
 });
 
-test("names that only look like it are names", (t) => {
+test("a name that only resembles touch metadata stays a name", (t) => {
   const dot = "00c0ffee00c0ffee:7";
   t.truthy(touchIn(`n1 (touched by n2: ${dot})`));
   for (const name of ["n1", "", ")", "n1 (old)", `n1 (touched by n2: ${dot}) `, `n1 (touched by n2: ${dot.toUpperCase()})`])
@@ -40,7 +40,7 @@ test("names that only look like it are names", (t) => {
   for (const counter of ["0", "07", "4294967296"]) t.is(touchIn(`n1 (touched by n2: 00c0ffee00c0ffee:${counter})`), undefined);
 });
 
-test("a copy keeps the writer and the time of its write, through records too; long names leave it a write of its own", (t) => {
+test("a copy keeps its original's writer and time, also in a record; with long names it becomes an independent write", (t) => {
   const written = createSibling(d1, { writer: "n1", stamp: { ms: 7, tick: 1 }, expiresAtMs: 50 });
   const copy = asCopy(createSibling(d2, { writer: "n2", stamp: { ms: 9, tick: 0 }, expiresAtMs: 90 }), [written]);
   t.like(copy, { writer: "n1", stamp: { ms: 7, tick: 1 }, expiresAtMs: 90, touched: { original: d1, by: "n2", expiringSince: d1 } });
@@ -52,7 +52,7 @@ test("a copy keeps the writer and the time of its write, through records too; lo
   t.is(asCopy(long, [written]), long);
 });
 
-test("who has seen one copy has seen them all, and of copies the longest life is shown", (t) => {
+test("seeing one copy counts as seeing all, and the copy with the latest expiry is shown", (t) => {
   const touched = { original: d1, by: "n2", expiringSince: undefined };
   const copies: Siblings = [createSibling(d2, { touched, expiresAtMs: 90 }), createSibling(d3, { touched, expiresAtMs: 70 })];
   const all = [...copies, createSibling(d4, { stamp: { ms: 0, tick: 0 } })];

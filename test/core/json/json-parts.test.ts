@@ -1,11 +1,11 @@
-/** Parts of JSON: put together again they are the text that they were cut from. */
+/** Splitting JSON into parts and joining them again gives the original text. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { elementsOf, membersOf } from "../../../lib/core/json/json-parts.ts";
 import { holds } from "../../support/property.ts";
 
-test("members and elements are the text that stood there", (t) => {
+test("members and elements keep their exact text", (t) => {
   const object = fc.dictionary(fc.string(), fc.jsonValue(), { noNullPrototype: true });
   holds(
     t,
@@ -18,7 +18,7 @@ test("members and elements are the text that stood there", (t) => {
     }),
   );
   t.deepEqual(elementsOf('[1.0,"a,]\\"b",{"x":[1,2]}]'), ["1.0", '"a,]\\"b"', '{"x":[1,2]}']);
-  t.deepEqual([...membersOf('{"n":12345678901234567890,"__proto__":1.0}')!], [["n", "12345678901234567890"], ["__proto__", "1.0"]]); // prettier-ignore
+  t.deepEqual([...membersOf('{"n":12345678901234567890,"__proto__":1.0}')!], [["n", "12345678901234567890"], ["__proto__", "1.0"]]);
   t.deepEqual([membersOf("[]"), elementsOf("{}"), elementsOf("")], [undefined, undefined, undefined]);
   t.deepEqual([membersOf("{}")!.size, elementsOf("[]")], [0, []]);
 });

@@ -1,6 +1,6 @@
 /**
- * JSON as text: what is accepted, what is refused and in which words, and that no byte of a value is lost on the way.
- * JSON.parse is the oracle: the scanner must refuse whatever it refuses, and accept the rest but for its own four rules.
+ * JSON as text: which texts are accepted, the error messages, and that values are preserved exactly. JSON.parse is the oracle: the scanner
+ * must agree with it, except for its own four stricter rules.
  */
 import test from "ava";
 import fc from "fast-check";
@@ -75,15 +75,15 @@ const atOnce = ["//1", ".5", "+1", "-", "NaN", "-Infinity", "undefined", "nul", 
 const afterOne = ["01", "1.", "1e", "1e+", "0x10", "1_0", "1n", "1/**/"];
 
 for (const [index, [text, problem]] of refused.entries()) {
-  test(`refuses text ${index}: ${JSON.stringify(text).slice(0, 40)}`, (t) => t.is(problemOf(validateJson(text)), problem));
+  test(`rejects text ${index}: ${JSON.stringify(text).slice(0, 40)}`, (t) => t.is(problemOf(validateJson(text)), problem));
 }
 
-test("refuses what JavaScript takes for a value and JSON does not", (t) => {
+test("rejects JavaScript literals that are not JSON", (t) => {
   for (const text of atOnce) t.is(problemOf(validateJson(text)), `unexpected "${text.charAt(0)}" @0`);
   for (const text of afterOne) t.is(problemOf(validateJson(text)), `unexpected "${text.charAt(1)}" after the value @1`);
 });
 
-test("a duplicate is found among many properties, and its name is cut short in the message", (t) => {
+test("a duplicate is found among many properties, and a long name is truncated in the message", (t) => {
   const names = Array.from({ length: 1_000 }, (_, index) => `"${index}":0`);
   t.true(validateJson(`{${names.join(",")}}`).ok);
   for (const again of ['"\\u0031"', '"999"']) {
@@ -102,10 +102,10 @@ test("the depth is capped, and the cap can be chosen", (t) => {
   t.is(problemOf(validateJson("[7]", { depthMax: 0 })), "nested deeper than 0 @0");
 });
 
-/** JSON of all shapes, with names that bite. */
+/** JSON of all shapes, with tricky property names. */
 const anyValue = fc.jsonValue({ maxDepth: 5, depthSize: "large" });
-const biting = fc.dictionary(fc.constantFrom("__proto__", "constructor", "toString", "hasOwnProperty", "", "1", "\n"), anyValue);
-const value = fc.oneof(anyValue, biting).filter((one) => !/\\ud[89a-f]/i.test(JSON.stringify(one)));
+const tricky = fc.dictionary(fc.constantFrom("__proto__", "constructor", "toString", "hasOwnProperty", "", "1", "\n"), anyValue);
+const value = fc.oneof(anyValue, tricky).filter((one) => !/\\ud[89a-f]/i.test(JSON.stringify(one)));
 
 test("what JSON.stringify writes is accepted, and minified back to itself", (t) => {
   fc.assert(
@@ -128,7 +128,7 @@ function parses(text: string): boolean {
 
 const ownRules = /^(duplicate property|nested deeper|half of|bad escape, or half of a surrogate pair: "\\\\u[dD])/;
 
-/** Valid texts with a few characters replaced, removed or added, and soups of JSON's own pieces. */
+/** Valid texts with a few characters replaced, removed or added, and random sequences of JSON tokens. */
 const broken = fc
   .tuple(value, fc.array(fc.tuple(fc.nat(), fc.nat(2), fc.constantFrom(...'{}[]",:\\u0dD8eE+-. \n\u0001\ud83d\ude00tn')), { maxLength: 4 }))
   .map(([one, edits]) => {
@@ -164,7 +164,7 @@ const pieces = [
 ];
 const soup = fc.array(fc.constantFrom(...pieces), { maxLength: 9 }).map((parts) => parts.join(""));
 
-test("accepts and refuses as JSON.parse does, but for the four stricter rules", (t) => {
+test("agrees with JSON.parse, except for the four stricter rules", (t) => {
   const counts = { refuse: 0, accept: 0 };
   fc.assert(
     fc.property(fc.oneof(broken, soup, fc.string()), (text) => {
@@ -206,7 +206,7 @@ test("the canonical form ignores the order of properties and escaping, and is it
   );
 });
 
-test("the canonical form by hand", (t) => {
+test("the canonical form of hand-written examples", (t) => {
   t.is(canonicalJson('{"b":1,"a":{"d":[{"z":1,"y":2}],"c":"\\u0041\\/"}}'), '{"a":{"c":"A/","d":[{"y":2,"z":1}]},"b":1}');
   t.is(
     canonicalJson('{"a!":1,"a":2,"\\u0000":3,"😀":4,"\uffff":5,"10":6,"9":7}'),
@@ -249,7 +249,7 @@ const badPairs = [
 ] as const;
 
 for (const [text, problem] of badPairs) {
-  test(`refuses the pair ${text}`, (t) => {
+  test(`rejects the pair ${text}`, (t) => {
     t.is(problemOf(parsePair(text)), problem);
     t.is(problemOf(parsePairs(text)), problem);
     t.true(problemOf(parsePairs(` [{"key":"a","value":1} , ${text}]`)).startsWith("pair 1: ") || text === "" || text.endsWith("x"));
@@ -286,7 +286,7 @@ test("pairs survive: any keys and values, with any indent", (t) => {
   );
 });
 
-test("a key or a short value does not keep the request it came in alive", (t) => {
+test("a key or a short value does not keep its request in memory", (t) => {
   setFlagsFromString("--expose-gc");
   const collectGarbage = runInNewContext("gc") as () => void;
   const used = (): number => (collectGarbage(), process.memoryUsage().heapUsed);

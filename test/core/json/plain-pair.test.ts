@@ -1,9 +1,9 @@
-/** The quick way to read a pair finds what the scanner finds, or nothing. */
+/** The fast path for pairs returns either the scanner's result or undefined. */
 import test from "ava";
 import fc from "fast-check";
 import { parsePairs, plainPair } from "../../../lib/core/json/json.ts";
 
-test("a plain pair is read as by the scanner", (t) => {
+test("the fast path parses a simple pair like the scanner", (t) => {
   for (const value of ['"x"', '""', '"a b!#[]~{}"', "0", "-0", "-17", "9007199254740993", "true", "false", "null"])
     for (const key of ["a", "", "key with a space", "__proto__"]) {
       const text = `{"key":${JSON.stringify(key)},"value":${value}}`;
@@ -12,7 +12,7 @@ test("a plain pair is read as by the scanner", (t) => {
     }
 });
 
-test("whatever it finds the scanner finds too", (t) => {
+test("any pair that the fast path returns equals the scanner's result", (t) => {
   const parts = [
     '{"key":',
     '"a"',

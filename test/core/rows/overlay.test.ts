@@ -1,4 +1,4 @@
-/** The overlay against a model: a turn sees its own changes laid over what is durable, in gets and in pages of any range. */
+/** The overlay compared with a model: gets and range reads see pending changes on top of the durable rows. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -7,12 +7,12 @@ import type { StorageReader } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { holds } from "../../support/property.ts";
 
-/** Few keys, so that changes hide rows, stand between them and lie beyond them. */
+/** Few keys, so that changes replace rows and fall between and beyond them. */
 const key = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), minLength: 1, maxLength: 3 });
 const value = fc.constantFrom("1", "2", "");
 const change = fc.tuple(key, fc.option(value, { nil: undefined }));
 
-/** What is durable, without the wait for a write. */
+/** A reader of durable rows that needs no asynchronous write. */
 function readerOf(rows: ReadonlyMap<string, string>): StorageReader {
   return {
     get: (name) => (rows.has(name) ? Buffer.from(rows.get(name)!) : undefined),
@@ -28,7 +28,7 @@ function readerOf(rows: ReadonlyMap<string, string>): StorageReader {
 
 const shown = (bytes: Uint8Array | undefined): string | undefined => (bytes === undefined ? undefined : Buffer.from(bytes).toString());
 
-test("get and range: those of the durable rows with the changes applied", (t) => {
+test("get and range return the durable rows with the changes applied", (t) => {
   holds(
     t,
     fc.property(
@@ -42,7 +42,7 @@ test("get and range: those of the durable rows with the changes applied", (t) =>
           overlay.set(name, text === undefined ? undefined : Buffer.from(text));
           if (text === undefined) model.delete(name);
           else model.set(name, text);
-          // Between changes too: what a range has sorted must not outlive the next change.
+          // Also read between changes, to check that a change invalidates the sorted keys.
           const [from, to, limit] = ranges[i % ranges.length]!;
           const page = overlay.range(from, to, limit);
           const expected = [...model].filter(([one]) => one >= from && one < to).sort(([a], [b]) => (a < b ? -1 : 1));
@@ -59,7 +59,7 @@ test("get and range: those of the durable rows with the changes applied", (t) =>
   );
 });
 
-test("walked page by page, a range shows every row once", (t) => {
+test("paging through a range returns every row once", (t) => {
   holds(
     t,
     fc.property(
@@ -87,14 +87,14 @@ test("walked page by page, a range shows every row once", (t) => {
   );
 });
 
-test("take hands out the last change of each key; settle forgets them when the storage shows them", async (t) => {
+test("take returns the last change of each key, and markDurable clears them", async (t) => {
   const storage = createMemoryStorage();
   await storage.write([{ key: "gone", value: Buffer.from("0") }]);
   const overlay = new Overlay(storage);
   overlay.set("k", Buffer.from("1"));
   overlay.set("gone", undefined);
   overlay.set("k", Buffer.from("2"));
-  t.is(storage.get("k"), undefined, "nobody else sees what is not durable");
+  t.is(storage.get("k"), undefined, "the storage does not show pending changes");
   const batch = [...overlay.take()];
   t.deepEqual(
     batch.map((one) => [one.key, shown(one.value)]),
@@ -103,13 +103,13 @@ test("take hands out the last change of each key; settle forgets them when the s
       ["gone", undefined],
     ],
   );
-  t.is(shown(overlay.get("k")), "2", "the turn sees its own write until the storage does");
+  t.is(shown(overlay.get("k")), "2", "the overlay shows the write until it is durable");
   await storage.write(batch);
   overlay.markDurable();
   t.deepEqual([shown(overlay.get("k")), overlay.get("gone")], ["2", undefined]);
 });
 
-test("while a batch is on its way the next one gathers above it", async (t) => {
+test("the next batch accumulates on top of the batch in flight", async (t) => {
   const storage = createMemoryStorage();
   const overlay = new Overlay(storage);
   for (const one of ["a", "b", "c"]) overlay.set(one, Buffer.from("1"));
@@ -119,7 +119,7 @@ test("while a batch is on its way the next one gathers above it", async (t) => {
   overlay.set("d", Buffer.from("2"));
   const rows = () => overlay.range("a", "z", 10).rows.map((row) => `${row.key} ${shown(row.value)}`);
   t.deepEqual(rows(), ["a 1", "b 2", "d 2"]);
-  t.throws(() => overlay.take(), { message: /one batch is on its way at a time/ });
+  t.throws(() => overlay.take(), { message: /only one batch may be in flight/ });
   await storage.write(first);
   overlay.markDurable();
   t.deepEqual([rows(), shown(overlay.get("b")), overlay.get("c")], [["a 1", "b 2", "d 2"], "2", undefined]);
@@ -128,7 +128,7 @@ test("while a batch is on its way the next one gathers above it", async (t) => {
   t.deepEqual(rows(), ["a 1", "b 2", "d 2"]);
 });
 
-test("large values are seen, and taken, like small ones", (t) => {
+test("large values are read and batched like small ones", (t) => {
   const anySize = fc.oneof(
     value,
     value.map((text) => text.padEnd(9_000)),
@@ -164,7 +164,7 @@ test("large values are seen, and taken, like small ones", (t) => {
           const batch = [...overlay.take()];
           assert.deepEqual(new Set(batch.map((row) => row.key)), changed);
           assert.equal(batch.length, changed.size);
-          // What is on its way is still seen, and what comes meanwhile lies over it.
+          // The batch in flight is still visible, and newer changes override it.
           for (const name of ["a", "b"]) assert.equal(shown(overlay.get(name)), model.get(name));
           for (const row of batch) {
             if (row.value === undefined) durable.delete(row.key);

@@ -7,7 +7,7 @@ import { holds } from "../../support/property.ts";
 const key = fc.string({ unit: fc.constantFrom("a", "b", "\xff", "\0"), minLength: 1, maxLength: 6 });
 const value = fc.oneof(fc.uint8Array({ maxLength: 20 }), fc.uint8Array({ minLength: 5_000, maxLength: 9_000 }));
 
-test("rows come out as they went in, in their order, and are sorted by their keys", (t) => {
+test("rows round-trip in insertion order, and compare by key", (t) => {
   holds(
     t,
     fc.property(fc.uniqueArray(fc.tuple(key, value, fc.boolean()), { selector: ([name]) => name, maxLength: 20 }), (rows) => {

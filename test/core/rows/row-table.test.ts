@@ -1,4 +1,4 @@
-/** The table beside a Map that is told the same. */
+/** The row table compared with a Map that gets the same operations. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -10,14 +10,14 @@ import { holds } from "../../support/property.ts";
 const key = fc
   .tuple(fc.constantFrom("", "abc", "k".repeat(1_000)), fc.string({ unit: fc.constantFrom("\0", "\xff"), minLength: 1, maxLength: 3 }))
   .map((parts) => parts.join(""));
-/** Few lengths, so that many are written over. */
+/** Few distinct lengths, so that many values are overwritten in place. */
 const value = fc
   .tuple(fc.constantFrom(0, 3, 5, 6, 150, 5_000), fc.nat(255))
   .map(([length, byte]) => Buffer.alloc(length, Buffer.of(byte, 1, 2)));
 const row = fc.record({ key, value: fc.option(value, { nil: undefined }) });
 const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "adopt", "adopt", "forget", "clear"), fc.array(row));
 
-test("it holds what a Map would, and what it has handed out stays as it was", (t) => {
+test("the table matches a Map, and returned values are unaffected by later writes", (t) => {
   holds(
     t,
     fc.property(fc.array(step, { maxLength: 15, size: "max" }), (steps) => {
@@ -45,14 +45,14 @@ test("it holds what a Map would, and what it has handed out stays as it was", (t
         assert.deepEqual([table.size, pack.length, table.keys()], [model.size, model.size, [...named]]);
         assert.deepEqual(new Map(Array.from(pack, (one) => [one.key, one.value ?? null])), model);
         const anew = RowPack.of([...pack]);
-        assert.equal(hexOf(pack.memory.view(0, pack.end)), hexOf(anew.memory.view(0, anew.end)), "no flag gets into the journal");
+        assert.equal(hexOf(pack.memory.view(0, pack.end)), hexOf(anew.memory.view(0, anew.end)), "no flag reaches the write-ahead log");
       }
       for (const [got, expected] of handedOut) assert.deepEqual(got, expected);
     }),
   );
 });
 
-test("of so many keys some have the same hash, and are told apart", (t) => {
+test("keys with colliding hashes stay distinct", (t) => {
   const table = new RowTable();
   const keys = Array.from({ length: 250_000 }, (_, i) => `${i} ${(i * 7_919) % 1_000_003}`.padEnd(14));
   for (const name of keys) table.set(name, undefined);
@@ -60,9 +60,9 @@ test("of so many keys some have the same hash, and are told apart", (t) => {
   t.true(keys.every((name) => table.rows.keyOf(table.find(name)) === name));
 });
 
-test("a key that is not bytes is refused, and not taken for another", (t) => {
+test("a key that is not a byte string is rejected, and not mistaken for another", (t) => {
   const table = new RowTable();
   table.set("a", "1");
-  for (let i = 0; i < 2; i++) t.throws(() => table.get("\u0161"), { message: /one character a byte/ });
+  for (let i = 0; i < 2; i++) t.throws(() => table.get("\u0161"), { message: /one byte per character/ });
   t.is(String(table.get("a")), "1");
 });

@@ -1,4 +1,4 @@
-/** The time by which values expire, in a world whose true time is known to the test alone. */
+/** Cluster time in a simulated world whose true time only the test knows. */
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
@@ -21,19 +21,19 @@ const errors = ({ machines, trueMs }: World): number[] => machines.map((machine)
 
 const near = (values: readonly number[], expected = 0, byMs = 100): boolean => values.every((value) => Math.abs(value - expected) < byMs);
 
-test("a clock that is set while the node runs changes nothing, with peers and alone", (t) => {
+test("setting the system clock of a running node has no effect, with or without peers", (t) => {
   for (const count of [1, 2, 3]) {
     const world = worldOf(...Array.from({ length: count }, () => 0));
     for (const offMs of [HOUR_MS, -HOUR_MS, 7 * 24 * HOUR_MS]) {
       world.machines[0]!.offMs = offMs;
       world.run(20);
       t.true(near(errors(world), 0, 400), `${count} nodes, ${offMs} ms: ${errors(world).join(" ")}`);
-      t.true(Math.abs(world.machines[0]!.time!.clockAheadMs - offMs) < 500, "and the node knows by how much it is off");
+      t.true(Math.abs(world.machines[0]!.time!.clockAheadMs - offMs) < 500, "the node reports the clock's offset");
     }
   }
 });
 
-test("a process that starts again on a running machine goes on with the right time, whatever the clock shows, and alone too", (t) => {
+test("a process restart without a reboot keeps the right time, whatever the clock shows, even without peers", (t) => {
   for (const offMs of [HOUR_MS, -HOUR_MS]) {
     const world = worldOf(0);
     const [machine] = world.machines as [TestMachine];
@@ -46,7 +46,7 @@ test("a process that starts again on a running machine goes on with the right ti
   }
 });
 
-test("a machine that was off learns the time from the first peer that went on, and removes nothing before", (t) => {
+test("a rebooted node adopts the time of the first running peer, and removes nothing before that", (t) => {
   for (const offMs of [HOUR_MS, -HOUR_MS]) {
     const world = worldOf(0, 0);
     const [machine] = world.machines as [TestMachine];
@@ -62,7 +62,7 @@ test("a machine that was off learns the time from the first peer that went on, a
   }
 });
 
-test("alone after it was off: what ended meanwhile has ended, time is not before the last that was known, and nothing is removed for ten minutes", (t) => {
+test("a rebooted node without peers hides expired values, never goes back in time, and removes nothing for ten minutes", (t) => {
   const world = worldOf(0);
   const [machine] = world.machines as [TestMachine];
   machine.stop(world.trueMs, 0);
@@ -79,10 +79,10 @@ test("alone after it was off: what ended meanwhile has ended, time is not before
   machine.start(world);
   t.true(near(errors(world), stoppedMs - world.trueMs, GUESS_MS), errors(world).join(" "));
   machine.offMs = 0;
-  t.true(near(errors(world)), "a clock that is set right soon after the start is believed");
+  t.true(near(errors(world)), "a clock that is corrected soon after the start is trusted");
 });
 
-test("all were off: the clocks of most decide, whoever was there first; of two, the time that has run for longer", (t) => {
+test("after all nodes reboot the majority of clocks wins; with two nodes, the time that has run longer", (t) => {
   const world = worldOf(0, 0, 0);
   for (const machine of world.machines) machine.stop(world.trueMs, 0);
   const [first, ...others] = world.machines as [TestMachine, TestMachine, TestMachine];
@@ -103,7 +103,7 @@ test("all were off: the clocks of most decide, whoever was there first; of two, 
   t.true(near(errors(two), HOUR_MS), errors(two).join(" "));
 });
 
-test("a new node removes what it was given itself; what others send it may have by another time, which it has to learn first", (t) => {
+test("a new node may remove its own expired values, but must learn the time before removing values from peers", (t) => {
   const machine = new TestMachine("n1", HOUR_MS);
   const world = createWorld([machine]);
   machine.start(world);
@@ -112,10 +112,10 @@ test("a new node removes what it was given itself; what others send it may have 
   machine.time!.take();
   t.false(mayRemove());
   world.run(40);
-  t.true(mayRemove(), "there is nobody else to learn it from");
+  t.true(mayRemove(), "there is no peer to learn the time from");
 });
 
-test("the first node of a new cluster does not decide for those that start after it", (t) => {
+test("the first node of a new cluster does not impose its time on later nodes", (t) => {
   const machines = [new TestMachine("n1", HOUR_MS)];
   const world = createWorld(machines);
   machines[0]!.start(world);
@@ -126,7 +126,7 @@ test("the first node of a new cluster does not decide for those that start after
   t.true(near(errors(world)), errors(world).join(" "));
 });
 
-test("two nodes that have only just guessed together do not outvote one that went on", (t) => {
+test("two nodes with a fresh guess do not outvote one that kept running", (t) => {
   const [old, ...lost] = [0, -32_000, -9_000].map((offMs, i) => new TestMachine(`n${i + 1}`, offMs)) as [TestMachine, ...TestMachine[]];
   const alone = createWorld([old]);
   old.start(alone);
@@ -141,7 +141,7 @@ test("two nodes that have only just guessed together do not outvote one that wen
   t.true(near(errors(together)), errors(together).join(" "));
 });
 
-test("a machine that sleeps or is halted comes back to the right time", (t) => {
+test("a suspended or paused machine returns to the right time", (t) => {
   for (const how of ["sleep", "halt"] as const) {
     for (const count of [1, 2, 3]) {
       if (how === "halt" && count === 1) continue;
@@ -163,7 +163,7 @@ test("a machine that sleeps or is halted comes back to the right time", (t) => {
   }
 });
 
-test("oscillators that are off by a thousandth: nodes stay together, and follow the clocks of most", (t) => {
+test("with 0.1% clock drift, nodes stay together and follow the majority of clocks", (t) => {
   const world = createWorld([-1_000, 0, 1_000].map((ppm, i) => new TestMachine(`n${i + 1}`, i === 2 ? HOUR_MS : 0, ppm)));
   for (const machine of world.machines) machine.start(world);
   world.run(60);
@@ -176,7 +176,7 @@ test("oscillators that are off by a thousandth: nodes stay together, and follow 
   );
 });
 
-test("a time that is off from most clocks comes back to them by a hundredth at most", (t) => {
+test("cluster time slews towards the majority of clocks by at most 1%", (t) => {
   const world = worldOf(60_000);
   world.machines[0]!.offMs = 0;
   let last = errors(world)[0]!;
@@ -189,7 +189,7 @@ test("a time that is off from most clocks comes back to them by a hundredth at m
   t.true(Math.abs(last) < 50, String(last));
 });
 
-test("one broken peer moves nobody when there are three", (t) => {
+test("one broken clock has no effect in a cluster of three", (t) => {
   const world = worldOf(0, 0, 0);
   const broken = world.machines[2]!;
   const tell = broken.time!.tell.bind(broken.time);
@@ -198,7 +198,7 @@ test("one broken peer moves nobody when there are three", (t) => {
   t.true(near(errors(world).slice(0, 2)), errors(world).join(" "));
 });
 
-test("whatever stops, starts, sleeps and is set: while one node goes on, all that run have its time", (t) => {
+test("while one node keeps running, all running nodes share its time despite restarts, suspends and clock changes", (t) => {
   const event = fc.record({
     node: fc.integer({ min: 1, max: 3 }),
     what: fc.constantFrom("restart", "reboot", "set", "sleep"),
@@ -216,7 +216,7 @@ test("whatever stops, starts, sleeps and is set: while one node goes on, all tha
         const world = createWorld(machines, () => delays.next().value ?? 0);
         for (const machine of machines) machine.start(world);
         world.run(30);
-        // The first goes on all the time; its clock may be set like any other.
+        // The first node never stops, but its clock may be set like any other.
         for (const { node, what, offMs, seconds } of events) {
           const machine = machines[what === "set" ? node % count : 1 + (node % (count - 1))]!;
           const wasThere = machine.time;
@@ -236,7 +236,7 @@ test("whatever stops, starts, sleeps and is set: while one node goes on, all tha
   );
 });
 
-test("messages that are on their way for seconds, and longer one way than the other, drag nobody's time along", (t) => {
+test("long, asymmetric message delays do not shift any node's time", (t) => {
   holds(
     t,
     fc.property(fc.integer({ min: 1, max: 4 }), fc.infiniteStream(fc.integer({ min: 0, max: 8_000 })), (count, delays) => {

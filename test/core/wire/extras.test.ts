@@ -1,11 +1,11 @@
-/** Extras: what a reader does not know it passes over, and released nodes are never sent any (test/net/transport/extras.test.ts). */
+/** Extras: readers skip unknown fields. For their omission towards older nodes, see test/net/transport/extras.test.ts. */
 import test from "ava";
 import { ByteReader, ByteWriter } from "../../../lib/core/data/bytes.ts";
 import { readExtras, writeExtras } from "../../../lib/core/wire/extras.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { EXTRAS_VERSION, PROTOCOL_VERSION, withoutExtras, type Ping } from "../../../lib/core/wire/message.ts";
 
-test("a field that this version does not know is passed over, and those after it are read", (t) => {
+test("an unknown field is skipped, and later fields are read", (t) => {
   const known = new ByteWriter();
   writeExtras(known, { id: "abcdefgh" });
   const writer = new ByteWriter();
@@ -16,7 +16,7 @@ test("a field that this version does not know is passed over, and those after it
   t.deepEqual(readExtras(new ByteReader(writer.view())), { id: "abcdefgh" });
 });
 
-test("a field twice, or longer than it may be, is malformed", (t) => {
+test("a duplicate or overlong field is malformed", (t) => {
   const field = (length: number) => Buffer.from([1, length, ...Buffer.alloc(length, 97)]);
   const read = (...fields: Buffer[]) => readExtras(new ByteReader(Buffer.concat([Buffer.from([fields.length]), ...fields])));
   t.deepEqual(read(field(8)), { id: "aaaaaaaa" });
@@ -25,7 +25,7 @@ test("a field twice, or longer than it may be, is malformed", (t) => {
   t.throws(() => read(field(7)), { message: /malformed/ });
 });
 
-test("a message without extras is byte for byte one of protocol version 2", (t) => {
+test("a message without extras is byte-identical to protocol version 2", (t) => {
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
   const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "", instance: "iiiiiiii", summary };
   t.is(encodeFrame(ping)[1], PROTOCOL_VERSION);

@@ -1,6 +1,6 @@
 /**
- * Frames: every kind of message survives the way to bytes and back; every frame that is cut off or has a bit flipped is refused; and
- * garbage, also under a checksum that matches, never throws past the border and never costs more memory than its own size.
+ * Frames: every message kind round-trips, and truncated or corrupted frames are rejected. Garbage, even with a valid checksum, never makes
+ * the decoder throw or allocate more than the frame's size.
  */
 import assert from "node:assert/strict";
 import test from "ava";
@@ -38,7 +38,7 @@ test("every kind of message: round trip", (t) => {
   t.deepEqual([...met].sort(), [...KINDS].sort());
 });
 
-test("a frame of many entries is made and read in several turns, and is the same as in one", async (t) => {
+test("encoding and decoding a large frame in steps gives the same result as doing it at once", async (t) => {
   const entries = Array.from({ length: 2_000 }, (_, n) => ({ key: `k${n}`, record: Buffer.from(`${n}`), gone: [] }));
   const push: Message = { kind: "push", exchange: 1, entries, context: new Context() };
   const turns: number[] = [];
@@ -60,7 +60,7 @@ test("a frame of many entries is made and read in several turns, and is the same
   t.false((await inTurns(decodeSteps(frame), setImmediate)).ok);
 });
 
-test("every truncated frame is refused", (t) => {
+test("every truncated frame is rejected", (t) => {
   holds(
     t,
     fc.property(anyMessage, (message) => {
@@ -73,7 +73,7 @@ test("every truncated frame is refused", (t) => {
   );
 });
 
-test("every frame with one bit flipped is refused", (t) => {
+test("every frame with one flipped bit is rejected", (t) => {
   holds(
     t,
     fc.property(anyMessage, (message) => {
@@ -88,7 +88,7 @@ test("every frame with one bit flipped is refused", (t) => {
   );
 });
 
-test("damage under a checksum that matches: read as something or refused, and nothing else happens", (t) => {
+test("a corrupted frame with a valid checksum either decodes or is rejected", (t) => {
   holds(
     t,
     fc.property(anyMessage, fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { minLength: 1, maxLength: 4 }), (message, damages) => {
@@ -102,7 +102,7 @@ test("damage under a checksum that matches: read as something or refused, and no
   );
 });
 
-test("random bytes, with and without a checksum that matches: refused or read, and nothing else happens", (t) => {
+test("random bytes, with or without a valid checksum, either decode or are rejected", (t) => {
   const small = fc.uint8Array({ maxLength: 200 });
   const lowBytes = fc.array(fc.nat({ max: 4 }), { maxLength: 200 }).map((bytes) => Uint8Array.from(bytes));
   holds(
@@ -115,10 +115,10 @@ test("random bytes, with and without a checksum that matches: refused or read, a
   );
 });
 
-test("a frame says why it is refused: too short, too long, not one, another version, an unknown kind", (t) => {
+test("the error gives the reason: too short, too long, wrong magic byte, other version, or unknown kind", (t) => {
   t.regex(problemOf(Buffer.alloc(0)), /a frame of 0 bytes/);
-  t.regex(problemOf(Buffer.alloc(FRAME_BYTES_MAX + 1)), /where 16777216 are the most/);
-  t.regex(problemOf(framed(3, Buffer.from([1]), PROTOCOL_VERSION, 0x7b)), /does not begin as one/);
+  t.regex(problemOf(Buffer.alloc(FRAME_BYTES_MAX + 1)), /over the limit of 16777216/);
+  t.regex(problemOf(framed(3, Buffer.from([1]), PROTOCOL_VERSION, 0x7b)), /wrong magic byte/);
   t.regex(problemOf(framed(3, Buffer.from([1]), 9)), /protocol version 9; this node speaks 2/);
   t.regex(problemOf(framed(KINDS.length, Buffer.alloc(0))), /unknown kind/);
   t.regex(problemOf(framed(3, Buffer.from([2]))), /neither 0 nor 1/);
@@ -126,7 +126,7 @@ test("a frame says why it is refused: too short, too long, not one, another vers
   t.is(problemOf(framed(3, Buffer.from([1]))), "accepted");
 });
 
-test("an entry says that dots are gone only when it names some, so that no two frames mean the same", (t) => {
+test("the flag for removed dots requires at least one, so that the encoding is canonical", (t) => {
   const entry = (gone: 0 | 1, ...rest: number[]): Buffer => {
     const writer = new ByteWriter();
     upToKey(gone)(writer);
@@ -137,7 +137,7 @@ test("an entry says that dots are gone only when it names some, so that no two f
   t.regex(problemOf(framed(2, entry(1, 0, 0))), /names none/);
 });
 
-/** A body of the fields that come before a count, the count, and a few bytes that are not what it promises. */
+/** A body with the fields before a count, the count, and fewer bytes than the count promises. */
 function claim(before: (writer: ByteWriter) => void, count: number): Buffer {
   const writer = new ByteWriter();
   before(writer);
@@ -148,7 +148,7 @@ function claim(before: (writer: ByteWriter) => void, count: number): Buffer {
 
 const emptyContext = (writer: ByteWriter): void => writer.varint(0);
 const oneIncarnation = (writer: ByteWriter): void => (writer.varint(1), writer.fixedChars("aaaaaaaa"));
-/** An entry of the key k, with or without the bit that says that dots are gone. */
+/** An entry for the key k, with or without the flag for removed dots. */
 const upToKey =
   (gone: 0 | 1) =>
   (writer: ByteWriter): void => (emptyContext(writer), writer.varint(1), writer.varint(2 + gone), writer.fixedChars("k"));
@@ -166,7 +166,7 @@ const counted: readonly (readonly [what: string, kind: number, before: (writer: 
 ];
 
 for (const [what, kind, before] of counted) {
-  test(`a huge count is refused before anything is allocated: ${what}`, (t) => {
+  test(`a huge count is rejected before anything is allocated: ${what}`, (t) => {
     const used = (): number => process.memoryUsage().heapUsed + process.memoryUsage().arrayBuffers;
     for (const count of [65, 5000, 65_535, 1 << 20, 2 ** 31, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
       const frame = framed(kind, claim(before, count));
@@ -177,7 +177,7 @@ for (const [what, kind, before] of counted) {
   });
 }
 
-test("a run of dots may stand for thousands of millions: what is wanted, missing or to be dropped is bounded by its dots", (t) => {
+test("wanted, missing and dropped sets are limited by their dots, because one run can cover billions", (t) => {
   const run = (from: number, to: number): Context => {
     const dots = new Context();
     dots.addRange("aaaaaaaa", from, to);
@@ -206,7 +206,7 @@ test("a run of dots may stand for thousands of millions: what is wanted, missing
   }
 });
 
-test("the parts of a context that is told against another, and what a page covers, have few gaps", (t) => {
+test("the gaps in a relative context and in a page's coverage are limited", (t) => {
   const gaps = (count: number): Context => {
     const dots = new Context();
     for (let i = 0; i <= count; i++) dots.addRange("aaaaaaaa", 2 * i + 1, 2 * i + 1);
@@ -222,7 +222,7 @@ test("the parts of a context that is told against another, and what a page cover
   t.regex(problem(0, 0, 65_537), /a context of over 65536 exceptions/);
 });
 
-test("what a frame's entries hold are views of the frame, not copies", (t) => {
+test("a frame's entries are views of the frame, not copies", (t) => {
   const record = Buffer.alloc(100_000, 7);
   const push: Message = { kind: "push", exchange: 1, context: new Context(), entries: [{ key: "k", record, gone: [] }] };
   const frame = encodeFrame(push);
