@@ -211,7 +211,7 @@ test("writeWholeFile is atomic and never overwrites a file", async (t) => {
   t.deepEqual(await readdir(folder), drafts);
   t.is(await writeWholeFile(path, parts()), 7);
   t.is(await readFile(path, "utf8"), "one two");
-  await t.throwsAsync(writeWholeFile(path, parts()), { code: "invalid", message: /file is there already: name a new file$/ });
+  await t.throwsAsync(writeWholeFile(path, parts()), { code: "invalid", message: /file already exists: name a new file$/ });
   await t.throwsAsync(writeWholeFile(join(folder, "no", "file"), parts()), { code: "invalid", message: /there is no such folder$/ });
   t.deepEqual(await readdir(folder), [...drafts, "file"]);
 });
@@ -223,7 +223,7 @@ test("a restore needs an empty folder, and leaves it unchanged on failure", asyn
   await writeWholeFile(file, backup(copied));
   await writeFile(cut, (await readFile(file)).subarray(0, -1));
   const restore = (from: string, to = folder, stopping = never) => restoreBackup({ file: from, folder: to, stopping });
-  await t.throwsAsync(restore(cut), { code: "damaged", message: /cut is damaged: it ends too soon/ });
+  await t.throwsAsync(restore(cut), { code: "damaged", message: /cut is damaged: it is truncated/ });
   await t.throwsAsync(restore(join(home, "none")), { code: "invalid", message: /none cannot be read: there is no such file$/ });
   await t.throwsAsync(restore(home), { code: "invalid", message: /whole cannot be read: it is a folder|cannot be read: it is a folder/ });
   await t.throwsAsync(restore(file, home), { code: "invalid", message: /holds \w+: name a new folder, or an empty one$/ });

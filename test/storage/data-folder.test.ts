@@ -19,7 +19,7 @@ test("data folder: a short write fails the storage and keeps acknowledged writes
   const report = await fillUnderLimit(t, "disk");
   t.like(report, { codeAfter: report.code, lost: 0, stray: 0 });
   t.true(report.acknowledged > 0);
-  t.regex(report.message, /^the (storage in \S+data failed|disk that holds \S+data has no room) \(.*\): .* start this node again/);
+  t.regex(report.message, /^the (storage in \S+data failed|disk that holds \S+data is full) \(.*\): .* start this node again/);
 });
 
 /** Kills a writing child after `batches` acknowledgements, and returns the number of the last acknowledged batch. */
@@ -108,7 +108,7 @@ test("data folder: a damaged or missing WAL is reported with recovery advice tha
   damaged[100]! ^= 1;
   await writeFile(path, damaged);
   const lacks =
-    /^the data in \S+data is damaged \(its write-ahead log lacks record 1 and has record 2\): put an empty file in the place of \S+concord-journal/;
+    /^the data in \S+data is damaged \(its write-ahead log lacks record 1 and has record 2\): replace \S+concord-journal/;
   await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: lacks });
   await rm(path);
   for (let attempt = 0; attempt < 2; attempt++)

@@ -62,9 +62,9 @@ test("folder: a path that cannot be created or written is reported with the caus
     t,
     "/sys/concord",
     "storage-failed",
-    /^the user that runs this node \([\w. ]+\) may not write in .*: give that user the folder/,
+    /^the user that runs this node \([\w. ]+\) may not write in .*: make that user the owner of the folder/,
   );
-  await refused(t, "/proc/concord", "foreign", /cannot be made: there, the system makes no folders/);
+  await refused(t, "/proc/concord", "foreign", /cannot be created: the system does not allow folders there/);
 });
 
 test("folder: a foreign folder is rejected and left unchanged", async (t) => {
@@ -74,15 +74,15 @@ test("folder: a foreign folder is rejected and left unchanged", async (t) => {
   t.deepEqual(await readdir(folder), ["data.mdb"]);
   await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "another program", format: 1 }));
   await refused(t, folder, "foreign", /names something else/);
-  await refused(t, join(folder, "data.mdb"), "foreign", /is a file, lies below one, or is a link to nowhere: name a folder/);
-  await refused(t, join(folder, "data.mdb", "below"), "foreign", /is a file, lies below one/);
+  await refused(t, join(folder, "data.mdb"), "foreign", /is a file, has a file in its path, or is a broken link: name a folder/);
+  await refused(t, join(folder, "data.mdb", "below"), "foreign", /is a file, has a file in its path/);
   t.is(await readFile(join(folder, "data.mdb"), "utf8"), "theirs");
 });
 
 test("folder: a newer format is rejected with both format numbers", async (t) => {
   const folder = await scratch(t);
   await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 4 }));
-  await refused(t, folder, "newer-format", /newer Concord \(storage format 4; this one reads 3 at most\): start that version/);
+  await refused(t, folder, "newer-format", /newer Concord \(storage format 4; this one reads 3 at most\): use that version/);
 });
 
 for (const marker of [
@@ -97,7 +97,7 @@ for (const marker of [
     const folder = join(await scratch(t), "data");
     await fillOnce(folder);
     await writeFile(join(folder, MARKER_FILE), marker);
-    await refused(t, folder, "damaged", /concord-format\.json .*: move it away; then restore a backup/);
+    await refused(t, folder, "damaged", /concord-format\.json .*: move the folder away; then restore a backup/);
   });
 }
 
@@ -106,7 +106,7 @@ test("folder: one storage at a time in one process, by whatever path", async (t)
   const folder = join(parent, "data");
   const storage = await openDiskStorage({ folder });
   await symlink(folder, join(parent, "link"));
-  await refused(t, folder, "locked", /is already open in this very process: stop that one first/);
+  await refused(t, folder, "locked", /is already open in this process: stop that process first/);
   await t.throwsAsync(openDiskStorage({ folder: join(parent, "link") }), { code: "locked" });
   await storage.close();
   await (await openDiskStorage({ folder: join(parent, "link") })).close();
@@ -128,7 +128,7 @@ test("folder: locked by another process, whose id is reported, until that proces
   const holder = startChild(t, "hold", folder);
   t.deepEqual(await holder.next(), { open: true });
   for (let attempt = 0; attempt < 3; attempt++) {
-    await refused(t, folder, "locked", new RegExp(`is already open in process ${holder.process.pid}: stop that one first, or give`));
+    await refused(t, folder, "locked", new RegExp(`is already open in process ${holder.process.pid}: stop that process first, or give`));
   }
   await holder.kill();
   await fillOnce(folder);

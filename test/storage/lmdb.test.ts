@@ -12,7 +12,7 @@ test("lmdb: a short write fails the storage and keeps acknowledged writes", asyn
   const report = await fillUnderLimit(t, "lmdb");
   t.like(report, { code: "storage-failed", codeAfter: "storage-failed", lost: 0, stray: 0 });
   t.true(report.acknowledged > 0);
-  t.regex(report.message, /^the storage in \S+data failed \(Input\/output error\): look at the disk and the system's log/);
+  t.regex(report.message, /^the storage in \S+data failed \(Input\/output error\): check the disk and the system log/);
 });
 
 test("lmdb: snapshots, cursors and large values do not pile up while writes go on", async (t) => {

@@ -66,8 +66,8 @@ test("page check: detects invalid sizes, offsets, page numbers and key order", a
       (file) => file.writeUInt16LE(file.readUInt16LE(leaf + 24) ^ 0x10, leaf + 24),
       /overlap|outside|larger|unknown kind|order/,
     ],
-    "a page's number": [(file) => file.writeUInt32LE(3, leaf), /says that it is another one/],
-    "a page's kind": [(file) => file.writeUInt16LE(4, leaf + 18), /of no kind/],
+    "a page's number": [(file) => file.writeUInt32LE(3, leaf), /has a wrong page number/],
+    "a page's kind": [(file) => file.writeUInt16LE(4, leaf + 18), /has an unexpected type/],
     "a page's bounds": [(file) => file.writeUInt16LE(file.readUInt16LE(leaf + 22) ^ 0x20, leaf + 22), /gap|overlap|outside/],
     "the number of records": [(file) => file.writeUInt16LE(file.readUInt16LE(leaf + 20) - 2, leaf + 20), /gap|overlap/],
   };

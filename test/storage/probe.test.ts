@@ -9,7 +9,7 @@ import { scratch } from "./disk.ts";
 
 const PAGE_BYTES = 4_096;
 const WAY_OUT =
-  /^the data in \S+ is damaged \(.+\): move it away; then restore a backup \(concord restore FILE --data=\S+\), or start again/;
+  /^the data in \S+ is damaged \(.+\): move the folder away; then restore a backup \(concord restore FILE --data=\S+\), or start again/;
 
 const zeros = (file: Buffer, from: number, to: number): Buffer => Buffer.from(file).fill(0, from, to);
 

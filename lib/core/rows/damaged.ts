@@ -22,7 +22,7 @@ export function damagedNow({ key }: DamagedRecordError, more = ""): ConcordError
 
 /** The error for a store that must be rebuilt from its entries. */
 export function rebuildNeeded(problem: string): ConcordError {
-  const advice = "restart the node to rebuild it from the entries";
+  const advice = "start the node again to rebuild it from the entries";
   return new ConcordError("damaged", `the store does not agree with its entries (${problem}); ${advice}`);
 }
 

@@ -134,7 +134,7 @@ test("the flag for removed dots requires at least one, so that the encoding is c
     return writer.view();
   };
   t.is(problemOf(framed(2, entry(0, 0))), "accepted");
-  t.regex(problemOf(framed(2, entry(1, 0, 0))), /names none/);
+  t.regex(problemOf(framed(2, entry(1, 0, 0))), /lists none/);
 });
 
 /** A body with the fields before a count, the count, and fewer bytes than the count promises. */
