@@ -42,7 +42,10 @@ export function withRecoveryAdvice(folder: string | undefined, error: unknown): 
 }
 
 export function lockedFolder(folder: string, holder: string): ConcordError {
-  return new ConcordError("locked", `${folder} is already open in ${holder}: stop that process first, or give this node a folder of its own`);
+  return new ConcordError(
+    "locked",
+    `${folder} is already open in ${holder}: stop that process first, or give this node a folder of its own`,
+  );
 }
 
 /** Converts an error of LMDB or of Node's file functions. */

@@ -39,7 +39,7 @@ test("a backup can be restored into a new folder with a new identity, and into a
   const at = `--node=${node.url}`;
   const taken = await runCommand(backup, [file, at, "--json"]);
   t.like(JSON.parse(taken.stdout), { file, node: "n1" });
-  t.like(await runCommand(backup, [file, at]), { exitCode: 2, failure: `${file} is there already: name a new file` });
+  t.like(await runCommand(backup, [file, at]), { exitCode: 2, failure: `${file} already exists: name a new file` });
   t.is((await runCommand(restore, [file, `--data=${data}`])).exitCode, 0);
   const other = await startTestNode(t, { name: "n2", folder: data });
   t.deepEqual([other.kv.hash(), other.kv.status().keys], [node.kv.hash(), 3]);
@@ -59,7 +59,7 @@ test("a backup can be restored into a new folder with a new identity, and into a
   t.regex((await runCommand(compact, [at])).stdout, /^[\d.]+ kB before, [\d.]+ kB now\n$/);
   const lines = join(home, "all.jsonl");
   await writeFile(lines, '{"concord":"export","version":1,"prefix":""}\n');
-  t.regex((await runCommand(restore, [lines, at])).failure, /it is an export, which concord import takes$/);
+  t.regex((await runCommand(restore, [lines, at])).failure, /it is an export; load it with concord import$/);
   const memory = await startTestNode(t);
   t.regex((await runCommand(compact, [`--node=${memory.url}`])).failure, /keeps its data in memory: there is no file to compact$/);
 });
@@ -69,12 +69,12 @@ test("an incomplete backup leaves no file and reports the reason", async (t) => 
   const file = join(home, "file");
   const begin = new PieceWriter().about({ node: "n1", begun: "2026-01-02T00:00:00.000Z", format: 2 });
   const cases: [respond: (outgoing: ServerResponse) => void, failure: RegExp][] = [
-    [(outgoing) => outgoing.end(begin), /incomplete or invalid backup: it ends too soon; \S+file was not written$/],
+    [(outgoing) => outgoing.end(begin), /incomplete or invalid backup: it is truncated; \S+file was not written$/],
     [
       (outgoing) => outgoing.write(begin, () => setTimeout(() => outgoing.destroy(), 50)),
       /was lost before the backup was complete; \S+file was not written$/,
     ],
-    [(outgoing) => outgoing.end("<html>a page of a proxy</html>"), /incomplete or invalid backup: it is no backup of Concord; /],
+    [(outgoing) => outgoing.end("<html>a page of a proxy</html>"), /incomplete or invalid backup: it is not a Concord backup; /],
     [
       (outgoing) => outgoing.end(Buffer.concat([begin, new PieceWriter().failed("the node is stopping")])),
       /^the node is stopping; \S+file was not written$/,

@@ -78,8 +78,8 @@ test("an unknown peer and a peer that is down are both reported as errors", asyn
   const { a, b, run } = await createPair(t);
   const stranger = await run("--peer=http://localhost:1");
   t.is(stranger.exitCode, 3);
-  t.regex(stranger.failure, new RegExp(`http://localhost:1 is no peer of this node; its peers are ${b.address}`));
-  t.regex((await run("--peer=http://localhost:1", "--dry-run")).failure, /is no peer of this node/);
+  t.regex(stranger.failure, new RegExp(`http://localhost:1 is not a peer of this node; its peers are ${b.address}`));
+  t.regex((await run("--peer=http://localhost:1", "--dry-run")).failure, /is not a peer of this node/);
   await b.stop();
   await put(a, "k", 1);
   await a.kv.write([{ key: "pushed", value: Buffer.from("1") }]);
@@ -87,7 +87,7 @@ test("an unknown peer and a peer that is down are both reported as errors", asyn
   for (const flag of ["--dry-run", "--json"]) {
     const down = await run("--peer=b", flag);
     t.is(down.exitCode, 3);
-    t.regex(down.failure, /does not answer now; a repair begins by itself when it is back/);
+    t.regex(down.failure, /is not responding; a repair starts automatically when it is back/);
   }
 });
 
@@ -108,7 +108,7 @@ test("POST /repair rejects missing, unknown and invalid parameters", async (t) =
   t.deepEqual(await post(""), [400, '"peer" is missing: /repair?peer=http://localhost:8002']);
   t.deepEqual(await post("?peer=b&dryRun=1"), [400, '"dryRun" is true or false, not "1"']);
   t.deepEqual(await post("?peer=b&dry=true"), [400, '"dry" is not a parameter of /repair']);
-  t.deepEqual(await post("?peer=b"), [400, "b is no peer of this node; it has none"]);
+  t.deepEqual(await post("?peer=b"), [400, "b is not a peer of this node; it has none"]);
   t.is((await send(node.url, "GET", "/repair?peer=b")).status, 405);
 });
 

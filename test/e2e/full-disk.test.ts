@@ -121,5 +121,5 @@ test.serial("keys are brought back by way of a temporary folder; one without roo
   const wrapped = [namespace, "sh", "-c", `${mount} && TMPDIR="$0" exec "$@"`, folder, ...restore];
   const { status, stderr } = spawnSync("unshare", wrapped, { cwd: ROOT, encoding: "utf8" });
   t.is(status, 4);
-  t.regex(stderr, /free some, or name another folder with the variable TMPDIR/);
+  t.regex(stderr, /free some space, or name another folder with the variable TMPDIR/);
 });

@@ -156,7 +156,7 @@ test.serial(
     // A system that writes less than it was asked to gives no reason, so both are right.
     t.regex(
       node.lastWords.join("\n"),
-      /^concord serve: the node has stopped: the (disk that holds .* has no room|storage in .* failed) \(.*\): .* start this node again/m,
+      /^concord serve: the node has stopped: the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again/m,
     );
     await node.start();
     const content = await contentOf(node);

@@ -6,8 +6,8 @@ export const VISIT_MUTANTS: readonly Mutant[] = [
     name: "a peer that cannot connect is not visited",
     from: 5,
     file: "lib/cluster/node/reverse-poll.ts",
-    find: "this.#deps.later(DOUBT_MS, () => isSilent() && this.#ask(peer));",
-    replace: "this.#deps.later(DOUBT_MS, () => !isSilent() && this.#ask(peer));",
+    find: "this.#deps.later(GRACE_MS, () => isSilent() && this.#poll(peer));",
+    replace: "this.#deps.later(GRACE_MS, () => !isSilent() && this.#poll(peer));",
     faults: ["one-side", "crash", "split"],
   },
   {

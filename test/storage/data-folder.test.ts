@@ -107,8 +107,7 @@ test("data folder: a damaged or missing WAL is reported with recovery advice tha
   const damaged = Buffer.from(journal);
   damaged[100]! ^= 1;
   await writeFile(path, damaged);
-  const lacks =
-    /^the data in \S+data is damaged \(its write-ahead log lacks record 1 and has record 2\): replace \S+concord-journal/;
+  const lacks = /^the data in \S+data is damaged \(its write-ahead log lacks record 1 and has record 2\): replace \S+concord-journal/;
   await t.throwsAsync(openDiskStorage({ folder }), { code: "damaged", message: lacks });
   await rm(path);
   for (let attempt = 0; attempt < 2; attempt++)

@@ -34,7 +34,10 @@ test("a key that a peer brings alone does not keep the memory of its batch", asy
 test("a value that is a small part of a page does not keep the page in memory", async (t) => {
   const storage = createMemoryStorage();
   const page = Buffer.alloc(256 * 1024, 7);
-  await storage.write([{ key: "small", value: page.subarray(100, 200) }, { key: "large", value: page.subarray(1000) }]);
+  await storage.write([
+    { key: "small", value: page.subarray(100, 200) },
+    { key: "large", value: page.subarray(1000) },
+  ]);
   t.deepEqual(storage.get("small"), page.subarray(100, 200));
   t.true(storage.get("small")!.buffer.byteLength <= Buffer.poolSize);
   t.is(storage.get("large")!.buffer, page.buffer, "what is most of it is held as it was given");

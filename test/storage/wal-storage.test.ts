@@ -253,7 +253,10 @@ function stateOf(storage: Storage, states: readonly (readonly Row[])[], acknowle
   return found < 0 ? undefined : found;
 }
 
-const brief = (storage: Storage): string => rowsOf(storage, ...ALL).map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`).join(" ");
+const brief = (storage: Storage): string =>
+  rowsOf(storage, ...ALL)
+    .map(([key, value]) => `${key}=${value.slice(0, 8).trim()}`)
+    .join(" ");
 
 test("a gap in the records is damage, but a torn last record is not", async (t) => {
   const disk = new SimulatedDisk(1);

@@ -99,7 +99,7 @@ async function judge(child: DamageChild, task: DamageTask, figures: DamageFigure
     const { refused, apart, wrong, stopped } = report;
     if (wrong.length > 0) return `${wrong.length} wrong answers, such as ${wrong[0]}`;
     if (stopped !== undefined) return `the node stopped: ${stopped}`;
-    if (refused !== undefined && !/^damaged: [^]*move it away; then restore a backup/.test(refused))
+    if (refused !== undefined && !/^damaged: [^]*move the folder away; then restore a backup/.test(refused))
       return `refused without a way out: ${refused}`;
     if (refused !== undefined) figures.refused++;
     else if (apart > 0) figures.healed++;

@@ -152,7 +152,7 @@ function foldersBy({ prefix = "", separator = "" }: KvRangeOptions): (key: Entry
 function read(storage: Storage, { from, to }: KeyRange, limit: number, { reverse = false }: KvRangeOptions): StoragePage {
   if (from >= to) return { rows: [], more: false };
   if (!reverse) return storage.range(from, to, limit);
-  if (storage.rangeBack === undefined) throw new ConcordError("this node's storage does not support listing in reverse", "this node's storage cannot be listed from its end");
+  if (storage.rangeBack === undefined) throw new ConcordError("invalid", "this node's storage does not support listing in reverse");
   return storage.rangeBack(from, to, limit);
 }
 

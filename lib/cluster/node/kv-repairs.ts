@@ -39,7 +39,8 @@ export function createOperatorRepairs(node: RepairNode, later: Later): OperatorR
 
   /** Resolves with the first defined result of `find`, or with undefined after `WAIT_MS`. */
   const wait = <T>(find: (event: ReplicaEvent) => T | undefined): Promise<T | undefined> => {
-    if (waiters.size >= WAITING_MAX) throw new ConcordError("overloaded", `${WAITING_MAX} repair requests are already waiting; try again later`);
+    if (waiters.size >= WAITING_MAX)
+      throw new ConcordError("overloaded", `${WAITING_MAX} repair requests are already waiting; try again later`);
     return new Promise((resolve) => {
       const waiter: Waiter = (event) => {
         const found = event === undefined ? undefined : find(event);

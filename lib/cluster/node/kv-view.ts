@@ -149,7 +149,12 @@ export class WriteReceipt implements KvReceipt {
 export function refusalOf(result: Extract<WriteResult, { ok: false }>, digestKey: DigestKey, keys: readonly EntryKey[]): ConcordError {
   const { error, dots } = result;
   if (dots === undefined) return error;
-  const { tokens } = new WriteReceipt(digestKey, keys, dots.map((some) => asRepeatable(listOf(some))), result.copies);
+  const { tokens } = new WriteReceipt(
+    digestKey,
+    keys,
+    dots.map((some) => asRepeatable(listOf(some))),
+    result.copies,
+  );
   return new ConcordError(error.code, error.message, { cause: error.cause, tokens });
 }
 

@@ -180,7 +180,8 @@ export function createKv(deps: KvDeps): NodeKv {
         lastRepair = newestUsefulRepair(event.receipt, lastRepair);
       }
       operatorRepairs.onEvent(event);
-      if (event.kind === "lost-deleted") notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
+      if (event.kind === "lost-deleted")
+        notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
     },
   };
@@ -230,7 +231,7 @@ export function createKv(deps: KvDeps): NodeKv {
     if (contentType === "" && operation.validated !== true) checkJson(operation.value);
     // A UTF-16 code unit takes at most three bytes in UTF-8.
     if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
-      throw new ConcordError("a content type can have at most ${NAME_BYTES_MAX} bytes", `a content type has ${NAME_BYTES_MAX} bytes at most`);
+      throw new ConcordError("invalid", `a content type can have at most ${NAME_BYTES_MAX} bytes`);
     // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
     const policy = operation.beside === true ? "latest" : policies.of(key);
     const { value, parts, writtenMs, keptExpiryMs } = operation;
@@ -301,9 +302,9 @@ function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyN
 
 function checkIncrement(by: number | string | undefined): void {
   if (typeof by === "string" && decimalOf(by) === undefined)
-    throw new ConcordError("an increment must be a number with at most ${PLACES_MAX} decimal places", `what is added is a number with ${PLACES_MAX} places after the point at most`);
+    throw new ConcordError("invalid", `an increment must be a number with at most ${PLACES_MAX} decimal places`);
   if (typeof by !== "string" && !Number.isSafeInteger(by))
-    throw new ConcordError("an increment must be an integer of at most 2^53 - 1", "what is added is a whole number, of 2^53 - 1 at most");
+    throw new ConcordError("invalid", "an increment must be an integer of at most 2^53 - 1");
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -353,6 +354,5 @@ function rethrowLater(error: unknown): void {
 
 function checkJson(value: Uint8Array): void {
   const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
-  if (!checked.ok)
-    throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
+  if (!checked.ok) throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
 }

@@ -183,7 +183,7 @@ export class Node {
     if (this.#stopped instanceof ConcordError) return this.#stopped;
     if (this.#stopped !== undefined) return new ConcordError("storage-failed", this.#stopped.message);
     if (this.#inbox.length < INBOX_MAX) return undefined;
-    return new ConcordError("${INBOX_MAX} requests are already waiting; try again", `${INBOX_MAX} requests wait already; try again`);
+    return new ConcordError("overloaded", `${INBOX_MAX} requests are already waiting; try again`);
   }
 
   #notify(input: Input): void {

@@ -248,7 +248,7 @@ function canonicalBytes(json: Uint8Array): Uint8Array {
   try {
     return Buffer.from(canonicalJson(minified(Buffer.from(json.buffer, json.byteOffset, json.byteLength).toString("utf8"))), "utf8");
   } catch (cause) {
-    throw new ConcordError("a value that is declared as JSON but is not valid JSON", "a value that is said to be JSON and is not", { cause });
+    throw new ConcordError("malformed", "a value that is declared as JSON but is not valid JSON", { cause });
   }
 }
 

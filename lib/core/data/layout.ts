@@ -69,12 +69,20 @@ export function markAt(key: EntryKey): StorageKey {
 
 /** INDEX and the dot's key, built in one call. A string concatenated with + is copied again when it is first read. */
 export function indexAt(of: Incarnation, counter: number): StorageKey {
- 
   return String.fromCharCode(
     INDEX.charCodeAt(0),
-    of.charCodeAt(0), of.charCodeAt(1), of.charCodeAt(2), of.charCodeAt(3),
-    of.charCodeAt(4), of.charCodeAt(5), of.charCodeAt(6), of.charCodeAt(7),
-    counter >>> 24, (counter >>> 16) & 255, (counter >>> 8) & 255, counter & 255,
+    of.charCodeAt(0),
+    of.charCodeAt(1),
+    of.charCodeAt(2),
+    of.charCodeAt(3),
+    of.charCodeAt(4),
+    of.charCodeAt(5),
+    of.charCodeAt(6),
+    of.charCodeAt(7),
+    counter >>> 24,
+    (counter >>> 16) & 255,
+    (counter >>> 8) & 255,
+    counter & 255,
   );
 }
 

@@ -16,7 +16,9 @@ export class DamagedRecordError extends ConcordError {
 /** The error that clients get until the record has been quarantined. */
 export function damagedNow({ key }: DamagedRecordError, more = ""): ConcordError {
   const isEntry = key.startsWith(ENTRY);
-  const what = isEntry ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}` : "a record that this request needs";
+  const what = isEntry
+    ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}`
+    : "a record that this request needs";
   return new ConcordError("damaged", `${what} is damaged on this node's disk and is being quarantined: try again in a moment${more}`);
 }
 

@@ -19,7 +19,7 @@ export function hasDiskRoom(storage: StorageReader | (StorageReader & Bounded), 
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
 export function checkDiskRoom(storage: StorageReader, { record }: WireEntry): void {
   if (record.length === 0 || hasDiskRoom(storage, record.length)) return;
-  throw new ConcordError("this node's disk is full: it accepts only deletions until space is freed", "this node's disk is full: what was deleted is taken, and values when there is room");
+  throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
 }
 
 export function diskFull(): ConcordError {

@@ -114,7 +114,8 @@ export function checkRows(batch: StorageBatch): void {
 function checkRow(key: StorageKey, value: Uint8Array | undefined): void {
   checkKey(key);
   if (!isBytes(key)) throwInvalid(`the storage key ${printableKey(key)} must have one byte per character`);
-  if (value !== undefined && value.length > VALUE_BYTES_MAX) throwInvalid(`a stored value has ${value.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
+  if (value !== undefined && value.length > VALUE_BYTES_MAX)
+    throwInvalid(`a stored value has ${value.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
 }
 
 /** Short keys use a loop, because calling the regular expression costs as much as about 60 characters. */

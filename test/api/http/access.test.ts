@@ -99,7 +99,7 @@ test("a read-only token cannot start a repair", async (t) => {
   for (const path of ["/repair?peer=x", "/repair?peer=x&dryRun=true"]) {
     t.is((await send(node.url, "POST", path)).status, 401);
     t.is((await send(node.url, "POST", path, { headers: bearer(READ_TOKEN) })).status, 403);
-    t.regex((await send(node.url, "POST", path, { headers: bearer(WRITE_TOKEN) })).text, /is no peer of this node/);
+    t.regex((await send(node.url, "POST", path, { headers: bearer(WRITE_TOKEN) })).text, /is not a peer of this node/);
   }
 });
 

@@ -32,7 +32,9 @@ test("the value size limit is exact, and 1 MiB by default", async (t) => {
   const array = await send(small.url, "POST", "/store", { body: `[{"key":"a","value":1},${pair(11)}]` });
   t.deepEqual([array.status, array.json.error], [413, 'pair 1: "value" has 11 bytes; the limit is 10 (its key is "k")']);
   t.is((await send(small.url, "GET", "/store/key?key=a")).status, 404, "nothing of an array is stored when one pair is refused");
-  await t.throwsAsync(small.kv.write([{ key: "k", value: Buffer.from('"01234567890"') }]), { message: /11 bytes; 10 are the most/ });
+  await t.throwsAsync(small.kv.write([{ key: "k", value: Buffer.from('"01234567890"') }]), {
+    message: /11 bytes; the limit on this node is 10/,
+  });
 });
 
 test("a key has 1 to 1,024 bytes, in a body and in a URL", async (t) => {

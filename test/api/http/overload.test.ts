@@ -46,7 +46,7 @@ test("writes waiting for a slow disk are limited in bytes, and the rest get 503 
   const post = () => send(node.url, "POST", "/store", { body: '{"key":"late","value":1}' });
   const late = await post();
   t.deepEqual([late.status, late.headers["retry-after"]], [503, "1"]);
-  t.regex(late.json.error, /wait for the disk/);
+  t.regex(late.json.error, /already waiting for the disk/);
   t.is((await send(node.url, "GET", "/ping")).status, 200);
   release();
   const outcomes = await Promise.all(writes);

@@ -63,7 +63,10 @@ test("a touch changes the expiry of every sibling, resolves no conflict, and kee
   ]);
   const { tag } = kv.get("k")!;
   const receipt = await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: 1_000 }]);
-  t.deepEqual(kv.siblings("k").map(({ expiresAtMs }) => expiresAtMs), [1, 2, 3].map(() => START_MS + 1_000));
+  t.deepEqual(
+    kv.siblings("k").map(({ expiresAtMs }) => expiresAtMs),
+    [1, 2, 3].map(() => START_MS + 1_000),
+  );
   t.deepEqual([textOf(kv.get("k")), kv.get("k")!.siblings, kv.get("k")!.contentType], ["3", 3, "text/plain"]);
   t.not(kv.get("k")!.tag, tag);
   t.is(receipt.tags[0], kv.get("k")!.tag);
@@ -89,7 +92,10 @@ test("JSON with whitespace is stored unchanged, and the node keeps running", asy
   const { kv, failures } = await createTestNode("a");
   const texts = ['{"a":\n1, "b" : [ 1 , {} ] }', ' {"a":1}\t', '{"a":"b , c"}', "[1, 2]"];
   for (const text of texts) await kv.write([put(text, text)]);
-  t.deepEqual(texts.map((text) => textOf(kv.get(text))), texts);
+  t.deepEqual(
+    texts.map((text) => textOf(kv.get(text))),
+    texts,
+  );
   t.deepEqual(failures, []);
 });
 
@@ -107,6 +113,9 @@ test("a page ends at the byte limit, and has at least one entry", async (t) => {
     if (after === undefined) break;
   }
   t.deepEqual(seen, keys);
-  t.true(sizes.every((size) => size >= 1 && size <= 8), sizes.join(" "));
+  t.true(
+    sizes.every((size) => size >= 1 && size <= 8),
+    sizes.join(" "),
+  );
   t.is(kv.list({ limit: 50, bytesMax: 1 }).entries.length, 1);
 });

@@ -65,7 +65,10 @@ test("a peer's deletions are always accepted, and its values once there is free 
   await tick();
   t.truthy(b.kv.get("old"));
   storage.freeBytes = -1_000_000;
-  await a.kv.write([{ key: "new", value: VALUE }, { key: "old", value: undefined }]);
+  await a.kv.write([
+    { key: "new", value: VALUE },
+    { key: "old", value: undefined },
+  ]);
   await tick();
   t.deepEqual([b.kv.get("new"), b.kv.get("old"), b.failures], [undefined, undefined, []]);
   storage.freeBytes = 1_000_000;

@@ -62,7 +62,10 @@ test("two peers that ask for a page each are answered in separate iterations", a
     await quiet();
     rounds.push(answered.splice(0));
   }
-  t.deepEqual(rounds.filter((names) => names.length > 0), [["b"], ["c"]]);
+  t.deepEqual(
+    rounds.filter((names) => names.length > 0),
+    [["b"], ["c"]],
+  );
 });
 
 test("page requests that arrive together are not answered synchronously", async (t) => {
@@ -155,7 +158,10 @@ test("a repair keeps merging during a disk write, and its slices share the next 
   t.deepEqual([store.count, bench.storage.batches.length], [1501, 1]);
   await bench.storage.release();
   iterate(bench);
-  t.deepEqual(bench.storage.batches.map((batch) => entriesOf(batch).length), [256, 1501 - 256]);
+  t.deepEqual(
+    bench.storage.batches.map((batch) => entriesOf(batch).length),
+    [256, 1501 - 256],
+  );
 });
 
 test("a node that fails while it sends a batch schedules no more work", async (t) => {

@@ -66,7 +66,11 @@ test("pages contain every key and folder once and in order, for any options", as
             if (++pages > 200) return t.fail(`no end of ${JSON.stringify(query)}`);
           } while (after !== undefined);
           const all = expected(keys, query);
-          t.deepEqual([found, foldersInOrder], [all.filter((name) => name.startsWith("key")), all.filter((name) => name.startsWith("folder"))], JSON.stringify(query));
+          t.deepEqual(
+            [found, foldersInOrder],
+            [all.filter((name) => name.startsWith("key")), all.filter((name) => name.startsWith("folder"))],
+            JSON.stringify(query),
+          );
         }
       },
     ),

@@ -12,7 +12,11 @@ import { createCluster, createHeldStorage, createTestNode, quiet } from "../../s
 import { holdsAsync } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";
 
-const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(/^[a-z]+$/.test(text) ? JSON.stringify(text) : text), ...more });
+const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({
+  key,
+  value: Buffer.from(/^[a-z]+$/.test(text) ? JSON.stringify(text) : text),
+  ...more,
+});
 const textOf = (value: KvValue | undefined): string | undefined =>
   value === undefined
     ? undefined
@@ -44,7 +48,10 @@ test("writeEach stores or rejects each operation separately", async (t) => {
     refusals?.map((error) => error?.code),
     ["invalid", "condition-failed", undefined, "invalid", undefined],
   );
-  t.deepEqual(["a", "b", "c"].map((key) => textOf(kv.get(key))), ["2", "6", "5"]);
+  t.deepEqual(
+    ["a", "b", "c"].map((key) => textOf(kv.get(key))),
+    ["2", "6", "5"],
+  );
 });
 
 test("writeEach accepts more operations than the inbox holds", async (t) => {
@@ -79,7 +86,10 @@ test("a time to live is 1 ms to 100 years, and the value expires at the exact mi
   t.is(textOf(kv.get("k")), "short");
   clock.advance(1);
   t.deepEqual([kv.get("k"), kv.siblings("k"), textOf(kv.get("l"))], [undefined, [], "lasting"]);
-  t.deepEqual(kv.list({ limit: 10 }).entries.map(({ key }) => key), ["l"]);
+  t.deepEqual(
+    kv.list({ limit: 10 }).entries.map(({ key }) => key),
+    ["l"],
+  );
   await kv.write([put("k", "other", { token: (await kv.write([put("k", "again")])).tokens[0] })]);
   t.is(textOf(kv.get("k")), "other");
 });
@@ -144,7 +154,10 @@ test("list returns each key with the prefix once, in byte order, page by page", 
         assert.deepEqual(listed, expected);
         const from = keys[0] ?? "a";
         const rest = kv.list({ prefix, after: from, limit: 100 }).entries.map(({ key }) => key);
-        assert.deepEqual(rest, expected.filter((key) => byBytes(key, from) > 0));
+        assert.deepEqual(
+          rest,
+          expected.filter((key) => byBytes(key, from) > 0),
+        );
       },
     ),
     { numRuns: 60 },

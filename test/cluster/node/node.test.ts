@@ -52,7 +52,10 @@ test("nothing is sent, acknowledged or published, and no dot leaves the node, be
   await held.storage.release();
   t.true(written.value?.ok);
   t.deepEqual(held.changed, ["k"]);
-  t.deepEqual(held.sent.map(({ to, message }) => [to, message.kind]), [["b", "push"]]);
+  t.deepEqual(
+    held.sent.map(({ to, message }) => [to, message.kind]),
+    [["b", "push"]],
+  );
   t.is(held.kv.get("k")?.writer, "a");
 });
 
@@ -78,9 +81,15 @@ test("inputs that arrive during a disk write share the next batch, in order", as
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"]]);
   await held.storage.release();
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"], ["eb", "ec", "ed", "ee"]]);
-  t.deepEqual(results.map(({ value }) => value?.ok), [true, undefined, undefined, undefined]);
+  t.deepEqual(
+    results.map(({ value }) => value?.ok),
+    [true, undefined, undefined, undefined],
+  );
   await held.storage.release();
-  t.deepEqual(results.map(({ value }) => value?.ok), [true, true, true, true]);
+  t.deepEqual(
+    results.map(({ value }) => value?.ok),
+    [true, true, true, true],
+  );
   t.deepEqual(held.changed, ["a", "b", "c", "d", "e"]);
   t.is(held.storage.waiting, 0);
 });
@@ -151,9 +160,15 @@ test("a storage failure rejects all pending and later requests, and is reported 
   held.node.receive("b", await pushFrom("b", "m"), (reply) => replies.push(reply));
   await quiet();
   await held.storage.fail(new ConcordError("disk-full", "no room"));
-  t.deepEqual((await Promise.all(waiting)).map((result) => (result.ok ? "ok" : result.error.code)), ["disk-full", "disk-full"]);
+  t.deepEqual(
+    (await Promise.all(waiting)).map((result) => (result.ok ? "ok" : result.error.code)),
+    ["disk-full", "disk-full"],
+  );
   t.deepEqual(replies, [undefined], "a peer gets no reply, as if the message were lost");
-  t.deepEqual(held.failures.map(({ message }) => message), ["no room"]);
+  t.deepEqual(
+    held.failures.map(({ message }) => message),
+    ["no room"],
+  );
   t.deepEqual([held.sent, held.changed], [[], []]);
   t.is(held.node.stopped?.message, "no room");
   t.deepEqual(await errorCodes(held.node), ["disk-full", "disk-full"]);
@@ -178,10 +193,18 @@ test("an exception in a step stops the node like a storage failure", async (t) =
   const held = await createHeld();
   await held.storage.letGo();
   await held.node.write([put("k")], 1);
-  const broken = { ...put("k"), get write(): never { throw new Error("broken invariant: as planned"); } };
+  const broken = {
+    ...put("k"),
+    get write(): never {
+      throw new Error("broken invariant: as planned");
+    },
+  };
   const results = await Promise.all([held.node.write([broken], 1), held.node.write([put("l")], 1)]);
   t.true(results.every((result) => !result.ok));
-  t.deepEqual(held.failures.map(({ message }) => message), ["broken invariant: as planned"]);
+  t.deepEqual(
+    held.failures.map(({ message }) => message),
+    ["broken invariant: as planned"],
+  );
   t.is(held.kv.get("l"), undefined);
 });
 
@@ -195,7 +218,10 @@ test("stop finishes accepted requests, rejects later ones, and resolves when eve
   t.deepEqual([stopped, taken.map(({ value }) => value?.ok)], [false, [true, undefined]]);
   await held.storage.release();
   await stopping;
-  t.deepEqual(taken.map(({ value }) => value?.ok), [true, true]);
+  t.deepEqual(
+    taken.map(({ value }) => value?.ok),
+    [true, true],
+  );
   t.is(held.storage.waiting, 0);
   await held.node.stop();
 });

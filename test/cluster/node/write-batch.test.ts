@@ -37,8 +37,17 @@ test("writes that arrive before the loop runs share a batch, and so do writes th
   await storage.release();
   run();
   await quiet();
-  t.deepEqual(storage.batches.map(entriesOf), [["ea", "eb"], ["ec", "ed"]]);
-  t.deepEqual([results.map(({ value }) => value?.ok), changed], [[true, true, undefined, undefined], ["a", "b"]]);
+  t.deepEqual(storage.batches.map(entriesOf), [
+    ["ea", "eb"],
+    ["ec", "ed"],
+  ]);
+  t.deepEqual(
+    [results.map(({ value }) => value?.ok), changed],
+    [
+      [true, true, undefined, undefined],
+      ["a", "b"],
+    ],
+  );
   await storage.release();
   t.deepEqual([results.every(({ value }) => value?.ok), changed], [true, ["a", "b", "c", "d"]]);
 });
@@ -59,7 +68,12 @@ test("a durable write is acknowledged even if the next batch fails", async (t) =
     const { node, storage, changed, failures, run } = await createDeferred();
     const first = watched(node.write([put("a")], 1));
     run();
-    const broken = { ...put("b"), get write(): never { throw new Error("broken invariant: as planned"); } };
+    const broken = {
+      ...put("b"),
+      get write(): never {
+        throw new Error("broken invariant: as planned");
+      },
+    };
     const second = watched(node.write([breaks === "step" ? broken : put("b")], 1));
     await storage.release();
     run();
@@ -82,5 +96,8 @@ test("a second push to a peer is sent when the push interval has passed", async 
   t.deepEqual([held.sent.length, timers.map(({ afterMs }) => afterMs)], [1, [10]]);
   clock.advance(10);
   timers[0]!.run();
-  t.deepEqual(held.sent.map(({ message: { kind } }) => kind), ["push", "push"]);
+  t.deepEqual(
+    held.sent.map(({ message: { kind } }) => kind),
+    ["push", "push"],
+  );
 });

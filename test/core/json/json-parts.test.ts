@@ -18,7 +18,13 @@ test("members and elements keep their exact text", (t) => {
     }),
   );
   t.deepEqual(elementsOf('[1.0,"a,]\\"b",{"x":[1,2]}]'), ["1.0", '"a,]\\"b"', '{"x":[1,2]}']);
-  t.deepEqual([...membersOf('{"n":12345678901234567890,"__proto__":1.0}')!], [["n", "12345678901234567890"], ["__proto__", "1.0"]]);
+  t.deepEqual(
+    [...membersOf('{"n":12345678901234567890,"__proto__":1.0}')!],
+    [
+      ["n", "12345678901234567890"],
+      ["__proto__", "1.0"],
+    ],
+  );
   t.deepEqual([membersOf("[]"), elementsOf("{}"), elementsOf("")], [undefined, undefined, undefined]);
   t.deepEqual([membersOf("{}")!.size, elementsOf("[]")], [0, []]);
 });

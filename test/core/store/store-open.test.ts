@@ -68,11 +68,11 @@ test("the clock does not run backwards over a restart", async (t) => {
 const disagreements: Record<string, readonly [spoil: (side: TestStore) => StorageChange[], why: RegExp]> = {
   "an entry and its row in the index are lost": [
     ({ store }) => [entryAt("k"), indexAt(store.incarnation!, 1)].map((key) => ({ key, value: undefined })),
-    /3 values are there where 4 should be/,
+    /found 3 values, expected 4/,
   ],
   "everything but the metadata record is lost": [
     ({ storage }) => [...rowsOf(storage, ENTRY), ...rowsOf(storage, INDEX)].map(([key]) => ({ key, value: undefined })),
-    /0 values are there where 4/,
+    /found 0 values, expected 4/,
   ],
   "an entry is outdated": [
     ({ store }) => {
