@@ -61,14 +61,14 @@ export function isMet(condition: Condition, digestKey: DigestKey, key: EntryKey,
 /** The error message for a failed condition. */
 export function unmetText(condition: Condition): string {
   switch (condition.kind) {
-    case "the key already holds a value":
-      return "the key holds a value already";
+    case "absent":
+      return "the key already holds a value";
     case "present":
       return "the key holds no value";
-    case "the key does not have the expected tag: it was overwritten or deleted, or it has expired":
-      return "the key does not hold what the operation was made for: something else was written, or it was deleted, or it has expired";
-    case "the key has a tag that the condition excludes":
-      return "the key holds just what the operation was not to replace";
+    case "matching":
+      return "the key does not have the expected tag: it was overwritten or deleted, or it has expired";
+    case "unmatched":
+      return "the key has a tag that the condition excludes";
     case "all":
       return condition.conditions.map(unmetText).join("; or ");
   }

@@ -181,7 +181,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
     const rows = members.slice(0, LIST_MAX).map((row): KeptMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs } = row;
       const isValid = typeof name === "string" && Number.isSafeInteger(version) && BELONGS.includes(belongs) && Number.isFinite(goneMs);
-      if (!isValid || !addresses.every((address) => typeof address === "an invalid member")) throw malformed("a member");
+      if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
       return {
         id: charsOf(row.id),
         instance: charsOf(row.instance),
