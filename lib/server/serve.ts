@@ -54,7 +54,7 @@ import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOp
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { partServers } from "./peer-listener.ts";
 import { Tallies } from "./observability/counters.ts";
-import { withWayOut } from "../storage/failure.ts";
+import { withRecoveryAdvice } from "../storage/failure.ts";
 import { openDiskStorage, type DiskStorage } from "../storage/disk.ts";
 import { createMemoryStorage } from "../storage/memory/memory.ts";
 import { readNodeId, writeNodeId } from "../storage/node-id.ts";
@@ -171,7 +171,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     access.stop();
     await server.close(0);
     await Promise.all([storage?.close(), broker?.embedded?.close()]);
-    throw withWayOut(options.folder, error);
+    throw withRecoveryAdvice(options.folder, error);
   }
 }
 
@@ -287,7 +287,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   };
   const onFailure = (cause: Error): void => {
     pace.stop();
-    const error = withWayOut(options.folder, cause) as Error;
+    const error = withRecoveryAdvice(options.folder, cause) as Error;
     log.write("error", `this node has stopped: ${error.message}`);
     fail(error);
   };
