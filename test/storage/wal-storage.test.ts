@@ -329,7 +329,7 @@ test("recovery survives one damaged checkpoint mark, but not two", async (t) => 
   await (await disk.open()).write([put("k", "1")]);
   flip(disk, first);
   flip(disk, second);
-  await t.throwsAsync(disk.open(), { code: "damaged", message: /cannot be read/ });
+  await t.throwsAsync(disk.open(), { code: "damaged", message: /is unreadable/ });
 });
 
 const manyRows = (count: number): StorageChange[] => Array.from({ length: count }, (_, i) => put(`k${i}`, "v"));

@@ -186,7 +186,7 @@ test("a value that does not suit the policy is rejected with a reason, before an
     [[ok, { key: "x", value: Buffer.from("{}"), contentType: "application/vnd.concord.union" }], /reserved for internal use/],
     [[ok, add("text", 1)], /does not hold a whole number/],
     [[ok, add("half", 1)], /does not hold a whole number/],
-    [[ok, add("new", 0.5)], /whole number/],
+    [[ok, add("new", 0.5)], /must be an integer/],
     [[ok, add("twice", 1), add("twice", 1)], /only this one operation/],
     [[ok, put("cart:", ["x".repeat(100)]), { key: "cart:", value: large }], /together/],
   ];

@@ -202,7 +202,7 @@ test("wanted, missing and dropped sets are limited by their dots, because one ru
   for (const [most, made] of all) {
     t.is(problemOf(encodeFrame(made(run(1, most - 1)))), "accepted");
     t.regex(problemOf(encodeFrame(made(run(1, most)))), /malformed/);
-    t.regex(problemOf(encodeFrame(made(run(1, 0xffff_ffff)))), new RegExp(`over ${most} dots`));
+    t.regex(problemOf(encodeFrame(made(run(1, 0xffff_ffff)))), new RegExp(`limit of ${most} dots`));
   }
 });
 
