@@ -295,6 +295,6 @@ test("limits: writes with stale tokens are rejected once a key has too many sibl
   t.notThrows(() => check("k", json("x")));
   t.notThrows(() => check("k", json("x", { observed: [store.read("k")[0]!.dot] })));
   const large = { contentType: "text/plain", value: Buffer.alloc(ENTRY_BYTES_MAX + 1), expiresAtMs: 0 };
-  t.throws(() => check("l", large), { code: "too-large", message: /8388609 bytes; 8388608/ });
+  t.throws(() => check("l", large), { code: "too-large", message: /8388609 bytes; the limit is 8388608/ });
   t.is(store.read("l").length, 0);
 });
