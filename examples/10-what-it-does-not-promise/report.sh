@@ -1,4 +1,4 @@
-# What the lock protects: a report. It takes a line from whoever shows a number that is not below that of the last line.
+# The resource that the lock protects. Appends LINE to a report, unless NUMBER is lower than the last accepted number.
 #
 #   sh examples/10-what-it-does-not-promise/report.sh NUMBER LINE
 

@@ -1,10 +1,10 @@
 /**
- * A small replicated store, but for its most important function: yours to write. Copy this file to data/rule.ts, and change whatever you like.
+ * A small replicated store with an incorrect merge function. Copy this file to data/rule.ts and fix it. You may change anything.
  *
- * Each node keeps what these functions return. When it has something to say, it sends all of that to another node, which merges it.
+ * Each node stores the state that these functions return. From time to time it sends its whole state to another node, which merges it.
  */
 
-/** The name of a write: it was the `count`th that the node took under the name `by`. No two writes have the same. */
+/** The unique ID of a write: write number `count` of the writer named `by`. */
 export interface Dot {
   by: string;
   count: number;
@@ -16,25 +16,25 @@ export interface Entry {
   dot: Dot;
 }
 
-/** What a node keeps. `entries` are the values that it shows; add what else your rule has to know. */
+/** The state of a node. `entries` are its current values. Add any other fields that your rule needs. */
 export interface Held {
   entries: Entry[];
 }
 
-/** A node that has just begun. */
+/** The state of a new node. */
 export const NOTHING: Held = { entries: [] };
 
-/** Somebody writes at this node: the new value takes the place of all that the node holds of the key. */
+/** A client writes at this node. The new value replaces all values that the node has for the key. */
 export function write(held: Held, entry: Entry): Held {
   return { entries: [...held.entries.filter(({ key }) => key !== entry.key), entry] };
 }
 
-/** Somebody deletes a key at this node. A deletion has a name as well, `dot`, though there is no entry to carry it. */
+/** A client deletes a key at this node. The deletion has its own dot, although it creates no entry. */
 export function remove(held: Held, deleted: string, _dot: Dot): Held {
   return { entries: held.entries.filter(({ key }) => key !== deleted) };
 }
 
-/** Another node has said what it holds. What does this one hold from now on? */
+/** Another node has sent its state. Returns the new state of this node. */
 export function merge(mine: Held, theirs: Held): Held {
   const isMine = (entry: Entry): boolean => mine.entries.some(({ dot }) => dot.by === entry.dot.by && dot.count === entry.dot.count);
   return { entries: [...mine.entries, ...theirs.entries.filter((entry) => !isMine(entry))] };

@@ -1,8 +1,8 @@
 /**
- * Draws what two nodes hold of some keys while they are apart, and what the merge rule will make of it when they meet. Both nodes are asked where their values come from
- * (GET /v1/why): of each write a node either holds the value, or has seen it go, or has never heard of it, and the rule needs to know no more.
+ * Draws what two disconnected nodes know about some keys, and predicts the result of their merge. GET /v1/why shows whether a node has a
+ * write, has removed it, or has never seen it. The merge rule needs nothing else.
  *
- *   node --import=tsx draw.ts 8001 8002 data/rule.svg colour shape      the ports of the nodes, a file for the picture, and the keys
+ *   node --import=tsx draw.ts 8001 8002 data/rule.svg colour shape      the nodes' ports, the output file, and the keys
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
@@ -23,16 +23,16 @@ mkdirSync(dirname(picture), { recursive: true });
 writeFileSync(picture, drawRule(named));
 console.log(`drawn: ${picture}`);
 
-/** Those that at least one of the two knows of. */
+/** The writes to `key` that at least one of the nodes has seen. */
 async function writesOf(key: string): Promise<Write[]> {
-  const [one, other] = await Promise.all([askWhy(onePort!, key), askWhy(otherPort!, key)]);
+  const [one, other] = await Promise.all([fetchWhy(onePort!, key), fetchWhy(otherPort!, key)]);
   const known = new Map([one, other].flatMap(({ writes: held, gone }) => [...gone, ...held]).map((write) => [write.dot, write.value]));
   return [...known].map(([dot, value]) => {
     return { key, value: String(value), dot, states: [stateOf(dot, one), stateOf(dot, other)] };
   });
 }
 
-async function askWhy(port: string, key: string): Promise<Why> {
+async function fetchWhy(port: string, key: string): Promise<Why> {
   return (await (await fetch(`http://localhost:${port}/v1/why/${encodeURIComponent(key)}`)).json()) as Why;
 }
 
@@ -41,7 +41,7 @@ function stateOf(dot: string, { writes: held, gone }: Why): State {
   return gone.some((write) => write.dot === dot) ? "had it" : "never heard of it";
 }
 
-/** A letter for each identity, instead of sixteen digits. */
+/** Replaces each 16-digit identity with a letter. */
 function nameDots(all: readonly Write[]): Write[] {
   const identities = [...new Set(all.map(({ dot }) => dot.split(":")[0]))];
   return all.map((write) => {

@@ -1,15 +1,12 @@
-/**
- * The picture of the lesson: a row for each write, with what each node knows of it, and an arrow for what will travel. An image of its own wherever it is shown, as that of
- * lesson 9.
- */
+/** Draws the lesson's picture as a self-contained SVG: one row per write, with its state at each node and an arrow for what is sent. */
 export type State = "holds it" | "had it" | "never heard of it";
 
 export interface Write {
   readonly key: string;
   readonly value: string;
-  /** Such as a3: the third write that was taken under the letter a. */
+  /** For example, a3 is the third write of writer a. */
   readonly dot: string;
-  /** Of the one node and of the other. */
+  /** At node 1 and at node 2. */
   readonly states: readonly [State, State];
 }
 
@@ -21,14 +18,14 @@ const FATES: Readonly<Record<string, string>> = {
   "holds it, had it": "goes",
 };
 
-/** What becomes of it when the two meet. */
+/** What happens to the write when the nodes merge. */
 export function fateOf({ states }: Pick<Write, "states">): string {
   return FATES[states.join(", ")] ?? "is gone";
 }
 
 const WIDTH = 760;
 const [TOP, ROW] = [112, 38];
-/** Where the circles of the two nodes stand, and the texts on either side. */
+/** The x coordinates of the columns. */
 const [TEXT, LEFT, RIGHT, FATE] = [24, 330, 510, 562];
 const RADIUS = 9;
 
@@ -51,7 +48,7 @@ export function drawRule(writes: readonly Write[]): string {
   ].join("\n");
 }
 
-/** Colours whose contrast with the ground is over 4.5 to 1 in both schemes. */
+/** The contrast with the background exceeds 4.5:1 in both colour schemes. */
 const STYLE = `<style>
 text { font: 14px system-ui, sans-serif; fill: #1f2328 }
 .title { font-size: 18px; font-weight: 600 }
@@ -77,9 +74,9 @@ text { fill: #e6edf3 }
 function row(write: Write, y: number): string[] {
   const { key, value, dot, states } = write;
   const fate = fateOf(write);
-  const isGoing = !fate.startsWith("stays");
+  const isRemoved = !fate.startsWith("stays");
   return [
-    `<text${isGoing ? ' class="goes"' : ""} x="${TEXT}" y="${y + 5}">${key} = ${text(value)}</text>`,
+    `<text${isRemoved ? ' class="goes"' : ""} x="${TEXT}" y="${y + 5}">${key} = ${text(value)}</text>`,
     `<text class="small" x="${LEFT - 80}" y="${y + 5}">${dot}</text>`,
     ...arrow(states, y),
     ...circle(states[0], LEFT, y),
@@ -96,7 +93,7 @@ function circle(state: State, x: number, y: number): string[] {
   return state === "had it" ? [shape, stroke] : [shape];
 }
 
-/** From who holds it to who has never heard of it; and from who knows that it has gone to who still holds it. */
+/** A value travels to the node that has never seen it. A removal travels to the node that still has the value. */
 function arrow(states: Write["states"], y: number): string[] {
   const isCopied = states.includes("never heard of it");
   if (!states.includes("holds it") || states[0] === states[1]) return [];

@@ -1,6 +1,6 @@
 /**
- * Keeps a copy of all orders, from whichever of two nodes answers: watch first, list then, and list again after a reset. Prints a line for
- * each change.
+ * Keeps a local copy of all orders, using any node that responds. Opens the watch first, then lists the keys, and lists them again after a
+ * reset. Prints a line for each change.
  *
  *   node --import=tsx examples/7-watch/copy.ts http://localhost:8001 http://localhost:8002
  */

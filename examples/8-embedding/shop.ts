@@ -1,9 +1,9 @@
 /**
- * A shop whose prices are in every branch: a web server with a node of Concord in the same process, under /kv.
+ * One branch of a shop: a web server with an embedded Concord node under /kv. All branches share their prices.
  *
- *   node --import=tsx examples/8-embedding/shop.ts 8001 8002     its own port, and that of the other branch
+ *   node --import=tsx examples/8-embedding/shop.ts 8001 8002     this branch's port, and another branch's port
  *
- * In a program of your own the import is "concord".
+ * In your own program, import from "concord".
  */
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
@@ -23,19 +23,19 @@ const node = await createNode({
 const app = new Hono();
 app.route("/kv", node.app);
 
-app.put("/prices/:item", async (call) => {
-  const price = Number(await call.req.text());
-  if (!Number.isFinite(price)) return call.text("a price is a number\n", 400);
-  await node.kv.write([{ key: `price/${call.req.param("item")}`, value: Buffer.from(JSON.stringify(price)) }]);
-  return call.text("noted\n");
+app.put("/prices/:item", async (c) => {
+  const price = Number(await c.req.text());
+  if (!Number.isFinite(price)) return c.text("a price is a number\n", 400);
+  await node.kv.write([{ key: `price/${c.req.param("item")}`, value: Buffer.from(JSON.stringify(price)) }]);
+  return c.text("noted\n");
 });
 
-app.get("/prices", async (call) => {
-  // After a start: what was missed has come from the other branch, or it does not answer.
+app.get("/prices", async (c) => {
+  // After a start, wait until the node has caught up with the other branch, or has found it unreachable.
   await node.ready;
   const { entries } = node.kv.list({ prefix: "price/", limit: 100 });
   const lines = entries.map(({ key, value }) => `${key.slice("price/".length)} ${Buffer.from(value.value).toString()}\n`);
-  return call.text(lines.join(""));
+  return c.text(lines.join(""));
 });
 
 const server = serve({ fetch: app.fetch, hostname: "127.0.0.1", port: Number(port) }, () => console.log(`open on port ${port}`));

@@ -1,8 +1,8 @@
 /**
- * What crosses between two nodes, told apart: whole HTTP messages out of a stream of bytes, and in each the frame that the node sent.
+ * Classifies the traffic between two nodes. Splits each byte stream into HTTP messages, and decodes the frame in each message.
  *
- * The account runs from the moment when the nodes are connected, or last agreed, until they agree: until a ping and its answer carry the
- * same summary. So it holds everything that it took to find the difference and to repair it, the last look included.
+ * Counting starts when the nodes connect or last agreed. It ends when a ping and its reply carry the same summary. The total therefore
+ * includes finding the difference, repairing it, and the final check.
  */
 import { decodeFrame } from "../../lib/core/wire/frame.ts";
 import { sameSummary, type Message, type Summary, type WireEntry } from "../../lib/core/wire/message.ts";
@@ -10,7 +10,7 @@ import { sameSummary, type Message, type Summary, type WireEntry } from "../../l
 export interface Account {
   readonly messages: number;
   readonly bytes: number;
-  /** The bytes again, by what they are for. */
+  /** The same bytes, by purpose. */
   readonly parts: Readonly<Record<Part, number>>;
 }
 
@@ -29,17 +29,17 @@ const PART_OF: Readonly<Record<Message["kind"], Exclude<Part, "headers" | "entri
   "publish-ack": "answers",
 };
 
-/** One connection's bytes in one direction: give what arrives. */
+/** Receives the bytes of one direction of a connection. */
 export type Feed = (chunk: Buffer) => void;
 
 export interface Accountant {
-  /** A new connection: how its requests and its answers are to be fed. */
+  /** Registers a connection, and returns the feeds for its requests and its responses. */
   readonly connection: () => { readonly requests: Feed; readonly answers: Feed };
 }
 
 interface HttpMessage {
-  /** The head, and what HTTP puts around the parts of a long body. */
-  readonly ownBytes: number;
+  /** The size of the headers and of the chunk framing. */
+  readonly overheadBytes: number;
   readonly body: Buffer;
 }
 
@@ -47,13 +47,13 @@ export function createAccountant(onAgreement: (account: Account) => void): Accou
   let account = emptyAccount();
   let differed = false;
 
-  const add = ({ ownBytes, body }: HttpMessage): Message | undefined => {
+  const add = ({ overheadBytes, body }: HttpMessage): Message | undefined => {
     account.messages++;
-    account.bytes += ownBytes + body.length;
-    account.parts.headers += ownBytes;
+    account.bytes += overheadBytes + body.length;
+    account.parts.headers += overheadBytes;
     const decoded = decodeFrame(body);
     if (!decoded.ok) {
-      // A long repair comes as many pages in one answer, and they are full of entries.
+      // A long repair sends many pages in one response. Nearly all of those bytes are entries.
       account.parts.entries += body.length;
       return undefined;
     }
@@ -63,8 +63,8 @@ export function createAccountant(onAgreement: (account: Account) => void): Accou
     account.parts[PART_OF[message.kind]] += body.length - entries;
     return message;
   };
-  const compare = (asked: Summary, answered: Summary): void => {
-    if (!sameSummary(asked, answered)) differed = true;
+  const compare = (sent: Summary, received: Summary): void => {
+    if (!sameSummary(sent, received)) differed = true;
     else {
       if (differed) onAgreement(account);
       account = emptyAccount();
@@ -74,15 +74,15 @@ export function createAccountant(onAgreement: (account: Account) => void): Accou
 
   return {
     connection() {
-      // Answers come in the order of the requests. Both count when the answer is there: what is still open belongs to what comes next.
+      // Responses arrive in request order. A request is counted with its response, so a pending request belongs to the next total.
       const open: HttpMessage[] = [];
       return {
         requests: messagesOf((request) => open.push(request)),
-        answers: messagesOf((answer) => {
+        answers: messagesOf((response) => {
           const request = open.shift();
-          const asked = request === undefined ? undefined : add(request);
-          const answered = add(answer);
-          if (asked?.kind === "ping" && answered?.kind === "pong") compare(asked.summary, answered.summary);
+          const sent = request === undefined ? undefined : add(request);
+          const received = add(response);
+          if (sent?.kind === "ping" && received?.kind === "pong") compare(sent.summary, received.summary);
         }),
       };
     },
@@ -97,7 +97,7 @@ function entryBytes({ key, record, gone }: WireEntry): number {
   return key.length + record.length + 12 * gone.length;
 }
 
-/** Cuts a stream into HTTP messages: a head that ends with an empty line, and a body. */
+/** Splits a byte stream into HTTP messages. */
 function messagesOf(onMessage: (message: HttpMessage) => void): Feed {
   let received: Buffer = Buffer.alloc(0);
   return (chunk) => {
@@ -106,16 +106,13 @@ function messagesOf(onMessage: (message: HttpMessage) => void): Feed {
       const from = received.indexOf("\r\n\r\n") + 4;
       const body = from < 4 ? undefined : bodyIn(received, from);
       if (body === undefined) return;
-      onMessage({ ownBytes: body.end - body.bytes.length, body: body.bytes });
+      onMessage({ overheadBytes: body.end - body.bytes.length, body: body.bytes });
       received = received.subarray(body.end);
     }
   };
 }
 
-/**
- * Undefined while some of it is still to come. A body is as long as the head says, or comes in chunks: each says how long it is, and the
- * last one is empty.
- */
+/** Reads a body that has a Content-Length or uses chunked encoding. Returns undefined if the body is incomplete. */
 function bodyIn(received: Buffer, from: number): { readonly bytes: Buffer; readonly end: number } | undefined {
   const head = received.toString("latin1", 0, from);
   if (!/\r\ntransfer-encoding: chunked/i.test(head)) {

@@ -1,15 +1,14 @@
 /**
- * The picture of the lesson, from the figures of a run: above what crossed, by what it was for; below, on a scale on which each line is ten
- * times the one before, what crossed beside what other ways would have sent.
+ * Draws the lesson's picture from the figures of one run. The upper half shows the bytes by purpose. The lower half compares the total with
+ * other methods, on a logarithmic scale.
  *
- * It is an image of its own wherever it is shown: it brings its background and its colours for light and dark, and uses the fonts that
- * are there.
+ * The SVG is self-contained: it has its own background, has light and dark colours, and uses system fonts.
  */
 import type { Account, Part } from "./account.ts";
 
 export interface StoreSize {
   readonly keys: number;
-  /** The store as GET /store gives it. */
+  /** The size of the response to GET /store. */
   readonly storeBytes: number;
 }
 
@@ -21,7 +20,7 @@ interface Bar {
 
 const WIDTH = 760;
 const LEFT = 250;
-/** Of the longest bar. */
+/** Where the longest bar ends. */
 const RIGHT = 640;
 const ROW = 30;
 const BAR = 18;
@@ -34,7 +33,7 @@ const LABELS: Readonly<Record<Part, string>> = {
   entries: "the entry that differed",
 };
 
-/** The smallest power of ten on the lower scale; a hash alone would be smaller. */
+/** The logarithmic scale starts at this power of ten. */
 const DECADE_FROM = 2;
 const DECADE_TO = 7;
 
@@ -68,7 +67,7 @@ export function drawPicture({ messages, bytes, parts }: Account, { keys, storeBy
   ].join("\n");
 }
 
-/** Colours whose contrast with the ground is over 4.5 to 1 in both schemes. */
+/** The contrast with the background exceeds 4.5:1 in both colour schemes. */
 const STYLE = `<style>
 text { font: 14px system-ui, sans-serif; fill: #1f2328 }
 .title { font-size: 18px; font-weight: 600 }
@@ -113,7 +112,7 @@ function grid(top: number, height: number): string[] {
   }).flat();
 }
 
-/** From 10 ** DECADE_FROM on. */
+/** Axis labels, starting at 10 ** DECADE_FROM. */
 const NAMES = ["100 bytes", "1 kB", "10 kB", "100 kB", "1 MB", "10 MB"];
 
 function text(number: number): string {

@@ -1,4 +1,4 @@
-# Three nodes, each with a volume of its own. Clients on this machine reach them on the ports 8001 to 8003.
+# Three nodes, each with its own volume. Clients on this machine reach them on ports 8001 to 8003.
 name: concord
 
 x-node: &node
@@ -7,14 +7,14 @@ x-node: &node
     dockerfile: examples/containers/Containerfile
   image: concord
   restart: unless-stopped
-  # A node finishes what is under way before it stops.
+  # Time for the node to finish its requests before it stops.
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   secrets: [cluster.key, tokens]
-  # 503 until the node has met the others, or has waited long enough for them.
+  # /readyz returns 503 until the node has reached its peers, or has timed out waiting for them.
   healthcheck:
     test: [CMD, node, -e, "fetch('http://127.0.0.1:8001/readyz').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
     interval: 10s

@@ -1,4 +1,4 @@
-# For /etc/prometheus/prometheus.yml. The token is the one after "metrics" in the nodes' token file, alone in a file of its own.
+# For /etc/prometheus/prometheus.yml. Copy the "metrics" token from the nodes' token file into /etc/prometheus/concord-token.
 rule_files: [concord-alerts.yml]
 scrape_configs:
   - job_name: concord

@@ -1,9 +1,9 @@
 /**
- * A worker that takes jobs out of a queue: it books payments, each under the number of its job. Any number of workers may run.
+ * A worker that processes jobs from a queue. It books each payment under its job's number. Any number of workers may run.
  *
- *   node --import=tsx examples/queue/worker.ts ada http://localhost:8001 http://localhost:8002     its name, and the nodes: for all workers the same first
+ *   node --import=tsx examples/queue/worker.ts ada http://localhost:8001 http://localhost:8002     its name, and the nodes
  *
- * In a program of your own the import is "concord/client".
+ * Give all workers the same first node. In your own program, import from "concord/client".
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { ClientError, connect } from "../../lib/client/sdk/connect.ts";
@@ -13,19 +13,19 @@ interface Job {
 }
 
 interface Schema {
-  /** What is still to be done. */
+  /** Pending jobs. */
   [job: `job/${string}`]: Job;
-  /** Who is at it. */
+  /** The name of the worker that has reserved the job. */
   [claim: `claim/${string}`]: string;
   [payment: `payment/${string}`]: number;
-  /** How many times some worker has done some job. */
+  /** The total number of job runs, by all workers. */
   runs: number;
 }
 
-/** Longer than a job takes. Who has crashed holds a job for so long, and then another one does it. */
+/** Must be longer than a job takes. If a worker crashes, another worker can claim its job after this time. */
 const CLAIM_MS = 10_000;
-/** Claims end without a word to us. */
-const LOOK_AGAIN_MS = 1_000;
+/** The worker only watches jobs, so it has to poll to notice expired claims. */
+const POLL_INTERVAL_MS = 1_000;
 
 const [name = "worker", ...nodes] = process.argv.slice(2);
 const store = connect<Schema>({ nodes });
@@ -36,23 +36,23 @@ console.log(`${name} is ready`);
 let wake = (): void => undefined;
 jobs.subscribe(() => wake());
 for (;;) {
-  const news = new Promise<void>((resolve) => (wake = resolve));
-  // In an order of its own, so that workers seldom reach for the same job.
+  const changed = new Promise<void>((resolve) => (wake = resolve));
+  // A random order makes it unlikely that two workers try the same job.
   for (const key of [...jobs.keys()].sort(() => Math.random() - 0.5)) {
     if (!jobs.has(key)) continue;
-    // A node that is gone, or the network: the job is still there, and the next round finds it.
+    // After a node or network failure the job stays in the queue, and the next round retries it.
     await work(key.slice("job/".length)).catch((error: unknown) => console.error(`${name}: ${String(error)}`));
   }
-  await Promise.race([news, sleep(LOOK_AGAIN_MS)]);
+  await Promise.race([changed, sleep(POLL_INTERVAL_MS)]);
 }
 
 async function work(id: string): Promise<void> {
   if (!(await claim(id))) return;
-  // Asked again: the worker that had it before may have finished just now.
+  // Read the job again: another worker may have just finished it.
   const job = await store.get(`job/${id}`);
   if (job === undefined) return void (await store.delete(`claim/${id}`));
   await callTheBank(id, job);
-  // All of it or nothing. The payment bears the job's number: booked twice it is there once.
+  // The batch is atomic. The payment's key contains the job's number, so a second run does not add a second payment.
   await store.batch([
     { op: "put", key: `payment/${id}`, value: job.amount },
     { op: "increment", key: "runs", by: 1 },
@@ -62,7 +62,7 @@ async function work(id: string): Promise<void> {
   console.log(`${name} has booked ${id}`);
 }
 
-/** True for one of all who ask the same node. Two nodes, asked at the same moment or while they are apart, both say yes. */
+/** Succeeds for only one of the workers that use the same node. Two different nodes may both grant the claim. */
 async function claim(id: string): Promise<boolean> {
   try {
     await store.put(`claim/${id}`, name, { ifAbsent: true, ttlMs: CLAIM_MS });
@@ -73,7 +73,7 @@ async function claim(id: string): Promise<boolean> {
   }
 }
 
-/** Stands for what cannot be taken back. It is told the job's number too, and does nothing when it has seen it: banks and mail services take such a key. */
+/** Simulates an action that cannot be undone. The job's number is an idempotency key: the bank ignores a repeated request. */
 async function callTheBank(_id: string, _job: Job): Promise<void> {
   await sleep(20);
 }

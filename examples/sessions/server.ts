@@ -1,10 +1,10 @@
 /**
- * A web server of which several run side by side: whoever has logged in at one of them is logged in at all of them. Sessions, the count of wrong
- * passwords and the feature flags are in Concord; the server itself keeps nothing, and may be stopped at any time.
+ * A web server that can run as several instances with shared logins. Sessions, failed login counts and feature flags are stored in Concord.
+ * The server keeps no state, so it can be stopped at any time.
  *
- *   node --import=tsx examples/sessions/server.ts 8003 http://localhost:8001 http://localhost:8002     its port, and the nodes, the nearest first
+ *   node --import=tsx examples/sessions/server.ts 8003 http://localhost:8001 http://localhost:8002     its port, and the nodes, nearest first
  *
- * In a program of your own the import is "concord/client".
+ * In your own program, import from "concord/client".
  */
 import { randomBytes } from "node:crypto";
 import { serve } from "@hono/node-server";
@@ -22,13 +22,13 @@ interface Schema {
   [flag: `flag/${string}`]: boolean;
 }
 
-/** After the last request. */
+/** How long an unused session lasts. */
 const SESSION_MS = 30 * 60_000;
-/** So many wrong passwords, and nobody gets in under that name for a while. */
+/** After this many wrong passwords, the account is locked for LOCKED_MS. */
 const TRIES_MAX = 5;
 const LOCKED_MS = 15 * 60_000;
 
-/** Where there are real people, a slow hash of each password. */
+/** A real application stores a slow hash of each password instead. */
 const PASSWORDS = new Map([
   ["ada", "lovelace"],
   ["ben", "franklin"],
@@ -36,62 +36,63 @@ const PASSWORDS = new Map([
 
 const [port = "8003", ...nodes] = process.argv.slice(2);
 const store = connect<Schema>({ nodes });
-/** All flags, always at hand: reading one costs no request. */
+/** A local copy of all flags, so reading a flag needs no request. */
 const flags = store.mirror({ prefix: "flag/" });
 
 const app = new Hono();
 
-app.post("/login", async (call) => {
-  const { user, password } = await call.req.parseBody();
-  if (typeof user !== "string" || !/^[a-z]{1,20}$/.test(user)) return call.text("a name has up to 20 small letters\n", 400);
+app.post("/login", async (c) => {
+  const { user, password } = await c.req.parseBody();
+  if (typeof user !== "string" || !/^[a-z]{1,20}$/.test(user)) return c.text("a name has up to 20 small letters\n", 400);
   const tries = `tries/${user}` as const;
-  // Counted before the password is looked at, so that many tries at once do not get by. Who is locked out is not counted: the lock opens by itself.
+  // Count the attempt before checking the password, so that parallel attempts cannot exceed the limit. Attempts on a locked account are not
+  // counted, so that the lock expires.
   const isOpen = ((await store.get(tries)) ?? 0) < TRIES_MAX;
   const { value: count = Infinity } = isOpen ? await store.increment(tries, 1, { ttlMs: LOCKED_MS }) : {};
-  if (count > TRIES_MAX) return call.text("too many wrong passwords; come back in a quarter of an hour\n", 429);
-  if (PASSWORDS.get(user) !== password) return call.text("wrong name or password\n", 401);
+  if (count > TRIES_MAX) return c.text("too many wrong passwords; come back in a quarter of an hour\n", 429);
+  if (PASSWORDS.get(user) !== password) return c.text("wrong name or password\n", 401);
   await store.delete(tries);
   const id = randomBytes(16).toString("base64url");
   const { token } = await store.put(`session/${id}`, { user }, { ttlMs: SESSION_MS });
-  setCookie(call, "session", `${id}.${token}`, { httpOnly: true, sameSite: "Lax" });
-  return call.text(`welcome, ${user}\n`);
+  setCookie(c, "session", `${id}.${token}`, { httpOnly: true, sameSite: "Lax" });
+  return c.text(`welcome, ${user}\n`);
 });
 
-app.post("/logout", async (call) => {
-  const { id } = cookieOf(call);
+app.post("/logout", async (c) => {
+  const { id } = cookieOf(c);
   if (id !== undefined) await store.delete(`session/${id}`);
-  deleteCookie(call, "session");
-  return call.text("bye\n");
+  deleteCookie(c, "session");
+  return c.text("bye\n");
 });
 
-app.get("/", async (call) => {
-  const session = await sessionOf(call);
-  if (session === undefined) return call.text("log in first\n", 401);
-  return call.text(flags.get("flag/new-look") === true ? `✨ ${session.user} ✨\n` : `hello, ${session.user}\n`);
+app.get("/", async (c) => {
+  const session = await sessionOf(c);
+  if (session === undefined) return c.text("log in first\n", 401);
+  return c.text(flags.get("flag/new-look") === true ? `✨ ${session.user} ✨\n` : `hello, ${session.user}\n`);
 });
 
-app.onError((error, call) => {
+app.onError((error, c) => {
   console.error(error);
-  return call.text("the store does not answer; try again\n", 503);
+  return c.text("the store does not answer; try again\n", 503);
 });
 
-/** Undefined for who is not logged in. */
-async function sessionOf(call: Context): Promise<Session | undefined> {
-  const { id, token } = cookieOf(call);
+/** Returns undefined if the user is not logged in. */
+async function sessionOf(c: Context): Promise<Session | undefined> {
+  const { id, token } = cookieOf(c);
   if (id === undefined) return undefined;
-  // With the token of the login: a node that has not heard of it yet asks the others first.
+  // With the login's token, a node that has not received the login yet fetches it from its peers first.
   const found = await store.read(`session/${id}`, { token }).catch((error: unknown) => {
-    // The node that knows of the login is gone; or somebody has made up a cookie.
+    // The only node that has the login is down, or the cookie is forged.
     if (error instanceof ClientError && (error.code === "behind" || error.code === "invalid")) return undefined;
     throw error;
   });
-  // Renewed by who uses it, and not with every request. A touch brings nothing back that was deleted meanwhile.
+  // Renew only when half the time has passed, to save writes. `touch` never restores a session that was just deleted.
   if (found !== undefined && found.expiresInMs! < SESSION_MS / 2) await store.touch(`session/${id}`, SESSION_MS);
   return found?.value;
 }
 
-function cookieOf(call: Context): { readonly id?: string; readonly token?: string } {
-  return /^(?<id>[\w-]{22})\.(?<token>[\w-]+)$/.exec(getCookie(call, "session") ?? "")?.groups ?? {};
+function cookieOf(c: Context): { readonly id?: string; readonly token?: string } {
+  return /^(?<id>[\w-]{22})\.(?<token>[\w-]+)$/.exec(getCookie(c, "session") ?? "")?.groups ?? {};
 }
 
 await flags.ready;

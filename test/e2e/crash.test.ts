@@ -1,7 +1,4 @@
-/**
- * What kills nodes and what silences them: kill -9 in the middle of writes, a peer that takes connections and never answers, a peer that
- * dies in the middle of a full push.
- */
+/** Crashes and unresponsive peers: kill -9 during writes, a peer that never responds, and a peer that dies during a full repair. */
 import test from "ava";
 import {
   allUp,
@@ -17,18 +14,18 @@ import {
   waitFor,
 } from "./support.ts";
 
-test.serial("a node that is killed with kill -9 in the middle of writes has every acknowledged write when it is back", async (t) => {
+test.serial("every acknowledged write survives kill -9 during writes", async (t) => {
   t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = await new TestNode(t, port, { folder: await temporaryFolder(t) }).start();
   const acknowledged = new Map<string, number>();
-  for (let life = 0; life < 3; life++) {
+  for (let run = 0; run < 3; run++) {
     let writes = 0;
     const writers = Array.from({ length: 8 }, async (_, writer) => {
       for (let i = 0; ; i++) {
         const key = `${writer}-${i % 40}`;
-        const value = life * 1_000_000 + i;
-        // A write that was not answered may be there or not: nothing is expected of its key.
+        const value = run * 1_000_000 + i;
+        // An unacknowledged write may or may not be stored, so its key is not checked.
         acknowledged.delete(key);
         try {
           await node.client.put(key, value);
@@ -39,18 +36,18 @@ test.serial("a node that is killed with kill -9 in the middle of writes has ever
         writes++;
       }
     });
-    await waitFor("some hundred writes", () => writes > 200, { nodes: [node] });
+    await waitFor("200 writes", () => writes > 200, { nodes: [node] });
     await node.end("SIGKILL");
     await Promise.all(writers);
     await node.start();
     const content = await contentOf(node);
     t.true(acknowledged.size > 50);
     const lost = [...acknowledged].filter(([key, value]) => content[key] !== value);
-    t.deepEqual(lost, [], `life ${life}`);
+    t.deepEqual(lost, [], `run ${run}`);
   }
 });
 
-test.serial("a peer that accepts connections and never answers is down after the timeout, and hinders nobody", async (t) => {
+test.serial("a peer that accepts connections but never responds is marked down after the timeout, and delays no write", async (t) => {
   t.timeout(180_000);
   const { nodes, gates } = await startedCluster(t, { count: 2, memory: true, timeout: 2 });
   const [node, silent] = nodes as [TestNode, TestNode];
@@ -66,14 +63,14 @@ test.serial("a peer that accepts connections and never answers is down after the
   t.is(peer.name, "node2");
   t.true(performance.now() - startMs < 15_000, "within the ping interval, the timeout and the slack of a busy machine");
   t.true(slowestMs < 2_000, `no write waits for the timeout: the slowest took ${slowestMs} ms`);
-  await waitFor("a line about it", () => node.lines.some((line) => line.includes(`Peer ${gates[1]!.url} is down: `)), { nodes: [node] });
+  await waitFor("the log line", () => node.lines.some((line) => line.includes(`Peer ${gates[1]!.url} is down: `)), { nodes: [node] });
 
   gates[1]!.pass();
   await allUp(nodes);
   await sameData(nodes, 1);
   t.is(await silent.client.get("written"), await node.client.get("written"));
 
-  // It stops in time although a peer is silent again.
+  // An unresponsive peer must not delay the shutdown either.
   gates[1]!.hang();
   await node.client.put("last", 1);
   const stopMs = performance.now();
@@ -81,7 +78,7 @@ test.serial("a peer that accepts connections and never answers is down after the
   t.true(performance.now() - stopMs < 15_000, `stopped within ${performance.now() - stopMs} ms`);
 });
 
-test.serial("a peer that dies in the middle of a full push: nothing is lost on either side, and the rest comes later", async (t) => {
+test.serial("a peer dies during a full repair: neither side loses data, and the repair completes later", async (t) => {
   t.timeout(180_000);
   const { nodes, gates } = await createCluster(t, { count: 2 });
   const [full, empty] = nodes as [TestNode, TestNode];
@@ -89,15 +86,15 @@ test.serial("a peer that dies in the middle of a full push: nothing is lost on e
   const entries = pairs("k", 3_000, (i) => `${i} ${"x".repeat(1_000)}`);
   for (let i = 0; i < entries.length; i += 1_000) await putAll(full, entries.slice(i, i + 1_000));
 
-  // The first page comes, and a part of the second, then silence.
+  // Let the first page and part of the second through, then hang.
   gates[0]!.hangAfter(1_600_000);
   await empty.start();
   await waitFor("the middle of the push", () => gates[0]!.isHanging, { nodes });
   await full.end("SIGKILL");
   const held = await waitFor("the first pages", async () => (await empty.status())?.keys || undefined, { nodes });
-  t.true(held < 3_000, `${held} keys have come`);
+  t.true(held < 3_000, `${held} keys have arrived`);
 
-  // The one that fills dies as well, in the middle of what it has.
+  // Kill the receiving node too, while it has only part of the data.
   await empty.end("SIGKILL");
   gates[0]!.pass();
   await Promise.all([full.start(), empty.start()]);
@@ -106,5 +103,5 @@ test.serial("a peer that dies in the middle of a full push: nothing is lost on e
     entries.filter(({ key, value }) => content[key] !== value),
     [],
   );
-  t.is((await full.client.status()).keys, 3_000, "half a store on one side deletes nothing on the other");
+  t.is((await full.client.status()).keys, 3_000, "a partial copy causes no deletions on the other node");
 });

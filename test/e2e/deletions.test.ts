@@ -1,8 +1,8 @@
-/** Deletions reach a node that was away, however many they were, also when nobody remembers them by name. With real processes. */
+/** Deletions reach a node that was down, even if there are many and a restart has cleared the list of recent deletions. */
 import test from "ava";
 import { pairs, putAll, sameData, startedCluster, type TestNode } from "./support.ts";
 
-test.serial("nearly everything was deleted while a node was away, on one that was restarted before it came back", async (t) => {
+test.serial("a returning node learns that nearly all keys were deleted, although its peer has restarted since", async (t) => {
   t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2 });
   const [one, two] = nodes as [TestNode, TestNode];

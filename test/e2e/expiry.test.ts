@@ -1,11 +1,11 @@
-/** As many values as a client writes at once are gone soon after they have expired, everywhere. */
+/** Many values that expire together are removed quickly on all nodes. */
 import test from "ava";
 import { NodeHere } from "./in-process-node.ts";
 import { allUp, createCluster, waitFor } from "./support.ts";
 
 const COUNT = 20_000;
 const PAIRS = 1_000;
-/** At five hundred a second, as it once was, it takes forty seconds. It takes one, and more on a busy machine. */
+/** The removal takes about a second, and longer on a busy machine. A rate of 500 keys a second (40 s) must fail the test. */
 const WITHIN_MS = 35_000;
 
 test.serial("20,000 sessions that expire together are gone from both nodes, and from the storage", async (t) => {
@@ -16,13 +16,13 @@ test.serial("20,000 sessions that expire together are gone from both nodes, and 
   const [first] = nodes;
   for (let from = 0; from < COUNT; from += PAIRS) {
     const operations = Array.from({ length: PAIRS }, (_, i) => ({ op: "put", key: `session${from + i}`, value: i, ttl: 5 }));
-    const answer = await fetch(`${first!.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) });
-    t.is(answer.status, 200);
+    const response = await fetch(`${first!.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) });
+    t.is(response.status, 200);
   }
   await first!.client.put("stays", 1);
   const isSwept = async () => {
     const counts = await Promise.all(nodes.map(async (node) => (await node.status())?.keys));
     return counts.every((keys) => keys === 1);
   };
-  await waitFor("all that has expired to be gone", isSwept, { nodes, withinMs: WITHIN_MS });
+  await waitFor("the expired keys to be removed", isSwept, { nodes, withinMs: WITHIN_MS });
 });

@@ -1,4 +1,4 @@
-/** A real node on a disk of 16 MB: it refuses what has no room, goes on, takes it when something was deleted, and gives the room back when it is asked to. */
+/** A real node on a small disk: it rejects writes that do not fit, accepts them after deletions, and frees space on compaction. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { appendFile, mkdir, rm } from "node:fs/promises";
@@ -16,12 +16,12 @@ const SMALL_BYTES = 60_000;
 const LARGE_BYTES = 700_000;
 const PER_REQUEST = 10;
 
-/** How a process gets a disk of its own: seen by that process alone, and gone with it. Undefined where nobody may have one. */
+/** Returns the `unshare` flags that let a process mount a private disk, or undefined if this machine does not allow it. */
 function namespaceFor(mount: string, folder: string): string | undefined {
   return ["-m", "-rm"].find((flags) => spawnSync("unshare", [flags, "sh", "-c", mount, folder]).status === 0);
 }
 
-test.serial("a full disk: 507 for what has no room, reads and deletions as ever, and after them values of any size", async (t) => {
+test.serial("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
   t.timeout(170_000);
   const folder = await temporaryFolder(t);
   const mount = `mount -t tmpfs -o size=${16 * MIB} none "$0"`;
@@ -56,7 +56,7 @@ test.serial("a full disk: 507 for what has no room, reads and deletions as ever,
   const { exitCode, failure } = await runCommand(compact, [`--node=${node.url}`]);
   t.is(exitCode, 0, failure);
   const { bytesBefore = 0, bytesAfter = Infinity } = (await node.client.status()).compaction!.last!;
-  t.true(bytesBefore > 8 * MIB && bytesAfter < MIB, "what was deleted is given back to the disk, although that is full");
+  t.true(bytesBefore > 8 * MIB && bytesAfter < MIB, "compaction frees the space of deleted values, even on a full disk");
   t.is((await node.end("SIGTERM")).code, 0);
 });
 
@@ -107,7 +107,7 @@ for (const fill of ["until 507", "a little"] as const)
     t.is((await node.end("SIGTERM")).code, 0);
   });
 
-test.serial("keys are brought back by way of a temporary folder; one without room is named, and how to name another", async (t) => {
+test.serial("restore reports a full temporary folder, and explains how to choose another", async (t) => {
   const folder = await temporaryFolder(t);
   const mount = `mount -t tmpfs -o size=${MIB} none "$0"`;
   const namespace = namespaceFor(mount, folder);

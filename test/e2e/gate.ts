@@ -1,6 +1,6 @@
 /**
- * A gate before a node: a forwarder of connections that can pass everything, refuse, fall silent, or fall silent after so many bytes. It
- * stands for the network between two machines, which can fail in each of these ways while both machines are well.
+ * A gate is a TCP proxy in front of a node that simulates network failures. It can forward traffic, refuse connections, hang, or hang after
+ * a number of bytes.
  */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import type { ExecutionContext } from "ava";
@@ -8,15 +8,15 @@ import type { ExecutionContext } from "ava";
 export interface Gate {
   readonly url: string;
   pass(): void;
-  /** Ends every connection, and each new one at once. */
+  /** Closes all connections, and resets new ones immediately. */
   refuse(): void;
-  /** Takes connections and everything they send, and answers nothing. */
+  /** Accepts connections and data, but never responds. */
   hang(): void;
-  /** Passes so many bytes of the node's answers, then hangs. */
-  hangAfter(answerBytes: number): void;
-  /** Passes new connections, and says nothing more on those that are there, as a router does that has forgotten them. */
+  /** Forwards this many response bytes, then hangs. */
+  hangAfter(responseBytes: number): void;
+  /** Forwards new connections but drops all data on existing ones, like a router that has lost its NAT table. */
   forget(): void;
-  /** Whether `hangAfter` has come to its end. */
+  /** True after `hang`, or once the limit of `hangAfter` is reached. */
   readonly isHanging: boolean;
 }
 
@@ -54,18 +54,18 @@ export async function openGate(t: ExecutionContext, port: number): Promise<Gate>
     for (const socket of sockets) socket.destroy();
   });
 
-  const enter = (next: typeof mode, answerBytes = Infinity): void => {
+  const enter = (next: typeof mode, responseBytes = Infinity): void => {
     mode = next;
-    bytesLeft = answerBytes;
-    // Nobody may go on with a connection that has lost bytes.
-    if (next === "refuse" || answerBytes === Infinity) for (const socket of sockets) socket.destroy();
+    bytesLeft = responseBytes;
+    // A connection that has lost bytes must not be reused.
+    if (next === "refuse" || responseBytes === Infinity) for (const socket of sockets) socket.destroy();
   };
   return {
     url: `http://localhost:${(server.address() as AddressInfo).port}`,
     pass: () => enter("pass"),
     refuse: () => enter("refuse"),
     hang: () => enter("hang"),
-    hangAfter: (answerBytes) => enter("pass", answerBytes),
+    hangAfter: (responseBytes) => enter("pass", responseBytes),
     forget() {
       for (const socket of sockets) forgotten.add(socket);
       mode = "pass";

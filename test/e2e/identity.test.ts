@@ -39,11 +39,11 @@ async function createSite(t: ExecutionContext, ...names: string[]) {
       await stop(name);
       await rm(folderOf(name), { recursive: true });
     },
-    /** Every running node has all others up, holds these keys, and has nothing to report. */
+    /** Waits until every running node sees all others up, has exactly these keys, and reports no problem. */
     async together(...keys: string[]): Promise<void> {
-      const isWell = async (node: TestNode) =>
+      const isHealthy = async (node: TestNode) =>
         upAt(node).length === running.size - 1 && keysOf(node).join() === keys.join() && (await attentionOf(node)) === "";
-      await wait("one cluster", async () => (await Promise.all([...running.values()].map(isWell))).every(Boolean));
+      await wait("one cluster", async () => (await Promise.all([...running.values()].map(isHealthy))).every(Boolean));
       const distinctIds = async () => [...new Set(await Promise.all([...running.values()].map(clusterIdOf)))];
       await wait("one cluster id", async () => (await distinctIds()).every((id, i) => id !== undefined && i === 0));
       for (const node of running.values()) t.deepEqual(keysOf(node), keys);
@@ -64,7 +64,7 @@ const memberNames = async ({ url }: TestNode) =>
 const REFUSES = /refuses http.*belongs to cluster.*same --cluster=NAME/;
 const ALONE = /has not reached any peer.*keeps trying/;
 
-/** The log and the doctor say what the status says. */
+/** Checks that the log and `concord doctor` report the same problem as the status. */
 async function expectReported(t: ExecutionContext, node: TestNode, pattern: RegExp): Promise<void> {
   t.regex(node.lines.join("\n"), pattern);
   const { exitCode, stdout } = await runCommand(doctor, [`--node=${node.url}`, "--json"]);
@@ -73,7 +73,7 @@ async function expectReported(t: ExecutionContext, node: TestNode, pattern: RegE
   t.notRegex(stdout, /gets through|catch up automatically/);
 }
 
-test.serial("a copy of a folder under a new name stays apart from the original's cluster", async (t) => {
+test.serial("a copied folder with a new cluster name does not join the original cluster", async (t) => {
   const site = await createSite(t, "a", "b", "copy", "second");
   const peers = ["a", "b"].map(site.urlOf);
   const a = await site.start("a", { peers });
@@ -83,7 +83,7 @@ test.serial("a copy of a folder under a new name stays apart from the original's
   for (const name of ["copy", "second"]) await cp(site.folderOf("b"), site.folderOf(name), { recursive: true });
 
   const quiet = await site.start("copy", { cluster: "trial" });
-  t.deepEqual(quiet.kv.status().peers, [], "without --peers it calls nobody");
+  t.deepEqual(quiet.kv.status().peers, [], "without --peers it contacts no node");
   const withPeers = await site.start("second", { cluster: "second-trial", peers });
   await site.reports(a, /"second-trial"/);
   const atSamePort = await site.start("b", { cluster: "third-trial" });
@@ -93,7 +93,7 @@ test.serial("a copy of a folder under a new name stays apart from the original's
   t.deepEqual([keysOf(a), upAt(a)], [["k"], []]);
 });
 
-test.serial("naming a cluster node by node: listed peers stay together throughout, joined ones meet again", async (t) => {
+test.serial("naming a cluster node by node: listed peers stay connected, and joined nodes reconnect", async (t) => {
   const site = await createSite(t, "a", "b", "c");
   const peers = ["a", "b"].map(site.urlOf);
   await write(await site.start("a", { peers }), "k");
@@ -107,7 +107,7 @@ test.serial("naming a cluster node by node: listed peers stay together throughou
   await site.together("k", "l", "m");
 });
 
-/** A TCP load balancer: each new connection goes to `port` as it is then, and stays there. */
+/** A TCP load balancer. Each new connection goes to the current value of `port`. */
 async function openBalancer(t: ExecutionContext, port: number) {
   const sockets: Socket[] = [];
   const server = createServer((caller) => {
@@ -135,7 +135,7 @@ test.serial("--join through a balancer that leads to the node itself: it reports
   await site.together("k");
 });
 
-test.serial("a node whose --join names itself by another address founds the cluster with those that join it", async (t) => {
+test.serial("a node whose --join is another address of itself founds a cluster that others can join", async (t) => {
   const site = await createSite(t, "a", "b");
   const flags = { join: [`http://127.0.0.1:${site.portOf("a")}`] };
   await write(await site.start("a", flags), "k");
@@ -158,7 +158,7 @@ test.serial("an empty node at a dead member's address takes its cluster from its
   const slow = await openGate(t, y.port);
   slow.hang();
   const node = await site.start("dead", { join: [slow.url], timeoutMs: 2_000 });
-  await site.wait("x is turned away", () => x.kv.status().peers[0]?.why?.includes("--join target"));
+  await site.wait("x is rejected", () => x.kv.status().peers[0]?.why?.includes("--join target"));
   await site.reports(node, ALONE);
   t.deepEqual([keysOf(node), await clusterIdOf(node)], [[], undefined]);
   slow.refuse();
@@ -191,7 +191,7 @@ for (const how of ["left", "died"]) {
   });
 }
 
-test.serial("a first node that lost its folder and accepted writes is taken back by its members", async (t) => {
+test.serial("a first node that lost its folder and accepted writes rejoins its members", async (t) => {
   const site = await createSite(t, "a", "b");
   await write(await site.start("a"), "before");
   await site.start("b", { join: [site.urlOf("a")] });
@@ -235,7 +235,7 @@ test.serial("a --join node that is replaced with an empty folder replaces its ro
     for (const node of [a, b, c]) await site.wait("one row for each", async () => (await memberNames(node)).join() === "a,b,c");
     await site.wipe("c");
   }
-  await site.wait("c is missed", () => upAt(a).length === 1);
+  await site.wait("c is down", () => upAt(a).length === 1);
   t.like(await runCommand(forget, ["c", `--node=${a.url}`]), { exitCode: 0 });
   for (const node of [a, b]) await site.wait("c is gone", async () => (await memberNames(node)).join() === "a,b");
 });

@@ -1,7 +1,6 @@
 /**
- * A node that runs in the process of its test, with the flags of `concord serve`, real sockets, a real folder and the real clock, and is asked like
- * one that is a process of its own (support.ts). It is for tests that end no node by force and read no exit code: a process takes half a second of
- * processor time until it has done its first work.
+ * A node that runs inside the test's process, with the flags of `concord serve` and real sockets, files and clock. It has the same
+ * interface as TestNode. Use it in tests that neither kill a node nor check an exit code: it saves half a second of CPU time per start.
  */
 import { createCommand } from "../../cmd/cli/command.ts";
 import { readOptions, SERVE_ARGS } from "../../cmd/commands/serve.ts";
@@ -14,7 +13,7 @@ export class NodeHere extends TestNode {
   #running: RunningNode | undefined;
 
   override async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {
-    if (wrap.length > 0) throw new Error(`${this.name} has no process to put ${wrap[0]} before`);
+    if (wrap.length > 0) throw new Error(`${this.name} runs in the test's process and cannot be wrapped in ${wrap[0]}`);
     const serve = createCommand({
       ...{ name: "serve", summary: "", details: [], examples: [], args: SERVE_ARGS },
       run: async (values) => {
@@ -26,7 +25,7 @@ export class NodeHere extends TestNode {
     if (exitCode !== 0) throw new Error(`${this.name} does not start: ${failure}`);
   }
 
-  /** Whatever the signal, it stops in order. */
+  /** Always shuts down cleanly, whatever the signal. */
   override async end(): Promise<Exit> {
     const running = this.#running;
     this.#running = undefined;

@@ -1,4 +1,4 @@
-/** `concord leave` with real processes: whatever the node had acknowledged is on the others once it has gone. */
+/** `concord leave` with real processes: after a node has left, the other nodes have every write that it acknowledged. */
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
@@ -39,7 +39,7 @@ async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, 
   await putAll(b, pairs("k", 9_000, () => "old")); // prettier-ignore
   await sameHash([a, b]);
   await b.end("SIGTERM");
-  await waitFor("a to miss b", async () => (await seesUp(a)) === 0);
+  await waitFor("a to see b as down", async () => (await seesUp(a)) === 0);
   await change(a);
   const expected = await contentOf(a);
   await b.launch();
@@ -72,7 +72,7 @@ test.serial("of the last two live nodes that leave at the same moment, one stays
   const { nodes } = await startedCluster(t, { count: 3, timeout: TIMEOUT });
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
   await c.end("SIGKILL");
-  await waitFor("both to miss the third", async () => (await seesUp(a)) === 1 && (await seesUp(b)) === 1, { nodes });
+  await waitFor("both to see the third as down", async () => (await seesUp(a)) === 1 && (await seesUp(b)) === 1, { nodes });
   t.is((await put(a, "kept?w=2")).status, 200);
   const results = await Promise.all([leaveAt(a), leaveAt(b)]);
   t.is(results.filter(({ exitCode }) => exitCode === 0).length, 1, JSON.stringify(results));
@@ -88,11 +88,11 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
   const c = new TestNode(t, (await freePorts(1))[0]!, { name: "c", folder: await temporaryFolder(t), timeout: TIMEOUT });
   const expected: Record<string, number> = {};
   const acknowledged = new Map<TestNode, number>();
-  let isOver = false;
-  t.teardown(() => void (isOver = true));
+  let isStopped = false;
+  t.teardown(() => void (isStopped = true));
   /** Deletes every third key again. Resolves with the status that ended it. */
   const keepWriting = async (node: TestNode): Promise<number> => {
-    for (let i = 0; !isOver; i++) {
+    for (let i = 0; !isStopped; i++) {
       const isDelete = i % 3 === 2;
       const key = `${node.name}-${isDelete ? i - 1 : i}`;
       const response = await (isDelete ? fetch(`${node.url}/v1/kv/${key}`, { method: "DELETE" }) : put(node, key));
@@ -111,7 +111,7 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
   await waitFor("writes at c", () => (acknowledged.get(c) ?? 0) >= 100, { nodes: [c] });
   t.like(await runCommand(leave, ["c", `--node=${b.url}`]), { exitCode: 0 });
   t.is((await c.exited).code, 0);
-  isOver = true;
+  isStopped = true;
   t.deepEqual(await Promise.all(writers), [200, 200, 503]);
   t.deepEqual({ ...(await sameData([a, b], Object.keys(expected).length)) }, expected);
 });

@@ -1,4 +1,4 @@
-/** Members come and go, as people have them come and go: by commands, and by the variables of a compose file. */
+/** Members join and leave through commands, and through the environment variables of a Compose file. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import test from "ava";
@@ -18,7 +18,7 @@ const listed = async (url: string): Promise<string[]> => {
   return (JSON.parse(stdout) as Listed).members.map(({ name, state }) => `${name} ${state}`).sort();
 };
 
-test("nodes that are told of one member only: all know all; one that is up is not forgotten, one that is away is", async (t) => {
+test("nodes that know one member discover all; forget rejects a member that is up and removes one that is down", async (t) => {
   const folder = await temporaryFolder(t);
   const start = (name: string, more: object): Promise<TestNode> =>
     startTestNode(t, { name, peers: [], folder: join(folder, name), ...more });
@@ -27,20 +27,20 @@ test("nodes that are told of one member only: all know all; one that is up is no
   const three = await start("three", { peers: [two.address] });
   const all = ["one up", "three up", "two up"];
   for (const { url } of [one, two, three])
-    await until(t, "all know all", async () => (await listed(url)).join() === all.join(), [one, two, three]);
+    await until(t, "all members are discovered", async () => (await listed(url)).join() === all.join(), [one, two, three]);
   await two.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 3 });
   t.deepEqual((await runCommand(forget, ["three", `--node=${one.url}`])).exitCode, 3, "it is up");
   await three.stop();
-  await until(t, "it is missed", async () => (await listed(one.url)).includes("three down"), [one, two]);
+  await until(t, "three is down", async () => (await listed(one.url)).includes("three down"), [one, two]);
   t.like(await runCommand(forget, ["three", `--node=${one.url}`]), { exitCode: 0, stdout: "three is forgotten\n" });
   for (const { url } of [one, two])
-    await until(t, "nobody misses it", async () => (await listed(url)).join() === "one up,two up", [one, two]);
+    await until(t, "three is removed", async () => (await listed(url)).join() === "one up,two up", [one, two]);
   await t.throwsAsync(two.kv.write([{ key: "k", value: Buffer.from("2") }], { copies: 3 }), { code: "invalid" });
   const back = await start("three", { peers: [one.address] });
   await until(t, "it is back", async () => (await listed(two.url)).join() === all.join(), [one, two, back]);
 });
 
-test("NODE_ID, HOST, PORT and SEED_NODE_ADDR start nodes of one cluster; one leaves when another has all that it has, and its process ends", async (t) => {
+test("NODE_ID, HOST, PORT and SEED_NODE_ADDR form a cluster; a leaving node transfers its data and exits", async (t) => {
   const folder = await temporaryFolder(t);
   const [first, second] = (await freePorts(2)) as [number, number];
   const start = (name: string, port: number, more: Record<string, string>) => {
@@ -55,7 +55,7 @@ test("NODE_ID, HOST, PORT and SEED_NODE_ADDR start nodes of one cluster; one lea
     t.teardown(() => void child.kill("SIGKILL"));
     return { url: `http://127.0.0.1:${port}`, lines, ended: new Promise((resolve) => child.once("close", resolve)) };
   };
-  // A compose file sets what nobody has set to nothing.
+  // A Compose file passes unset variables as empty strings.
   const one = start("one", first, { SEED_NODE_ADDR: "", TLS_CERT_PATH: "", TLS_KEY_PATH: "", GOSSIP_PEER_COUNT: "", MESSAGE_TIMEOUT: "" });
   const two = start("two", second, { SEED_NODE_ID: "one", SEED_NODE_ADDR: `localhost:${first}` });
   const knows = (names: string) => async () => (await listed(one.url).catch(() => [])).join() === names;
@@ -66,10 +66,10 @@ test("NODE_ID, HOST, PORT and SEED_NODE_ADDR start nodes of one cluster; one lea
   t.is(await two.ended, 0, two.lines.join("\n"));
   t.is(await (await fetch(`${one.url}/v1/kv/only-here`)).text(), "1");
   t.true(await knows("one up")());
-  t.like(await runCommand(leave, [`--node=${one.url}`]), { exitCode: 3 }, "the last one has nobody to leave its data to");
+  t.like(await runCommand(leave, [`the last node cannot leave, because no peer can receive its data`]), { exitCode: 3 }, "the last one has nobody to leave its data to");
 });
 
-test("a node that stops remembers a member that it has met since its last tick", async (t) => {
+test("a stopping node saves a member that it discovered since its last tick", async (t) => {
   const folder = join(await temporaryFolder(t), "first");
   const first = await startTestNode(t, { folder });
   const second = await startTestNode(t, { join: [first.url] });

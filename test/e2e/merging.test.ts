@@ -1,4 +1,4 @@
-/** Nodes whose clients cross each other, connected and apart: what comes of it depends on what each had seen, and on nothing else. */
+/** The result of concurrent writes depends only on what each writer had seen, with or without a partition. */
 import test from "ava";
 import { connect, type ClientError, type Connection } from "../../lib/client/sdk/connect.ts";
 import { NodeHere } from "./in-process-node.ts";
@@ -6,7 +6,7 @@ import { allUp, createCluster, sameHash, waitFor } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 
-test("renewals, log-outs, new values and shopping lists come to the same, connected and apart", async (t) => {
+test("concurrent renewals, deletions, overwrites and set changes merge the same way with and without a partition", async (t) => {
   const cluster = await createCluster(t, { count: 2, Node: NodeHere });
   const { nodes } = cluster;
   const extra = ["--merge=cart/=union"];
@@ -16,26 +16,26 @@ test("renewals, log-outs, new values and shopping lists come to the same, connec
   const everywhere = async (keys: readonly string[]): Promise<void> => {
     await waitFor("all keys to be everywhere", async () => (await Promise.all(keys.map((key) => c.get(key)))).every((value) => value !== undefined), { nodes }); // prettier-ignore
   };
-  const crossings = async (way: string): Promise<() => Promise<void>> => {
-    const names = Array.from({ length: 10 }, (_, i) => `${way}/${i}`);
+  const writeConcurrently = async (mode: string): Promise<() => Promise<void>> => {
+    const names = Array.from({ length: 10 }, (_, i) => `${mode}/${i}`);
     const keys = names.flatMap((name) => [`out/${name}`, `new/${name}`, `cart/${name}`]);
     await Promise.all(names.map((name, i) => a.put(`out/${name}`, 1, { ttlMs: i % 2 === 0 ? 60_000 : undefined })));
     await Promise.all(names.map((name) => a.put(`new/${name}`, "old", { ttlMs: 60_000 })));
     await Promise.all(names.map((name) => a.put(`cart/${name}`, ["milk", "bread"])));
     await everywhere(keys);
     const tokens = await Promise.all(names.map(async (name) => (await a.read(`cart/${name}`))?.token));
-    // With these a new value has not seen the renewal, also where that reaches its node first.
-    const olds = await Promise.all(names.map(async (name) => (await a.read(`new/${name}`))?.token));
-    if (way === "apart") cluster.cut();
+    // With these tokens the overwrite is concurrent with the renewal, even if the renewal reaches its node first.
+    const oldTokens = await Promise.all(names.map(async (name) => (await a.read(`new/${name}`))?.token));
+    if (mode === "apart") cluster.cut();
     await Promise.all(names.flatMap((name) => [a.delete(`out/${name}`), c.touch(`out/${name}`, HOUR_MS)]));
     await Promise.all(
       names.flatMap((name, i) => [
-        a.put(`new/${name}`, "new", { ttlMs: 60_000, token: way === "apart" ? undefined : olds[i] }),
+        a.put(`new/${name}`, "new", { ttlMs: 60_000, token: mode === "apart" ? undefined : oldTokens[i] }),
         c.touch(`new/${name}`, HOUR_MS),
       ]),
     );
     await Promise.all(names.map((name, i) => a.put(`cart/${name}`, ["milk"], { token: tokens[i] })));
-    if (way !== "apart") await sameHash(nodes);
+    if (mode !== "apart") await sameHash(nodes);
     await Promise.all(names.map((name, i) => c.put(`cart/${name}`, ["milk", "bread", "tea"], { token: tokens[i] })));
     cluster.heal();
     return async () => {
@@ -50,19 +50,19 @@ test("renewals, log-outs, new values and shopping lists come to the same, connec
       }
     };
   };
-  for (const way of ["connected", "apart"]) {
-    const check = await crossings(way);
+  for (const mode of ["connected", "apart"]) {
+    const check = await writeConcurrently(mode);
     const isSettled = async (): Promise<boolean> => {
-      const shown = await Promise.all([a, c].flatMap((node) => [node.get(`out/${way}/9`), node.read(`new/${way}/9`)]));
+      const shown = await Promise.all([a, c].flatMap((node) => [node.get(`out/${mode}/9`), node.read(`new/${mode}/9`)]));
       return shown[0] === undefined && shown[2] === undefined && [shown[1], shown[3]].every((found) => (found as { siblings: number }).siblings === 1); // prettier-ignore
     };
-    await waitFor("the last ones to be settled", isSettled, { nodes });
+    await waitFor("the last keys to converge", isSettled, { nodes });
     await sameHash(nodes);
     await check();
   }
 });
 
-test("a key that was created at a node cut off from the others is created by the same call, made again", async (t) => {
+test("a conditional create that got too few copies during a partition succeeds when it is retried", async (t) => {
   const cluster = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await allUp(cluster.nodes);
@@ -71,7 +71,7 @@ test("a key that was created at a node cut off from the others is created by the
   const options = { ifAbsent: true, copies: 2 } as const;
   const refused = await t.throwsAsync<ClientError>(store.put("lock", "mine", options), { code: "too-few-copies" });
   t.regex(refused.hint ?? "", /Concord-Token/);
-  await t.throwsAsync(connect(cluster.nodes[0]!.url).put("lock", "mine", options), { code: "condition-failed" }, "another client's");
+  await t.throwsAsync(connect(cluster.nodes[0]!.url).put("the same call from another client fails", "mine", options), { code: "condition-failed" }, "another client's");
   cluster.heal();
   await allUp(cluster.nodes);
   t.is((await store.put("lock", "mine", { ...options, token: refused.token })).copies, 2);
@@ -81,5 +81,5 @@ test("a key that was created at a node cut off from the others is created by the
   await t.throwsAsync(store.put("other", "mine", options), { code: "too-few-copies" });
   cluster.heal();
   await allUp(cluster.nodes);
-  t.is((await store.put("other", "mine", options)).copies, 2, "the client knows its own call again");
+  t.is((await store.put("the client recognises its own retry", "mine", options)).copies, 2, "the client knows its own call again");
 });

@@ -1,4 +1,4 @@
-/** Resets, increments and TTLs that cross between two node processes, through Redis and HTTP. */
+/** Concurrent resets, increments and TTL changes on two node processes, through Redis and HTTP. */
 import test from "ava";
 import { Redis } from "ioredis";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
@@ -8,7 +8,7 @@ async function startPair(t: Parameters<typeof startedCluster>[0]) {
   const cluster = await startedCluster(t, { count: 2 });
   const redis = cluster.nodes.map(({ url }) => new Redis(Number(new URL(url).port), "127.0.0.1")) as [Redis, Redis];
   t.teardown(() => redis.forEach((client) => client.disconnect()));
-  /** Waits until both nodes give this answer: a merge may be followed by a write that aligns deadlines. */
+  /** Waits until the condition holds on both nodes: a merge may be followed by a write that aligns deadlines. */
   const expect = async (what: string, holds: (client: Redis) => Promise<boolean>): Promise<void> => {
     await waitFor(what, async () => (await Promise.all(redis.map(holds))).every(Boolean), { nodes: cluster.nodes });
   };
@@ -32,7 +32,7 @@ test.serial("concurrent resets do not add up, and a limiter's key expires, with 
   cluster.cut();
   await Promise.all([a.set("cut", 5), httpA.put("http", 5), a.set("float", "0.5"), a.hset("hash", "n", 5), a.getset("taken", 0)]);
   await Promise.all([a.expire("limit", 600), b.incr("limit"), b.incr("taken"), b.incrbyfloat("float", "0.25")]);
-  // The second node's resets are to be the later ones, also if its shared time lags a little.
+  // The second node's resets must be the later ones, even if its cluster time lags a little.
   const nowAt = async (client: Redis): Promise<number> => (await client.time()).reduce((s, us) => Number(s) + Number(us) / 1e6);
   const resetAt = await nowAt(a);
   await waitFor("the second node's time to pass the resets", async () => (await nowAt(b)) > resetAt + 0.01);

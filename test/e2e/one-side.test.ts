@@ -1,4 +1,4 @@
-/** Of two nodes only one can connect: what either missed arrives all the same. */
+/** Two nodes replicate in both directions although only one of them can open connections. */
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { clusterKeyFile } from "../support/secrets.ts";
@@ -6,28 +6,28 @@ import { openGate, type Gate } from "./gate.ts";
 import { NodeHere } from "./in-process-node.ts";
 import { freePorts, pairs, putAll, sameData, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
-/** The office cannot reach home: nobody listens where it looks. Home reaches the office, through `gate` if there is one. */
+/** The office cannot reach home: nothing listens at home's address. Home reaches the office, through `gate` if one is given. */
 async function officeAndHome(t: ExecutionContext, Node: typeof TestNode, gate?: (port: number) => Promise<string>) {
   const folder = await temporaryFolder(t);
-  const [officePort, homePort, nowhere] = (await freePorts(3)) as [number, number, number];
-  const address = `http://localhost:${nowhere}`;
+  const [officePort, homePort, unusedPort] = (await freePorts(3)) as [number, number, number];
+  const address = `http://localhost:${unusedPort}`;
   const officeUrl = (await gate?.(officePort)) ?? `http://localhost:${officePort}`;
   const office = new Node(t, officePort, { name: "office", folder: join(folder, "office"), peers: [address], address: officeUrl });
   const home = new Node(t, homePort, { name: "home", folder: join(folder, "home"), peers: [officeUrl], address });
   return { office, home };
 }
 
-async function met(office: TestNode, home: TestNode): Promise<void> {
+async function waitForReversePoll(office: TestNode, home: TestNode): Promise<void> {
   const both = async () => (await office.status())?.peers[0]?.connects === "peer" && (await home.status())?.peers[0]?.status === "alive";
-  await waitFor("the office to be visited", both, { nodes: [office, home] });
+  await waitFor("home to poll the office", both, { nodes: [office, home] });
 }
 
 for (const isSigned of [false, true]) {
-  test(`the node that cannot connect has all that it missed within seconds of its start${isSigned ? ", with a cluster key" : ""}`, async (t) => {
+  test(`the node that cannot connect catches up within seconds of its start${isSigned ? ", with a cluster key" : ""}`, async (t) => {
     const extra = isSigned ? [`--cluster-key-file=${await clusterKeyFile(t)}`] : [];
     const { office, home } = await officeAndHome(t, NodeHere);
     await Promise.all([office.start({ extra }), home.start({ extra })]);
-    await met(office, home);
+    await waitForReversePoll(office, home);
     await putAll(office, pairs("old", 300));
     await sameData([office, home], 300);
 
@@ -36,7 +36,7 @@ for (const isSigned of [false, true]) {
     for (let i = 0; i < 100; i++) await home.client.delete(`old${i}`);
     await office.start({ extra });
     await sameData([office, home], 400);
-    await met(office, home);
+    await waitForReversePoll(office, home);
     await putAll(office, pairs("more", 50));
     await sameData([office, home], 450);
     t.deepEqual(
@@ -46,18 +46,18 @@ for (const isSigned of [false, true]) {
   });
 }
 
-test("a laptop that slept, and whose connections were forgotten meanwhile, hears what it missed", async (t) => {
+test("a laptop that slept and lost its connections catches up", async (t) => {
   let gate: Gate | undefined;
   const { office, home } = await officeAndHome(t, TestNode, async (port) => (gate = await openGate(t, port)).url);
   await Promise.all([office.start(), home.start()]);
-  await met(office, home);
+  await waitForReversePoll(office, home);
   process.kill(home.pid, "SIGSTOP");
   gate!.forget();
   await putAll(office, pairs("missed", 50));
-  await waitFor("the office to miss it", async () => (await office.status())?.peers[0]?.status === "dead", { nodes: [office] });
+  await waitFor("the office to see home as down", async () => (await office.status())?.peers[0]?.status === "dead", { nodes: [office] });
   process.kill(home.pid, "SIGCONT");
   await sameData([office, home], 50);
-  await met(office, home);
+  await waitForReversePoll(office, home);
   await office.client.delete("missed0");
   t.is(Object.keys(await sameData([office, home], 49)).length, 49);
 });

@@ -1,12 +1,12 @@
 /**
- * Recovery, proven with real processes: nodes are stopped, killed, emptied and cut off from each other, and what was acknowledged is
- * there afterwards, on every node, while what was deleted is not.
+ * Recovery with real processes. Nodes are stopped, killed, wiped and partitioned. Afterwards every node has all acknowledged writes and
+ * none of the deleted keys.
  */
 import { rm } from "node:fs/promises";
 import test from "ava";
 import { allDown, allUp, contentOf, createCluster, pairs, putAll, sameData, startedCluster, waitFor, type TestNode } from "./support.ts";
 
-test.serial("a restart faster than the ping interval loses nothing on any node, even of a node that comes back empty", async (t) => {
+test.serial("a restart within the ping interval loses nothing, even if the node restarts empty", async (t) => {
   t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 30, timeout: 30 });
   const [kept, restarted] = nodes as [TestNode, TestNode];
@@ -16,7 +16,7 @@ test.serial("a restart faster than the ping interval loses nothing on any node, 
 
   await restarted.end("SIGKILL");
   await restarted.start();
-  t.is(Object.keys(await contentOf(restarted)).length, 100, "clients are answered only when it has caught up");
+  t.is(Object.keys(await contentOf(restarted)).length, 100, "the node serves clients only after it has caught up");
   t.is(Object.keys(await contentOf(kept)).length, 100);
   await sameData(nodes, 100);
 });
@@ -38,7 +38,7 @@ test.serial("a node whose data folder was deleted refills from the others, and k
   t.is(await emptied.client.get("k7"), undefined);
 });
 
-test.serial("apart: both sides keep their writes, what one side deleted stays deleted, and one value of a key wins on both", async (t) => {
+test.serial("after a partition, both sides' writes and deletions are kept, and both show the same value for a conflict", async (t) => {
   t.timeout(180_000);
   const cluster = await startedCluster(t, { count: 2 });
   const { nodes } = cluster;
@@ -54,7 +54,7 @@ test.serial("apart: both sides keep their writes, what one side deleted stays de
   t.true(await two.client.delete("shared4"));
   await one.client.put("both", "of one");
   await two.client.put("both", "of two");
-  // The side that was deleted on is restarted while it is apart: the deletion is on its disk.
+  // Restart during the partition, to check that the deletion is on disk.
   t.is((await one.end("SIGKILL")).signal, "SIGKILL");
   await one.start();
   t.is(await one.client.get("shared3"), undefined);
@@ -68,7 +68,7 @@ test.serial("apart: both sides keep their writes, what one side deleted stays de
   for (const { key, value } of [...pairs("one", 20), ...pairs("two", 20)]) t.is(content[key], value);
 });
 
-test.serial("three nodes, each alone, hold the sum of all when they meet again", async (t) => {
+test.serial("three isolated nodes merge all their changes when they reconnect", async (t) => {
   t.timeout(180_000);
   const cluster = await startedCluster(t, { count: 3 });
   const { nodes } = cluster;
@@ -105,7 +105,7 @@ test.serial("nodes may be started in any order, and written to before the others
   await allUp(nodes);
   await sameData(nodes, 10);
   await waitFor(
-    "the lines of the base protocol",
+    "every node to log that all peers are up",
     () => nodes.every(({ lines }) => lines.some((line) => line.endsWith("All peers are up"))),
     { nodes },
   );

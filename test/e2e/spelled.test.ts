@@ -1,18 +1,18 @@
 /**
- * Nodes as people start them: all at once, each told of the others in words of its own, and one on a copied folder. Pings come every ten minutes
- * here, so whatever arrives has not waited for the next one.
+ * Nodes start at the same time with different spellings of each other's addresses, and one starts from a copied folder. The ping interval
+ * is ten minutes, so nothing here can depend on a later ping.
  */
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
-const RARELY = { pingfreq: 600, timeout: 900 };
+const RARE_PINGS = { pingfreq: 600, timeout: 900 };
 
 async function readableEverywhere(nodes: readonly TestNode[], from: TestNode, key: string): Promise<void> {
   await from.client.put(key, "there");
   await waitFor(
-    `what ${from.name} took to be everywhere`,
+    `the write at ${from.name} to reach all nodes`,
     async () => (await Promise.all(nodes.map((node) => node.client.get(key)))).every((value) => value === "there"),
     { nodes },
   );
@@ -21,12 +21,12 @@ async function readableEverywhere(nodes: readonly TestNode[], from: TestNode, ke
 const peersOf = async (node: TestNode): Promise<string[]> =>
   (await node.client.status()).peers.map(({ name, status }) => `${name} ${status}`).sort();
 
-test("each node counts once, whatever its peers call it; a write is everywhere at once; a copy of a node becomes a node of its own", async (t) => {
+test("a node with several address spellings counts once; writes replicate immediately; a copied node gets a new identity", async (t) => {
   t.timeout(240_000);
   const [a, b, c, d] = (await freePorts(4)) as [number, number, number, number];
   const home = await temporaryFolder(t);
   const named = (name: string, port: number, peers: readonly string[]) =>
-    new TestNode(t, port, { name, folder: join(home, name), peers, ...RARELY });
+    new TestNode(t, port, { name, folder: join(home, name), peers, ...RARE_PINGS });
   const nodes = [
     named("a", a, [`http://127.0.0.1:${a}`, `http://127.0.0.1:${b}`, `http://localhost:${b}`, `http://LOCALHOST:${c}/`]),
     named("b", b, [`http://127.0.0.1:${a}/`, `http://127.0.0.1:${c}`]),
@@ -52,7 +52,7 @@ test("each node counts once, whatever its peers call it; a write is everywhere a
   const both = [original, copy];
   await Promise.all(both.map((node) => node.start()));
   const renewed = () => both.flatMap(({ lines }) => lines.filter((line) => line.includes("under a new identity"))).length;
-  await waitFor("one of the two to give way", () => renewed() > 0, { nodes: both });
+  await waitFor("one of the two to change its identity", () => renewed() > 0, { nodes: both });
   await readableEverywhere([...nodes, copy], copy, "from-the-copy");
   await readableEverywhere([...nodes, copy], original, "from-the-original");
   await sleep(1_000);

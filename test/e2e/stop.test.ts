@@ -1,6 +1,4 @@
-/**
- * The end of a node: on request with everything put away and exit code 0, and at once, with a clear last line, when its disk has failed.
- */
+/** How a node stops: cleanly with exit code 0 on request, and immediately with a clear last line after a disk failure. */
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { request } from "node:http";
@@ -10,24 +8,24 @@ import { MAIN, ROOT } from "../support/launch.ts";
 import { contentOf, freePorts, putAll, pairs, sleep, startedCluster, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
-  test.serial(`${signal}: what was acknowledged is there afterwards, new writes are refused, exit code 0`, async (t) => {
+  test.serial(`${signal}: acknowledged writes survive, new writes are rejected, exit code 0`, async (t) => {
     t.timeout(180_000);
     const [port = 0] = await freePorts(1);
     const folder = await temporaryFolder(t);
     const node = await new TestNode(t, port, { folder }).start();
     const pidFile = join(folder, "concord-pid");
-    const isNoted = (): boolean => existsSync(pidFile) && readFileSync(pidFile, "utf8") === `${node.pid}\n`;
-    t.true(await waitFor("the process number", isNoted, { nodes: [node] }));
+    const hasPidFile = (): boolean => existsSync(pidFile) && readFileSync(pidFile, "utf8") === `${node.pid}\n`;
+    t.true(await waitFor("the pid file", hasPidFile, { nodes: [node] }));
     const acknowledged = new Set<string>();
-    const refusals: unknown[] = [];
+    const errors: unknown[] = [];
     const writers = Array.from({ length: 4 }, async (_, writer) => {
-      for (let i = 0; refusals.length < 4; i++) {
+      for (let i = 0; errors.length < 4; i++) {
         const key = `${writer}-${i}`;
         try {
           await node.client.put(key, i);
           acknowledged.add(key);
         } catch (error) {
-          refusals.push(error);
+          errors.push(error);
           return;
         }
       }
@@ -46,7 +44,7 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
   });
 }
 
-test.serial("a terminal that closes ends the node that was started in it, in order; one without a terminal goes on", async (t) => {
+test.serial("closing its terminal stops a node cleanly; a node without a terminal ignores SIGHUP", async (t) => {
   t.timeout(180_000);
   const [port = 0, other = 0] = await freePorts(2);
   const background = await new TestNode(t, port, {}).start();
@@ -56,27 +54,27 @@ test.serial("a terminal that closes ends the node that was started in it, in ord
 
   const log = join(await temporaryFolder(t), "node.log");
   const command = [process.execPath, ...MAIN, "serve", `--port=${other}`, "--peers=", "--memory", "--id=typed"];
-  // script(1) is the terminal; its end is that of a window that is closed.
+  // script(1) provides the terminal. Killing it is like closing the window.
   const line = `exec ${command.map((part) => `'${part}'`).join(" ")} > '${log}'`;
   const terminal = spawn("script", ["--quiet", "--command", line, "/dev/null"], { cwd: ROOT, stdio: ["pipe", "ignore", "inherit"] });
   t.teardown(() => terminal.kill("SIGKILL"));
   const logged = (): string => (existsSync(log) ? readFileSync(log, "utf8") : "");
   await waitFor("the node in the terminal", () => logged().includes("listens on"), {});
   terminal.kill("SIGKILL");
-  await waitFor("its end", () => logged().includes("has stopped"), {});
+  await waitFor("the node to stop", () => logged().includes("has stopped"), {});
   for (const text of logged().trimEnd().split("\n")) t.regex(text, /^\d{4}-\d\d-\d\dT[\d:.]+Z (info |warn ) \[typed\] /);
   t.regex(logged(), /has stopped because its terminal was closed\n$/);
 });
 
-test.serial("what is under way is finished before the node stops; what comes to its end later is refused with 503", async (t) => {
+test.serial("a stopping node finishes requests in progress, and returns 503 for a request whose body arrives later", async (t) => {
   t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [TestNode, TestNode];
-  // A peer that is halted for a while: the write waits for its copy.
+  // Pause the peer, so that the write waits for its second copy.
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' });
   const late = request(`${node.url}/store`, { method: "POST", headers: { "Content-Length": 24 } });
-  const lateAnswer = new Promise<readonly unknown[]>((resolve, reject) => {
+  const lateResponse = new Promise<readonly unknown[]>((resolve, reject) => {
     late.on("error", reject).on("response", (response) => {
       response.resume();
       resolve([response.statusCode, response.headers.connection]);
@@ -88,16 +86,16 @@ test.serial("what is under way is finished before the node stops; what comes to 
   await sleep(300);
   late.end('"value":1}');
   process.kill(peer.pid, "SIGCONT");
-  const answer = await waiting;
-  t.is(answer.status, 200);
-  t.is(((await answer.json()) as { copies: number }).copies, 2);
-  t.deepEqual(await lateAnswer, [503, "close"], "and the client is told to ask elsewhere");
+  const response = await waiting;
+  t.is(response.status, 200);
+  t.is(((await response.json()) as { copies: number }).copies, 2);
+  t.deepEqual(await lateResponse, [503, "the connection is closed, so that the client tries another node"], "and the client is told to ask elsewhere");
   t.deepEqual(await ending, { code: 0, signal: null }, node.lines.join("\n"));
   t.is(await peer.client.get("waits"), 1);
   t.is(await peer.client.get("late"), undefined);
 });
 
-test.serial("whoever asks a second time, a while after the first, does not wait", async (t) => {
+test.serial("a second signal, some time after the first, forces an immediate stop", async (t) => {
   t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [TestNode, TestNode];
@@ -110,12 +108,12 @@ test.serial("whoever asks a second time, a while after the first, does not wait"
   await sleep(1_000);
   process.kill(node.pid, "SIGINT");
   t.deepEqual(await ending, { code: 130, signal: null });
-  t.true(performance.now() - startMs > 900, "two signals at once are one");
+  t.true(performance.now() - startMs > 900, "two simultaneous signals count as one");
   t.is(node.lines.at(-1), "concord serve: forced to stop; acknowledged writes are safe");
   await waiting;
 });
 
-test.serial("a client that has stopped reading, or never ends its request, does not hold up the end", async (t) => {
+test.serial("a client that stops reading, or never finishes its request, does not block the shutdown", async (t) => {
   t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = await new TestNode(t, port, {}).start();
@@ -135,12 +133,12 @@ test.serial("a client that has stopped reading, or never ends its request, does 
 });
 
 test.serial(
-  "a disk that takes no more: writes are refused, what was acknowledged stays, the last line says why, exit code 4",
+  "a failing disk: writes are rejected, acknowledged writes survive, the last line gives the reason, exit code 4",
   async (t) => {
     t.timeout(180_000);
     const [port = 0] = await freePorts(1);
     const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
-    // A limit on the size of files stands for a full disk: 4 MiB.
+    // A file size limit of 4 MiB simulates a full disk.
     await node.start({ wrap: ["sh", "-c", 'ulimit -f 8192 && exec "$@"', "sh"] });
     const acknowledged: string[] = [];
     for (let i = 0; i < 1_000; i++) {
@@ -153,7 +151,7 @@ test.serial(
     }
     t.true(acknowledged.length < 1_000);
     t.deepEqual(await node.exited, { code: 4, signal: null }, node.lines.join("\n"));
-    // A system that writes less than it was asked to gives no reason, so both are right.
+    // A short write has no error code, so either message is correct.
     t.regex(
       node.lastWords.join("\n"),
       /^concord serve: the node has stopped: the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again/m,
@@ -167,7 +165,7 @@ test.serial(
   },
 );
 
-test.serial("a folder that is in use, or somebody else's, is refused in one line with exit code 4, a port in use with 2", async (t) => {
+test.serial("a folder in use is reported in one line with exit code 4, and a port in use with exit code 2", async (t) => {
   t.timeout(180_000);
   const [port = 0, other = 0] = await freePorts(2);
   const folder = await temporaryFolder(t);

@@ -1,6 +1,6 @@
 /**
- * Real nodes for tests: processes of the real command, on free ports, each with a folder of its own, reached through a gate that can be
- * shut. Whatever a test starts is ended, by its process id, when the test ends.
+ * Real nodes for tests. Each is a `concord serve` process with a free port and its own folder, behind a gate (gate.ts) that can block
+ * traffic. The teardown kills every process that a test started.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -14,10 +14,10 @@ import { isFree } from "../support/ports.ts";
 import { openGate, type Gate } from "./gate.ts";
 
 const LINES_KEPT = 200;
-/** Only for what does not come about at all. On a machine that is busy otherwise a node may need half a minute to start. */
+/** Only failing tests wait this long. On a busy machine a node may need half a minute to start. */
 const WAIT_MS = 60_000;
-/** Questions that come quickly take from the nodes the time that they need for what is waited for. */
-const ASK_EVERY_MS_MAX = 250;
+/** Frequent polling would take CPU time from the nodes. */
+const POLL_INTERVAL_MS_MAX = 250;
 
 export interface NodeOptions {
   readonly name?: string;
@@ -28,17 +28,17 @@ export interface NodeOptions {
   readonly address?: string;
   readonly pingfreq?: number;
   readonly timeout?: number;
-  /** What node is given before the command; today's program by default. */
+  /** The arguments to `node` before the subcommand. Defaults to the current version. */
   readonly program?: readonly string[];
 }
 
-/** What ends with whoever asked for it: a test, or a run outside of the tests. */
+/** Registers cleanup, for a test or for a script outside the tests. */
 export type Teardown = Pick<ExecutionContext, "teardown">;
 
 export interface LaunchOptions {
   /** More flags. */
   readonly extra?: readonly string[];
-  /** Another program before node, such as one that sets limits. */
+  /** A wrapper command that runs `node`, for example to set limits. */
   readonly wrap?: readonly string[];
 }
 
@@ -47,12 +47,12 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** One node through its lives: it may be ended and started as often as a test wants. */
+/** A node that a test can stop and start any number of times. */
 export class TestNode {
   readonly port: number;
   readonly options: NodeOptions;
   readonly client: Client;
-  /** What it wrote in all its lives, the last of it. */
+  /** The most recent output lines, across restarts. */
   readonly lines: string[] = [];
   #child: ChildProcess | undefined;
   #exited: Promise<Exit> = Promise.resolve({ code: null, signal: null });
@@ -71,7 +71,7 @@ export class TestNode {
     return `http://127.0.0.1:${this.port}`;
   }
 
-  /** The last line of its log and the one on standard error, which come by two pipes, so in any order. */
+  /** The last log line and the last line on stderr. They arrive through two pipes, so their order varies. */
   get lastWords(): readonly string[] {
     return this.lines.slice(-2);
   }
@@ -84,14 +84,14 @@ export class TestNode {
     return this.#exited;
   }
 
-  /** Resolves when it answers. */
+  /** Resolves when the node responds. */
   async start({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<this> {
     await this.launch({ extra, wrap });
-    await waitFor(`${this.name} to answer`, () => this.client.status().catch(() => undefined), { nodes: [this] });
+    await waitFor(`${this.name} to respond`, () => this.client.status().catch(() => undefined), { nodes: [this] });
     return this;
   }
 
-  /** Without waiting for an answer. */
+  /** Starts the node without waiting for it to respond. */
   async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {
     const [command = "", ...argv] = [...wrap, process.execPath, ...(this.options.program ?? MAIN), "serve", ...this.flags(), ...extra];
     const child = spawn(command, argv, { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "pipe"] });
@@ -100,7 +100,7 @@ export class TestNode {
     this.#exited = new Promise((resolve) => child.once("close", (code, signal) => resolve({ code, signal })));
   }
 
-  /** Resolves when the process is gone. */
+  /** Resolves when the process has exited. */
   async end(signal: NodeJS.Signals): Promise<Exit> {
     const child = this.#child;
     if (child !== undefined && child.exitCode === null && child.signalCode === null) child.kill(signal);
@@ -131,7 +131,7 @@ export class TestNode {
 export interface TestCluster {
   readonly nodes: readonly TestNode[];
   readonly gates: readonly Gate[];
-  /** Shuts all gates, or opens them. */
+  /** `cut` closes all gates, and `heal` opens them. */
   cut(): void;
   heal(): void;
 }
@@ -141,11 +141,11 @@ export interface ClusterOptions {
   readonly memory?: boolean;
   readonly pingfreq?: number;
   readonly timeout?: number;
-  /** What the nodes are; processes by default. */
+  /** The node class. Defaults to separate processes. */
   readonly Node?: typeof TestNode;
 }
 
-/** Not started yet. */
+/** Does not start the nodes. */
 export async function createCluster(
   t: ExecutionContext,
   { count, memory = false, pingfreq, timeout, Node = TestNode }: ClusterOptions,
@@ -197,14 +197,14 @@ export async function allDown(nodes: readonly TestNode[]): Promise<void> {
   );
 }
 
-/** Resolves with the content of all, when each has so many keys, one hash, and the same entries. */
+/** Waits until all nodes have `keys` keys, the same hash and the same entries. Resolves with the entries. */
 export async function sameData(nodes: readonly TestNode[], keys: number): Promise<Record<string, unknown>> {
   return waitFor(
     `all nodes to hold the same ${keys} keys`,
     async () => {
-      const answers = await statuses(nodes);
-      if (!answers.every((status) => status?.keys === keys && status.hash === answers[0]?.hash)) return undefined;
-      // The hash is that of what a node has decided; a read shows it when it is on the disk, some milliseconds later.
+      const results = await statuses(nodes);
+      if (!results.every((status) => status?.keys === keys && status.hash === results[0]?.hash)) return undefined;
+      // The hash reflects the in-memory state. Reads show a change a few milliseconds later, when it is on disk.
       const [first = {}, ...others] = await Promise.all(nodes.map(contentOf));
       return others.every((other) => isDeepStrictEqual(other, first)) && Object.keys(first).length === keys ? first : undefined;
     },
@@ -212,14 +212,14 @@ export async function sameData(nodes: readonly TestNode[], keys: number): Promis
   );
 }
 
-/** Resolves when all answer with the same hash. */
+/** Resolves when all nodes report the same hash. */
 export async function sameHash(nodes: readonly TestNode[], withinMs = 60_000): Promise<void> {
   const hashes = () => Promise.all(nodes.map((node) => node.client.hash().catch(() => undefined)));
   const agree = async (): Promise<boolean> => {
     const [first, ...others] = await hashes();
     return first !== undefined && others.every((hash) => hash === first);
   };
-  await waitFor("all to hold the same", agree, { nodes, withinMs });
+  await waitFor("equal hashes", agree, { nodes, withinMs });
 }
 
 function statuses(nodes: readonly TestNode[]): Promise<(NodeStatus | undefined)[]> {
@@ -233,7 +233,7 @@ export async function contentOf(node: TestNode): Promise<Record<string, unknown>
   return content;
 }
 
-/** Keys and values, the number within: `prefix1` … */
+/** Entries with the keys `prefix0`, `prefix1`, and so on. By default the value is the index. */
 export function pairs(prefix: string, count: number, value: (i: number) => unknown = (i) => i): { key: string; value: unknown }[] {
   return Array.from({ length: count }, (_, i) => ({ key: `${prefix}${i}`, value: value(i) }));
 }
@@ -243,16 +243,16 @@ export async function putAll(node: TestNode, entries: readonly { readonly key: s
   if (response.status !== 200) throw new Error(`${node.name} refused: ${await response.text()}`);
 }
 
-/** Asks again and again until the answer is neither false nor undefined. */
+/** Polls until the result is neither false nor undefined. */
 export async function waitFor<T>(
   what: string,
-  ask: () => Promise<T> | T,
+  poll: () => Promise<T> | T,
   { nodes = [], withinMs = WAIT_MS }: { readonly nodes?: readonly TestNode[]; readonly withinMs?: number } = {},
 ): Promise<Exclude<T, false | undefined>> {
   const deadlineMs = performance.now() + withinMs;
-  for (let pauseMs = 20; ; pauseMs = Math.min(1.2 * pauseMs, ASK_EVERY_MS_MAX)) {
-    const answer = await ask();
-    if (answer !== false && answer !== undefined) return answer as Exclude<T, false | undefined>;
+  for (let pauseMs = 20; ; pauseMs = Math.min(1.2 * pauseMs, POLL_INTERVAL_MS_MAX)) {
+    const result = await poll();
+    if (result !== false && result !== undefined) return result as Exclude<T, false | undefined>;
     if (performance.now() > deadlineMs) {
       const lines = nodes.flatMap((node) => ["", `${node.name} (port ${node.port}):`, ...node.lines.slice(-30)]);
       throw new Error([`waited ${withinMs} ms for ${what}`, ...lines].join("\n"));
@@ -271,7 +271,7 @@ export async function temporaryFolder(t: Teardown): Promise<string> {
   return folder;
 }
 
-/** Below the range from which the system takes ports for outgoing connections: one of those may not take the place of a node that is down. */
+/** Picks ports below the ephemeral range, so that an outgoing connection cannot take the port of a stopped node. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   for (let tries = 0; ports.length < count && tries < 1_000; tries++) {
@@ -281,7 +281,7 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Ports that follow each other. */
+/** Returns the first of `count` consecutive free ports. */
 export async function freeRange(count: number): Promise<number> {
   return waitFor("free ports", async () => {
     const [first = 0] = await freePorts(1);
@@ -290,7 +290,7 @@ export async function freeRange(count: number): Promise<number> {
   });
 }
 
-/** Settings of the shell that runs the tests are not for the nodes. */
+/** The environment without the shell's settings that would affect the nodes. */
 export function plainEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(CONCORD_|FORCE_COLOR$|NODE_OPTIONS$)/.test(name)));
 }

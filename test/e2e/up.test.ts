@@ -1,6 +1,4 @@
-/**
- * `concord up` as a person uses it: started, read, a node killed and started again by the line that it shows, stopped with Ctrl-C.
- */
+/** `concord up` from a user's view: start it, read its output, kill a node, restart the node with the printed command, and press Ctrl-C. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
@@ -32,7 +30,7 @@ function run(t: ExecutionContext, argv: readonly string[]): Up {
   return { child, lines, exited };
 }
 
-/** Shows the lines when it takes too long. */
+/** Waits for a matching line. On a timeout, the error includes all output. */
 async function find(up: Up, what: string, pattern: RegExp): Promise<RegExpExecArray> {
   try {
     return await waitFor(what, () => up.lines.map((line) => pattern.exec(line)).find((match) => match !== null), {});
@@ -57,11 +55,11 @@ test.serial("up: the nodes see each other, a killed one is reported with how to 
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
   const kill = await find(up, "the guide", /^ {2}kill (\d+)$/);
   const killed = Number(kill[1]);
-  await find(up, "its end", /^Ctrl-C stops all of them\.$/);
-  await find(up, "what a node says", /^node1 \| Peer http:\/\/localhost:\d+ is up$/);
+  await find(up, "the last line of the guide", /^Ctrl-C stops all of them\.$/);
+  await find(up, "a node's log line", /^node1 \| Peer http:\/\/localhost:\d+ is up$/);
   t.false(
     up.lines.some((line) => line.includes("\u001b")),
-    "no colours where nobody looks",
+    "no colours without a terminal",
   );
   const [one, two] = [port, port + 1].map((at) => createClient({ node: `http://127.0.0.1:${at}` })) as [
     ReturnType<typeof createClient>,
@@ -81,13 +79,13 @@ test.serial("up: the nodes see each other, a killed one is reported with how to 
   t.is(Number(report[1]), killed);
   await one.put("missed", "while away");
   const again = run(t, (report[2] ?? "").split(" "));
-  await waitFor("what it has missed", async () => (await two.get("missed").catch(() => undefined)) === "while away");
+  await waitFor("the missed write", async () => (await two.get("missed").catch(() => undefined)) === "while away");
 
   up.child.kill("SIGINT");
-  // npm passes on the signal that the terminal has sent already.
+  // npm forwards the signal that the terminal has already sent, so it arrives twice.
   up.child.kill("SIGINT");
   t.deepEqual(await up.exited, { code: 0, signal: null }, up.lines.join("\n"));
-  t.is(again.child.exitCode, null, "what was started elsewhere stays");
+  t.is(again.child.exitCode, null, "a node that was started separately keeps running");
   t.is(await two.get("missed"), "while away");
   await t.throwsAsync(() => one.get("missed"), { message: /^no node answers at / });
 });
@@ -99,7 +97,7 @@ test.serial("up: with a cluster key the nodes sign; when it is killed itself, it
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--memory", `--cluster-key-file=${key}`]);
   await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
   for (const name of ["node1", "node2"]) {
-    await find(up, "how peers know each other", new RegExp(`^${name} \\| peers sign with the cluster key`));
+    await find(up, "the log line about signing", new RegExp(`^${name} \\| peers sign with the cluster key`));
     await find(up, "the peers", new RegExp(`^${name} \\| .*All peers are up$`));
   }
   const pids = up.lines.flatMap((line) => /^ {2}node\d .* pid (\d+) /.exec(line)?.[1] ?? []).map(Number);
@@ -109,7 +107,7 @@ test.serial("up: with a cluster key the nodes sign; when it is killed itself, it
   t.deepEqual(await up.exited, { code: null, signal: "SIGKILL" });
 });
 
-test.serial("up: a port in use is said in one line, before anything is started", async (t) => {
+test.serial("up: a port in use is reported in one line, before any node starts", async (t) => {
   t.timeout(90_000);
   const port = await freeRange(2);
   const server = createServer().listen(port + 1, "127.0.0.1");
@@ -121,21 +119,21 @@ test.serial("up: a port in use is said in one line, before anything is started",
   ]);
 });
 
-test.serial("up: all that it prints to try works when it is pasted as one block", async (t) => {
+test.serial("up: the suggested commands work when they are pasted as one block", async (t) => {
   t.timeout(240_000);
   const port = await freeRange(3);
   const up = run(t, ["up", `--port=${port}`, `--data=${await temporaryFolder(t)}`, "--pingfreq=60", "--timeout=90"]);
-  await find(up, "its end", /^Ctrl-C stops all of them\.$/);
+  await find(up, "the last line of the guide", /^Ctrl-C stops all of them\.$/);
   const from = up.lines.findIndex((line) => line.startsWith("Try these commands in another terminal"));
   const commands = up.lines.slice(from).filter((line) => line.startsWith("  "));
-  // The node that the block starts is ended with it.
+  // Also stop the node that the commands start.
   const shell = spawn("sh", ["-c", [...commands, "kill $!", "wait"].join("\n")], { cwd: ROOT, env: plainEnvironment() });
-  const said: string[] = [];
-  for (const stream of [shell.stdout, shell.stderr]) keepLines(stream, said);
+  const output: string[] = [];
+  for (const stream of [shell.stdout, shell.stderr]) keepLines(stream, output);
   await new Promise((resolve) => shell.once("close", resolve));
-  const text = said.join("\n");
-  for (const answer of ['"copies":3', '{"value":"world"}', '{"value":"while away"}'])
-    t.true(text.includes(answer), `${answer} in:\n${text}`);
+  const text = output.join("\n");
+  for (const expected of ['"copies":3', '{"value":"world"}', '{"value":"while away"}'])
+    t.true(text.includes(expected), `${expected} in:\n${text}`);
 });
 
 interface View {
@@ -149,26 +147,26 @@ interface View {
   readonly wires: Readonly<Record<string, { readonly cut: boolean }>>;
 }
 
-interface Told {
+interface PageEvent {
   readonly event: string;
   readonly data: Readonly<Record<string, any>>; // eslint-disable-line @typescript-eslint/no-explicit-any -- events of all shapes
 }
 
-/** The state after each event, as a page makes it. */
+/** Follows the event stream and applies each change to the state, as the page does. */
 async function follow(t: ExecutionContext, url: string) {
   const incoming = await new Promise<IncomingMessage>(
     (resolve, reject) => void get(`${url}/up/events`, { agent: false }, resolve).on("error", reject),
   );
   t.teardown(() => incoming.destroy());
-  const events: Told[] = [];
+  const events: PageEvent[] = [];
   const page = { events, state: undefined as View | undefined };
   const read = async (): Promise<void> => {
     for await (const { event, data } of readEvents(incoming)) {
       if (data === "") continue;
-      const told = JSON.parse(data) as Told["data"];
-      events.push({ event, data: told });
-      if (event === "begin") page.state = told["state"] as View;
-      const { nodes = {}, wires = {} } = (told["change"] ?? {}) as { nodes?: Record<string, object>; wires?: View["wires"] };
+      const payload = JSON.parse(data) as PageEvent["data"];
+      events.push({ event, data: payload });
+      if (event === "begin") page.state = payload["state"] as View;
+      const { nodes = {}, wires = {} } = (payload["change"] ?? {}) as { nodes?: Record<string, object>; wires?: View["wires"] };
       page.state = {
         nodes: page.state!.nodes.map((node) => ({ ...node, ...nodes[node.name] })),
         wires: { ...page.state!.wires, ...wires },
@@ -179,44 +177,44 @@ async function follow(t: ExecutionContext, url: string) {
   return page;
 }
 
-test.serial("up: its page stops, halts, empties and starts nodes and cuts wires, and tells what happens in order", async (t) => {
+test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and reports events in order", async (t) => {
   t.timeout(240_000);
   const port = await freeRange(3);
   const data = await temporaryFolder(t);
   const up = run(t, ["up", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
   const [, url = ""] = await find(up, "the page", /^View them in a browser: (http:\/\/localhost:\d+)$/);
-  const look = async (): Promise<View> => (await send(url, "GET", "/up")).json as View;
+  const fetchView = async (): Promise<View> => (await send(url, "GET", "/up")).json as View;
   const act = async (path: string): Promise<View> => {
     const { status, text } = await send(url, "POST", `/up/${path}`);
-    // 202: on a busy machine a start takes longer than a request may.
+    // On a busy machine a start can exceed the request's time limit, which gives 202.
     t.true(status === 200 || status === 202, `${path}: ${text}`);
     return waitFor(`${path} is done`, async () => {
-      const view = await look();
+      const view = await fetchView();
       return view.nodes.some(({ state }) => state === "starting" || state === "stopping") ? undefined : view;
     });
   };
   const put = async (node: string, key: string, value: string) =>
     t.is((await send(url, "PUT", `/${node}/v1/kv/${key}`, { body: value })).status, 200);
   const hashes = ({ nodes }: View) => new Set(nodes.map(({ hash }) => hash)).size;
-  const agree = (what: string) => waitFor(what, async () => hashes(await look()) === 1, {});
+  const agree = (what: string) => waitFor(what, async () => hashes(await fetchView()) === 1, {});
 
   const page = await follow(t, url);
   await put("node1", "apple", "1");
   await agree("all hold it");
-  const first = await look();
+  const first = await fetchView();
   t.deepEqual(first.nodes.map(({ name, state, letter, seen }) => [name, state, letter, seen]), [["node1", "up", "a", "a1"], ["node2", "up", "b", "a1"], ["node3", "up", "c", "a1"]]); // prettier-ignore
 
   await act("wires/node1-node2/cut");
   t.true((await act("wires/node1-node3/cut")).wires["node1-node3"]!.cut);
   await waitFor(
     "node1 is alone",
-    () => page.events.filter(({ event, data: told }) => event === "peer-down" && told["node"] === "node1").length === 2,
+    () => page.events.filter(({ event, data: payload }) => event === "peer-down" && payload["node"] === "node1").length === 2,
     {},
   );
   await put("node1", "apple", "2");
   await put("node2", "apple", "3");
-  await waitFor("two hashes", async () => hashes(await look()) === 2, {});
-  t.true(page.events.some(({ event, data: told }) => event === "ping" && told["from"] === "node1" && told["arrives"] === false));
+  await waitFor("two hashes", async () => hashes(await fetchView()) === 2, {});
+  t.true(page.events.some(({ event, data: payload }) => event === "ping" && payload["from"] === "node1" && payload["arrives"] === false));
   await act("wires/node1-node2/join");
   await act("wires/node1-node3/join");
   await agree("they hold both values");
@@ -226,18 +224,18 @@ test.serial("up: its page stops, halts, empties and starts nodes and cuts wires,
   t.is(stopped.nodes[2]!.state, "stopped");
   t.is((await send(url, "GET", "/node3/ping")).status, 502);
   t.like(await send(url, "POST", "/up/nodes/node3/stop"), { status: 409, json: { error: "node3 is stopped" } });
-  // The values may have come by way of node3, and only who was up can be missed.
+  // The values may have arrived through node3. node1 must see node2 as up before it can report it as down.
   const isUp = ({ name, state }: { name: string; state: string }) => name === "node2" && state === "up";
   await waitFor("node1 reaches node2 again", async () =>
     ((await send(url, "GET", "/node1/v1/members")).json as { members: { name: string; state: string }[] }).members.some(isUp),
   );
   await act("nodes/node2/pause");
-  await waitFor("the halted one is missed", () => page.events.some(({ event, data: told }) => event === "peer-down" && String(told["why"]).startsWith("no answer within the timeout")), {}); // prettier-ignore
+  await waitFor("the paused node is reported as down", () => page.events.some(({ event, data: payload }) => event === "peer-down" && String(payload["why"]).startsWith("no answer within the timeout")), {}); // prettier-ignore
   await put("node1", "pear", "4");
   await act("nodes/node2/start");
   await act("nodes/node3/start");
-  await agree("both have what they have missed");
-  // Killed by hand, and started in the same moment.
+  await agree("both have caught up");
+  // Kill the node externally, and start it at the same moment.
   process.kill(Number(readFileSync(join(data, "node3/concord-pid"), "utf8")), "SIGKILL");
   await act("nodes/node3/start");
   const wiped = await act("nodes/node1/wipe");
@@ -245,10 +243,10 @@ test.serial("up: its page stops, halts, empties and starts nodes and cuts wires,
   await agree("the others have filled it again");
   t.is((await send(url, "GET", "/node1/v1/kv/pear")).text, "4");
   t.is(
-    page.events.some(({ event, data: told }) => event === "node" && told["is"] === "wiped"),
+    page.events.some(({ event, data: payload }) => event === "node" && payload["is"] === "wiped"),
     true,
   );
-  await waitFor("the page has heard of all", async () => JSON.stringify((await look()).nodes) === JSON.stringify(page.state!.nodes), {});
+  await waitFor("the page has received all events", async () => JSON.stringify((await fetchView()).nodes) === JSON.stringify(page.state!.nodes), {});
 
   for (const headers of [{ origin: "http://example.com" }, { host: "example.com" }] as Record<string, string>[])
     t.is((await send(url, "POST", "/up/nodes/node1/wipe", { headers })).status, 403, JSON.stringify(headers));

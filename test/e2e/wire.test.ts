@@ -12,17 +12,17 @@ import { NodeHere } from "./in-process-node.ts";
 /** Enough for several pages. */
 const KEYS = 10_000;
 
-/** For what is one page anyway. */
+/** For repairs that fit in one page anyway. */
 const FEW_KEYS = 5_000;
 
-/** Incarnations that either node knows: one for each start after which it wrote. */
+/** The cost of each incarnation that either node knows. A node has one for each start after which it wrote. */
 const INCARNATION_BYTES = 16;
 
 test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 2 kB with HTTP",
   async (t) => {
     t.timeout(240_000);
-    // Each start reads all that is stored, so the store is filled up only for the last outage.
+    // Each start reads the whole store, so fill it only for the last outage.
     const wire = await Wire.create(t, KEYS / 4, { Node: NodeHere });
     const few = await wire.outage(() => wire.write(100, 10));
     t.like(few.receipt, { kind: "delta", result: "joined", differences: 20, entriesIn: 10, requests: 1 });
@@ -53,7 +53,7 @@ test.serial(
   },
 );
 
-/** The receipt says the same as the wire. */
+/** Checks that the receipt matches the measured traffic. */
 function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expected: unknown, message: string) => void): void {
   is(receipt.bytesIn + receipt.bytesOut, repair.protocolBytes + repair.entryBytes, "bytes");
   is(receipt.entryBytesIn, repair.entryBytes, "bytes of entries");
@@ -92,7 +92,7 @@ for (const [nodes, away] of [
   [3, 1],
   [4, 2],
 ] as const) {
-  test.serial(`${away} of ${nodes} nodes come back at once: every entry is sent to each of them once`, async (t) => {
+  test.serial(`${away} of ${nodes} nodes return at the same time: every entry is sent to each of them once`, async (t) => {
     t.timeout(240_000);
     const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500, Node: NodeHere });
     t.is(entries, needed);
