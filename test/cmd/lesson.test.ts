@@ -92,7 +92,7 @@ const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
   [
     WRITTEN_APART[1]!,
     viewWith({ drink: { value: "tea", writes: [writeAt("node1")] } }),
-    "drink was written only once: write it on the other side too, before you join the wire",
+    "drink was written only once: write it on the other side too, before you join the link",
   ],
   [
     CONFLICTS[1]!,

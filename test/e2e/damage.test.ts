@@ -104,7 +104,11 @@ test("the scheduled scrub finds and restores values that are corrupted while the
   await waitFor("the scrubs to find them", () => countQuarantined(node.lines) === CORRUPTED.length, { nodes });
   await waitFor("the values to be restored", async () => (await node.client.status()).scrub.waiting === 0, { nodes });
   // The status reflects the in-memory state. Reads show a change a few milliseconds later, when it is on disk.
-  const isRestored = (i: number): Promise<boolean> => node.client.get(nameOf(i)).then((value) => value === valueOf(i), () => false); // prettier-ignore
+  const isRestored = (i: number): Promise<boolean> =>
+    node.client.get(nameOf(i)).then(
+      (value) => value === valueOf(i),
+      () => false,
+    );
   await waitFor("reads to show them", async () => (await Promise.all(CORRUPTED.map(isRestored))).every((here) => here), { nodes });
   for (let i = 0; i < KEYS; i++) t.is(await node.client.get(nameOf(i)), valueOf(i));
   t.deepEqual([await node.client.hash(), await peer.client.hash()], [hash, hash]);
@@ -149,7 +153,9 @@ test("if no peer has a lost key, reads of it fail, even after restarts, until it
   t.true(await node.client.delete(second));
   t.is(await node.client.get(second), undefined);
   await peer.start();
-  await waitFor("the third key to be restored", async () => (await node.client.get(third).catch(() => undefined)) === valueOf(42), { nodes });
+  await waitFor("the third key to be restored", async () => (await node.client.get(third).catch(() => undefined)) === valueOf(42), {
+    nodes,
+  });
   await waitFor("equal hashes", async () => (await node.client.hash()) === (await peer.client.hash()), { nodes });
   t.deepEqual([await peer.client.get(first), await peer.client.get(second)], ["new", undefined]);
   await waitFor("the quarantine to be empty", async () => (await node.client.status()).scrub.waiting === 0, { nodes });

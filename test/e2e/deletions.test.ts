@@ -17,5 +17,9 @@ test.serial("a returning node learns that nearly all keys were deleted, although
   await one.start();
   await two.start();
   t.deepEqual(await sameData(nodes, 1), { k1499: 1_499 });
-  for (const { lines } of nodes) t.deepEqual(lines.filter((line) => line.includes("--accept-removals")), []); // prettier-ignore
+  for (const { lines } of nodes)
+    t.deepEqual(
+      lines.filter((line) => line.includes("--accept-removals")),
+      [],
+    );
 });

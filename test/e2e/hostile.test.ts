@@ -137,9 +137,25 @@ async function sendFrames(t: ExecutionContext, setup: Setup): Promise<void> {
       for (const [key, dot] of [...dots].slice(0, 50)) await peer.push(node.url, [entryOf(key, [siblingOf(key, "forged", dot)])]);
     }),
   );
-  await attempt("dots of the node under other keys", () => peer.push(node.url, keys.map((key, i) => entryOf(`new${i}`, [siblingOf(`new${i}`, "forged", dots.get(key)!)])))); // prettier-ignore
-  await attempt("a context that covers every dot, with no values", () => peer.push(node.url, keys.map((key) => entryOf(key, [])), peer.seen)); // prettier-ignore
-  await attempt("every dot listed as removed, without a deletion", () => peer.push(node.url, [...dots].map(([key, dot]) => entryOf(key, [], [dot])))); // prettier-ignore
+  await attempt("dots of the node under other keys", () =>
+    peer.push(
+      node.url,
+      keys.map((key, i) => entryOf(`new${i}`, [siblingOf(`new${i}`, "forged", dots.get(key)!)])),
+    ),
+  );
+  await attempt("a context that covers every dot, with no values", () =>
+    peer.push(
+      node.url,
+      keys.map((key) => entryOf(key, [])),
+      peer.seen,
+    ),
+  );
+  await attempt("every dot listed as removed, without a deletion", () =>
+    peer.push(
+      node.url,
+      [...dots].map(([key, dot]) => entryOf(key, [], [dot])),
+    ),
+  );
   t.true((await statusOf(setup)).refused.valuesKept >= 2 * KEYS);
   await attempt("dots that the node never issued", () =>
     expectRejected("dot", () => peer.push(node.url, [entryOf("k1", [], [{ incarnation: own, counter: 10 * KEYS }])])),
@@ -149,7 +165,11 @@ async function sendFrames(t: ExecutionContext, setup: Setup): Promise<void> {
     expectRejected("context", async () => {
       for (let i = 0; i < 40; i++) {
         const { reply } = await peer.send(node.url, requestOf(new Context()));
-        await peer.push(node.url, keys.map((key) => entryOf(key, [])), everything(absoluteOf((reply as RepairAnswer).context, new Context()))); // prettier-ignore
+        await peer.push(
+          node.url,
+          keys.map((key) => entryOf(key, [])),
+          everything(absoluteOf((reply as RepairAnswer).context, new Context())),
+        );
         await node.client.put("k1", 1);
       }
     }),
@@ -177,7 +197,9 @@ async function sendFrames(t: ExecutionContext, setup: Setup): Promise<void> {
     const push = pushOf([entryOf("k1", [siblingOf("k1", "x".repeat(15 * 1024 * 1024), dots.get("k1")!)])]);
     await Promise.all(Array.from({ length: 8 }, () => peer.send(node.url, push).catch(() => undefined)));
   });
-  await attempt("endless bodies and very slow bodies", () => Promise.all([endless(node.port), endless(node.port), ...Array.from({ length: 50 }, () => trickled(node.port))])); // prettier-ignore
+  await attempt("endless bodies and very slow bodies", () =>
+    Promise.all([endless(node.port), endless(node.port), ...Array.from({ length: 50 }, () => trickled(node.port))]),
+  );
   t.is(await node.client.get("new1"), undefined);
 }
 
@@ -205,8 +227,10 @@ async function sendBadResponses(t: ExecutionContext, setup: Setup): Promise<void
     },
     "pages that cover a million gaps": (request) => peer.answer(request, { covered: gaps, more: true }),
     "a context of a million gaps": (request) => peer.answer(request, { context: gaps }),
-    "a million gaps in the gained dots": (request) => peer.answer(request, { context: { from: "seen", gained: gaps, lacked: new Context() } }),
-    "a million gaps in the missing dots": (request) => peer.answer(request, { context: { from: "seen", gained: new Context(), lacked: gaps } }),
+    "a million gaps in the gained dots": (request) =>
+      peer.answer(request, { context: { from: "seen", gained: gaps, lacked: new Context() } }),
+    "a million gaps in the missing dots": (request) =>
+      peer.answer(request, { context: { from: "seen", gained: new Context(), lacked: gaps } }),
   };
   for (const [what, lie] of Object.entries(lies)) {
     await expectUnharmed(t, setup, what, async () => {
@@ -238,7 +262,12 @@ test.serial("timestamps far in the future are counted, and do not advance the no
   const setup = await createSetup(t, { isMeasured: false });
   const { node, peer } = setup;
   const future = { ms: Date.now() + 100 * 365 * 86_400_000, tick: 0 };
-  await peer.push(node.url, Array.from({ length: 10 }, (_, i) => entryOf(`f${i}`, [siblingOf(`f${i}`, "later", { incarnation: "hostile!", counter: i + 1 }, { stamp: future })]))); // prettier-ignore
+  await peer.push(
+    node.url,
+    Array.from({ length: 10 }, (_, i) =>
+      entryOf(`f${i}`, [siblingOf(`f${i}`, "later", { incarnation: "hostile!", counter: i + 1 }, { stamp: future })]),
+    ),
+  );
   t.is((await statusOf(setup)).refused.valuesFarAhead, 10);
   t.is(await node.client.get("f1"), "later", "stored as it is");
   await node.client.put("f1", "now");

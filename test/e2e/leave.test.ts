@@ -36,7 +36,10 @@ async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, 
   const a = new TestNode(t, portA, { name: "a", folder: join(folder, "a"), peers: [b.url], address, timeout: TIMEOUT });
   await Promise.all([a.start(), b.start()]);
   await allUp([a, b]);
-  await putAll(b, pairs("k", 9_000, () => "old")); // prettier-ignore
+  await putAll(
+    b,
+    pairs("k", 9_000, () => "old"),
+  );
   await sameHash([a, b]);
   await b.end("SIGTERM");
   await waitFor("a to see b as down", async () => (await seesUp(a)) === 0);
@@ -51,7 +54,12 @@ async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, 
 }
 
 test.serial("a node waits for a peer that holds as many keys, but older values", async (t) => {
-  const { expected, differing } = await leaveBehindSlowLink(t, 100_000, (a) => putAll(a, pairs("k", 9_000, () => "new"))); // prettier-ignore
+  const { expected, differing } = await leaveBehindSlowLink(t, 100_000, (a) =>
+    putAll(
+      a,
+      pairs("k", 9_000, () => "new"),
+    ),
+  );
   t.deepEqual(new Set(Object.values(expected)), new Set(["new"]));
   t.is(differing, 0);
 });

@@ -66,7 +66,11 @@ test("NODE_ID, HOST, PORT and SEED_NODE_ADDR form a cluster; a leaving node tran
   t.is(await two.ended, 0, two.lines.join("\n"));
   t.is(await (await fetch(`${one.url}/v1/kv/only-here`)).text(), "1");
   t.true(await knows("one up")());
-  t.like(await runCommand(leave, [`the last node cannot leave, because no peer can receive its data`]), { exitCode: 3 }, "the last one has nobody to leave its data to");
+  t.like(
+    await runCommand(leave, [`the last node cannot leave, because no peer can receive its data`]),
+    { exitCode: 3 },
+    "the last one has nobody to leave its data to",
+  );
 });
 
 test("a stopping node saves a member that it discovered since its last tick", async (t) => {

@@ -14,7 +14,11 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
   await allUp(nodes);
   const [a, c] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
   const everywhere = async (keys: readonly string[]): Promise<void> => {
-    await waitFor("all keys to be everywhere", async () => (await Promise.all(keys.map((key) => c.get(key)))).every((value) => value !== undefined), { nodes }); // prettier-ignore
+    await waitFor(
+      "all keys to be everywhere",
+      async () => (await Promise.all(keys.map((key) => c.get(key)))).every((value) => value !== undefined),
+      { nodes },
+    );
   };
   const writeConcurrently = async (mode: string): Promise<() => Promise<void>> => {
     const names = Array.from({ length: 10 }, (_, i) => `${mode}/${i}`);
@@ -54,7 +58,11 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
     const check = await writeConcurrently(mode);
     const isSettled = async (): Promise<boolean> => {
       const shown = await Promise.all([a, c].flatMap((node) => [node.get(`out/${mode}/9`), node.read(`new/${mode}/9`)]));
-      return shown[0] === undefined && shown[2] === undefined && [shown[1], shown[3]].every((found) => (found as { siblings: number }).siblings === 1); // prettier-ignore
+      return (
+        shown[0] === undefined &&
+        shown[2] === undefined &&
+        [shown[1], shown[3]].every((found) => (found as { siblings: number }).siblings === 1)
+      );
     };
     await waitFor("the last keys to converge", isSettled, { nodes });
     await sameHash(nodes);
@@ -71,7 +79,11 @@ test("a conditional create that got too few copies during a partition succeeds w
   const options = { ifAbsent: true, copies: 2 } as const;
   const refused = await t.throwsAsync<ClientError>(store.put("lock", "mine", options), { code: "too-few-copies" });
   t.regex(refused.hint ?? "", /Concord-Token/);
-  await t.throwsAsync(connect(cluster.nodes[0]!.url).put("the same call from another client fails", "mine", options), { code: "condition-failed" }, "another client's");
+  await t.throwsAsync(
+    connect(cluster.nodes[0]!.url).put("the same call from another client fails", "mine", options),
+    { code: "condition-failed" },
+    "another client's",
+  );
   cluster.heal();
   await allUp(cluster.nodes);
   t.is((await store.put("lock", "mine", { ...options, token: refused.token })).copies, 2);

@@ -39,11 +39,13 @@ test("a node with several address spellings counts once; writes replicate immedi
     [1, ["a alive", "c alive"]],
     [2, ["a alive", "b alive"]],
   ] as const)
-    // prettier-ignore
     t.deepEqual(await peersOf(nodes[node]!), others);
   const impossible = await fetch(`${nodes[0]!.url}/store?w=4`, { method: "POST", body: '{"key":"k","value":1}' });
   t.regex(await impossible.text(), /this node knows of 3 nodes/);
-  t.deepEqual(nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("was added to the peer list"))), []); // prettier-ignore
+  t.deepEqual(
+    nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("was added to the peer list"))),
+    [],
+  );
 
   const [original] = nodes as [TestNode];
   await original.end("SIGTERM");

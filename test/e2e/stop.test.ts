@@ -89,7 +89,11 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
   const response = await waiting;
   t.is(response.status, 200);
   t.is(((await response.json()) as { copies: number }).copies, 2);
-  t.deepEqual(await lateResponse, [503, "the connection is closed, so that the client tries another node"], "and the client is told to ask elsewhere");
+  t.deepEqual(
+    await lateResponse,
+    [503, "the connection is closed, so that the client tries another node"],
+    "and the client is told to ask elsewhere",
+  );
   t.deepEqual(await ending, { code: 0, signal: null }, node.lines.join("\n"));
   t.is(await peer.client.get("waits"), 1);
   t.is(await peer.client.get("late"), undefined);
@@ -132,38 +136,35 @@ test.serial("a client that stops reading, or never finishes its request, does no
   t.true(performance.now() - startMs < 9_000, `took ${performance.now() - startMs} ms`);
 });
 
-test.serial(
-  "a failing disk: writes are rejected, acknowledged writes survive, the last line gives the reason, exit code 4",
-  async (t) => {
-    t.timeout(180_000);
-    const [port = 0] = await freePorts(1);
-    const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
-    // A file size limit of 4 MiB simulates a full disk.
-    await node.start({ wrap: ["sh", "-c", 'ulimit -f 8192 && exec "$@"', "sh"] });
-    const acknowledged: string[] = [];
-    for (let i = 0; i < 1_000; i++) {
-      try {
-        await node.client.put(`k${i}`, "x".repeat(300_000));
-        acknowledged.push(`k${i}`);
-      } catch {
-        break;
-      }
+test.serial("a failing disk: writes are rejected, acknowledged writes survive, the last line gives the reason, exit code 4", async (t) => {
+  t.timeout(180_000);
+  const [port = 0] = await freePorts(1);
+  const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
+  // A file size limit of 4 MiB simulates a full disk.
+  await node.start({ wrap: ["sh", "-c", 'ulimit -f 8192 && exec "$@"', "sh"] });
+  const acknowledged: string[] = [];
+  for (let i = 0; i < 1_000; i++) {
+    try {
+      await node.client.put(`k${i}`, "x".repeat(300_000));
+      acknowledged.push(`k${i}`);
+    } catch {
+      break;
     }
-    t.true(acknowledged.length < 1_000);
-    t.deepEqual(await node.exited, { code: 4, signal: null }, node.lines.join("\n"));
-    // A short write has no error code, so either message is correct.
-    t.regex(
-      node.lastWords.join("\n"),
-      /^concord serve: the node has stopped: the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again/m,
-    );
-    await node.start();
-    const content = await contentOf(node);
-    t.deepEqual(
-      acknowledged.filter((key) => !(key in content)),
-      [],
-    );
-  },
-);
+  }
+  t.true(acknowledged.length < 1_000);
+  t.deepEqual(await node.exited, { code: 4, signal: null }, node.lines.join("\n"));
+  // A short write has no error code, so either message is correct.
+  t.regex(
+    node.lastWords.join("\n"),
+    /^concord serve: the node has stopped: the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again/m,
+  );
+  await node.start();
+  const content = await contentOf(node);
+  t.deepEqual(
+    acknowledged.filter((key) => !(key in content)),
+    [],
+  );
+});
 
 test.serial("a folder in use is reported in one line with exit code 4, and a port in use with exit code 2", async (t) => {
   t.timeout(180_000);

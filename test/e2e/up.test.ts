@@ -202,7 +202,14 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
   await put("node1", "apple", "1");
   await agree("all hold it");
   const first = await fetchView();
-  t.deepEqual(first.nodes.map(({ name, state, letter, seen }) => [name, state, letter, seen]), [["node1", "up", "a", "a1"], ["node2", "up", "b", "a1"], ["node3", "up", "c", "a1"]]); // prettier-ignore
+  t.deepEqual(
+    first.nodes.map(({ name, state, letter, seen }) => [name, state, letter, seen]),
+    [
+      ["node1", "up", "a", "a1"],
+      ["node2", "up", "b", "a1"],
+      ["node3", "up", "c", "a1"],
+    ],
+  );
 
   await act("wires/node1-node2/cut");
   t.true((await act("wires/node1-node3/cut")).wires["node1-node3"]!.cut);
@@ -230,7 +237,14 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
     ((await send(url, "GET", "/node1/v1/members")).json as { members: { name: string; state: string }[] }).members.some(isUp),
   );
   await act("nodes/node2/pause");
-  await waitFor("the paused node is reported as down", () => page.events.some(({ event, data: payload }) => event === "peer-down" && String(payload["why"]).startsWith("no answer within the timeout")), {}); // prettier-ignore
+  await waitFor(
+    "the paused node is reported as down",
+    () =>
+      page.events.some(
+        ({ event, data: payload }) => event === "peer-down" && String(payload["why"]).startsWith("no answer within the timeout"),
+      ),
+    {},
+  );
   await put("node1", "pear", "4");
   await act("nodes/node2/start");
   await act("nodes/node3/start");
@@ -246,7 +260,11 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
     page.events.some(({ event, data: payload }) => event === "node" && payload["is"] === "wiped"),
     true,
   );
-  await waitFor("the page has received all events", async () => JSON.stringify((await fetchView()).nodes) === JSON.stringify(page.state!.nodes), {});
+  await waitFor(
+    "the page has received all events",
+    async () => JSON.stringify((await fetchView()).nodes) === JSON.stringify(page.state!.nodes),
+    {},
+  );
 
   for (const headers of [{ origin: "http://example.com" }, { host: "example.com" }] as Record<string, string>[])
     t.is((await send(url, "POST", "/up/nodes/node1/wipe", { headers })).status, 403, JSON.stringify(headers));

@@ -1,3 +1,3 @@
 import { testPage } from "./test-lesson.ts";
 
-testPage("examples/operate/README.md", { section: "Drills" });
+testPage("examples/drills/README.md");

@@ -29,7 +29,7 @@ export const SEE_IT: readonly Exercise[] = [
 
 export const THREE_NODES: readonly Exercise[] = [
   {
-    goal: "me is your name, node 2 took the write, and all nodes have it.",
+    goal: "me is your name, node 2 accepted the write, and all nodes have it.",
     async check({ why }) {
       const me = await why("me");
       const [write] = me.writes;
@@ -57,12 +57,12 @@ export const A_NODE_DIES: readonly Exercise[] = [
       return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : differing(alone);
     },
   },
-  { goal: "A fourth node holds what the others hold.", check: async (view) => together(view, 4) },
+  { goal: "A fourth node has the same data as the others.", check: async (view) => together(view, 4) },
 ];
 
 export const WRITTEN_APART: readonly Exercise[] = [
   {
-    goal: "size was deleted at node 1 and changed at node 2 while the wire was cut, and both show the same.",
+    goal: "size was deleted at node 1 and changed at node 2 while the link was cut, and both show the same.",
     async check({ why }) {
       const size = await why("size");
       if (size.writes.length === 0) return "size does not exist: the deletion had seen the change, so it removed it";
@@ -72,12 +72,12 @@ export const WRITTEN_APART: readonly Exercise[] = [
     },
   },
   {
-    goal: "drink is tea on both sides, written on each while the wire was cut.",
+    goal: "drink is tea on both sides, written on each while the link was cut.",
     async check({ why }) {
       const drink = await why("drink");
       if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
       return drink.writes.length < 2
-        ? "drink was written only once: write it on the other side too, before you join the wire"
+        ? "drink was written only once: write it on the other side too, before you join the link"
         : differing(drink);
     },
   },
@@ -124,7 +124,7 @@ export const DELETES: readonly Exercise[] = [
 
 export const EXPIRY: readonly Exercise[] = [
   {
-    goal: "invitation was written for a minute, and has an hour now, without a second write.",
+    goal: "invitation was written with a ttl of a minute, and now expires in an hour, without a second write.",
     async check({ read }) {
       const { ttl, value } = (await read("invitation")) ?? {};
       if (value === undefined) return "invitation does not exist, or has expired";
@@ -133,7 +133,7 @@ export const EXPIRY: readonly Exercise[] = [
     },
   },
   {
-    goal: "tries counts three logins that failed, and ends a minute after the first.",
+    goal: "tries counts three failed logins, and expires a minute after the first.",
     async check({ read }) {
       const { ttl, value } = (await read("tries")) ?? {};
       if (value === undefined) return "tries does not exist, or has expired";
@@ -146,7 +146,7 @@ export const EXPIRY: readonly Exercise[] = [
 
 export const WATCH: readonly Exercise[] = [
   {
-    goal: "orders says how many orders there are, by itself.",
+    goal: "orders holds the number of orders, and is updated automatically.",
     async check({ read, count }) {
       const [orders, actual] = [await read("orders"), await count("order/")];
       if (orders === undefined) return "there is no key orders yet";
@@ -154,7 +154,7 @@ export const WATCH: readonly Exercise[] = [
     },
   },
   {
-    goal: "order/tea was there for a second, and is not counted any more.",
+    goal: "order/tea existed for a second, and is no longer counted.",
     async check({ read, count, why }) {
       const tea = await why("order/tea");
       if (tea.writes.length > 0) return "order/tea still exists";
