@@ -26,7 +26,7 @@ test("each page with commands has a test file, which runs it", (t) => {
 });
 
 /** The pages whose programs are run. */
-const programs = ["lib/README.md", "lib/client/README.md"].map(readText).join("\n");
+const programs = ["lib/server/README.md", "lib/client/README.md"].map(readText).join("\n");
 
 /** Their block of that name, to be run in a clone. */
 function programIn(name: string, clone: Clone): string {
@@ -56,21 +56,22 @@ test.serial("the pages: the programs that run a node, connect to one, embed one,
   t.deepEqual(await run("adapters", used), ["1 2"]);
 });
 
-test.serial("cmd/README.md: every flag of serve and up is in the table, with its default", async (t) => {
+test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with its default", async (t) => {
   const clone = await cloneFor(t, { compiles: false });
-  const page = readText("cmd/README.md");
+  const sections = readText("cmd/SETTINGS.md").split("\n## ");
   for (const command of ["serve", "up"]) {
+    const lines = sections.find((section) => section.startsWith(`concord ${command}\n`))!.split("\n");
     const help = await clone.run(`node --import=tsx cmd/main.ts ${command} --help`);
     const flags = Object.entries(takenBy(help.join("\n")).flags);
     t.true(flags.length >= 6, `${command}: ${flags.length} flags`);
     for (const [name, { default: value = "" }] of flags) {
-      const row = page.split("\n").find((line) => isRowOf(line, name, command, value));
+      const row = lines.find((line) => isRowOf(line, name, value));
       t.truthy(row, `${command} --${name}, default ${value || "none"}`);
     }
   }
 });
 
-function isRowOf(line: string, name: string, command: string, value: string): boolean {
-  const [, flag, of, byDefault] = line.split("|").map((cell) => cell.trim().replaceAll("`", ""));
-  return flag?.split("=")[0] === `--${name}` && of === command && byDefault?.includes(value.replace(/[,.]$/, "")) === true;
+function isRowOf(line: string, name: string, value: string): boolean {
+  const [, flag, byDefault] = line.split("|").map((cell) => cell.trim().replaceAll("`", ""));
+  return flag?.split("=")[0] === `--${name}` && byDefault?.includes(value.replace(/[,.]$/, "")) === true;
 }

@@ -5,7 +5,7 @@ import test from "ava";
 import { ROOT as root } from "./support/launch.ts";
 import { listFiles, readText, readTopLevel } from "./tidy/tree.ts";
 
-const pages = ["README.md", ...["cmd", "lib", "test", "examples"].flatMap(listFiles).filter((path) => path.endsWith("/README.md"))];
+const pages = ["README.md", ...["cmd", "lib", "test", "examples"].flatMap(listFiles).filter((path) => path.endsWith(".md"))];
 
 test("every relative link leads to a file and a heading that exist", (t) => {
   t.true(pages.length > 15, "the pages are found");

@@ -1,4 +1,4 @@
-/** The parts of a node's status response that the page uses. See "Status" in lib/api/http/README.md. */
+/** The parts of a node's status response that the page uses. See "Status" in lib/server/observability/README.md. */
 export interface NodeReport {
   readonly name: string;
   readonly address: string;

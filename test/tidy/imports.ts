@@ -122,7 +122,7 @@ export const optionalLibraries: Readonly<Record<string, string>> = {
 /** The same of those that are built into the page: whoever installs the package has no need of them. */
 export const librariesOfPage: Readonly<Record<string, string>> = { preact: "lib/web/" };
 
-/** They come with the package though it does not use them: lib/README.md shows programs that import them. */
+/** They come with the package though it does not use them: lib/server/README.md shows programs that import them. */
 export const librariesForPrograms: readonly string[] = [];
 
 /** Imports of lib and cmd that the table does not allow. */
