@@ -67,9 +67,9 @@ test("NODE_ID, HOST, PORT and SEED_NODE_ADDR form a cluster; a leaving node tran
   t.is(await (await fetch(`${one.url}/v1/kv/only-here`)).text(), "1");
   t.true(await knows("one up")());
   t.like(
-    await runCommand(leave, [`the last node cannot leave, because no peer can receive its data`]),
+    await runCommand(leave, [`--node=${one.url}`]),
     { exitCode: 3 },
-    "the last one has nobody to leave its data to",
+    "the last node cannot leave, because no peer can receive its data",
   );
 });
 

@@ -80,9 +80,9 @@ test("a conditional create that got too few copies during a partition succeeds w
   const refused = await t.throwsAsync<ClientError>(store.put("lock", "mine", options), { code: "too-few-copies" });
   t.regex(refused.hint ?? "", /Concord-Token/);
   await t.throwsAsync(
-    connect(cluster.nodes[0]!.url).put("the same call from another client fails", "mine", options),
+    connect(cluster.nodes[0]!.url).put("lock", "mine", options),
     { code: "condition-failed" },
-    "another client's",
+    "the same call from another client fails",
   );
   cluster.heal();
   await allUp(cluster.nodes);
@@ -93,5 +93,5 @@ test("a conditional create that got too few copies during a partition succeeds w
   await t.throwsAsync(store.put("other", "mine", options), { code: "too-few-copies" });
   cluster.heal();
   await allUp(cluster.nodes);
-  t.is((await store.put("the client recognises its own retry", "mine", options)).copies, 2, "the client knows its own call again");
+  t.is((await store.put("other", "mine", options)).copies, 2, "the client recognises its own retry");
 });

@@ -89,11 +89,7 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
   const response = await waiting;
   t.is(response.status, 200);
   t.is(((await response.json()) as { copies: number }).copies, 2);
-  t.deepEqual(
-    await lateResponse,
-    [503, "the connection is closed, so that the client tries another node"],
-    "and the client is told to ask elsewhere",
-  );
+  t.deepEqual(await lateResponse, [503, "close"], "the connection is closed, so that the client tries another node");
   t.deepEqual(await ending, { code: 0, signal: null }, node.lines.join("\n"));
   t.is(await peer.client.get("waits"), 1);
   t.is(await peer.client.get("late"), undefined);
