@@ -6,7 +6,7 @@
  * - any other text as text/plain, and binary data with a media type detected from its first bytes.
  */
 import type { ClientEntry } from "../../lib/client/sdk/client.ts";
-import { withoutMark, textOfType } from "../../lib/core/json/text.ts";
+import { withoutBom, textOfType } from "../../lib/core/json/text.ts";
 import { validateJson } from "../../lib/core/json/json.ts";
 
 export interface StoredValue {
@@ -38,7 +38,7 @@ const SIGNATURES: readonly (readonly [begin: RegExp, contentType: string])[] = [
 export function valueOfFile(file: Uint8Array): StoredValue {
   const text = decodeText(file);
   if (text === undefined) return { contentType: typeOf(file), bytes: file };
-  const unmarked = withoutMark(file);
+  const unmarked = withoutBom(file);
   const json = { contentType: "", bytes: unmarked };
   if (validateJson(text.replace(/^\ufeff/, "")).ok && isSame(toFileBytes(json), unmarked)) return json;
   const isLines = text.endsWith("\n") && !text.endsWith("\r\n") && unmarked.length === file.length;

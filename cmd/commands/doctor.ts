@@ -9,7 +9,7 @@ import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
 import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../../lib/web/status.ts";
-import { listed } from "../../lib/web/words.ts";
+import { listed } from "../../lib/web/format.ts";
 import { CLIENT_FLAGS, readCa, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";

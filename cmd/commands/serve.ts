@@ -1,7 +1,7 @@
 /** `concord serve`: runs one node until it is stopped or its storage fails. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { LogForm } from "../../lib/runtime/log.ts";
+import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
 import { createCommand, type Terminal, type Values } from "../cli/command.ts";
@@ -42,7 +42,7 @@ const VALUE_BYTES_LIMIT = 8 * 1024 * 1024;
 /** With more neighbours than this, gossip saves little over pinging every member. */
 const GOSSIP_MAX = 16;
 
-const LOG_FORMATS: readonly LogForm[] = ["text", "timed", "json"];
+const LOG_FORMATS: readonly LogFormat[] = ["text", "timed", "json"];
 
 /** Shared with `concord console`. */
 export const SERVE_ARGS = {
@@ -315,7 +315,7 @@ function readBackups({ every, keep, backups }: Parameters<typeof readOptions>[0]
 }
 
 /** `auto` adds timestamps for files only, because journald and Docker add their own. */
-function readLogFormat(text: string, stdout: Output): LogForm {
+function readLogFormat(text: string, stdout: Output): LogFormat {
   if (text === "auto") return isFile(stdout) ? "timed" : "text";
   const form = LOG_FORMATS.find((name) => name === text);
   if (form !== undefined) return form;

@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { judge, type Verdict } from "../../lib/sim/rule/judge.ts";
 import { ruleIn, type MergeRule } from "../../lib/sim/rule/rule.ts";
-import { tellStory } from "../../lib/sim/rule/story.ts";
+import { formatStory } from "../../lib/sim/rule/story.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { printable, type Output } from "../cli/terminal.ts";
 
@@ -48,7 +48,7 @@ export async function judgeRule(file: string, from: number, count: number, stdou
 function linesOf({ seeds, failed }: Verdict): string[] {
   if (failed === undefined) return [`${seeds} schedules with partitions, crashes and late messages: the rule holds`];
   const { seed, steps, stepsBefore, flaw } = failed;
-  const { lines, end } = tellStory(steps, flaw);
+  const { lines, end } = formatStory(steps, flaw);
   return [
     `schedule ${seed} breaks the rule; shrunk from ${stepsBefore} steps to these:`,
     "",

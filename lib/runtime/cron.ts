@@ -53,7 +53,7 @@ function patternOf(wallMs: number): string {
 }
 
 /** Accepts five fields, or six with the seconds first. node-cron also accepts names of months and weekdays. */
-export function isCronText(text: string): boolean {
+export function isCronExpression(text: string): boolean {
   return text.trim() !== "" && validate(text);
 }
 

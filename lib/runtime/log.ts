@@ -16,11 +16,11 @@ export interface LogStream {
 }
 
 /** text: `[node1] Peer … is up`. timed: the same, preceded by the time and the level. json: one object per line. */
-export type LogForm = "text" | "timed" | "json";
+export type LogFormat = "text" | "timed" | "json";
 
 export interface LogOptions {
   /** "text" by default. */
-  readonly form?: LogForm | undefined;
+  readonly form?: LogFormat | undefined;
   /** The lowest level to show; "info" by default. */
   readonly level?: LogLevel | undefined;
   /** Suppresses all output, for example while an interactive prompt is shown. */
@@ -52,7 +52,7 @@ export function createLog(name: string, options: LogOptions = {}): Log {
     if (type === "warn") return paint("yellow")(text);
     return type === "debug" ? paint("gray")(text) : text;
   };
-  const formatters: Readonly<Record<LogForm, (entry: LogObject) => string>> = {
+  const formatters: Readonly<Record<LogFormat, (entry: LogObject) => string>> = {
     text: (entry) => `${prefix} ${coloured(entry)}`,
     timed: (entry) => `${entry.date.toISOString()} ${entry.type.padEnd(LEVEL_WIDTH)} ${prefix} ${coloured(entry)}`,
     json: (entry) => JSON.stringify({ time: entry.date.toISOString(), level: entry.type, node: name, message: textOf(entry) }),

@@ -7,16 +7,16 @@ import { createAccess, type Access } from "../api/http/access.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 import { readClusterKeys, type ClusterKeys } from "../net/auth/cluster-key.ts";
 import type { TlsIdentity, TlsPaths } from "../net/auth/tls-files.ts";
-import { invalid, publicityOf } from "../net/auth/secret-file.ts";
+import { invalid, permissionWarning } from "../net/auth/secret-file.ts";
 import { readTokens, type Tokens } from "../net/auth/tokens.ts";
 import { Verifier } from "../net/auth/verifier.ts";
-import { whyElsewhere } from "../net/auth/own-machine.ts";
+import { whyNotLocal } from "../net/auth/own-machine.ts";
 import type { Log } from "../core/ports.ts";
 import type { ConnectionAccess } from "../api/redis/connection.ts";
 import type { HttpTransportOptions } from "../net/transport/http.ts";
 import { openCertificate } from "./certificate.ts";
-import { Current } from "./reloadable.ts";
-import { createRefusals } from "./observability/denials.ts";
+import { Reloadable } from "./reloadable.ts";
+import { createDenials } from "./observability/denials.ts";
 
 export interface NodeAccessOptions {
   readonly clusterKeyFile?: string | undefined;
@@ -39,7 +39,7 @@ export interface NodeAccess {
   /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
   /** Starts reloading the files when they change. */
-  follow(log: Log, server: Pick<HttpServer, "renew" | "cut">, redis: { lookAgain(): void }): void;
+  follow(log: Log, server: Pick<HttpServer, "renew" | "abortResponses">, redis: { recheckTokens(): void }): void;
   /** Problems that need the operator's attention. */
   attention(): readonly string[];
   /** When the certificate expires. Undefined without TLS. */
@@ -54,7 +54,7 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
   const tls = tlsPaths === undefined ? undefined : openCertificate(tlsPaths);
   const clients = tokens !== undefined ? "token" : insecure ? "anybody" : "this machine";
   const ownMachine = { names: new Set(address !== undefined && URL.canParse(address) ? [new URL(address).hostname] : []) };
-  const denials = createRefusals();
+  const denials = createDenials();
   let incoming: Access | undefined;
   return {
     tls: tls?.value,
@@ -63,26 +63,33 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
       if (keys === undefined && tls === undefined) return undefined;
       const verifier = keys && new Verifier(() => keys.value);
       const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
-      incoming = createAccess({ verifier, tokens: () => tokens?.value, clients, ownMachine, certificates: tls !== undefined, onRefused });
+      incoming = createAccess({
+        verifier,
+        tokens: () => tokens?.value,
+        clients,
+        ownMachine,
+        certificates: tls !== undefined,
+        onDenied: onRefused,
+      });
       return incoming;
     },
     connecting(log) {
       if (keys === undefined && tls === undefined) return undefined;
       const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
       const whyNot = (socket: Socket): string | undefined => {
-        const isAllowed = clients !== "this machine" || whyElsewhere({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
+        const isAllowed = clients !== "this machine" || whyNotLocal({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
         if (isAllowed) return undefined;
         onRefused(socket.remoteAddress ?? "a closed connection", LOCAL_CLIENTS_ONLY);
         return `DENIED ${LOCAL_CLIENTS_ONLY}`;
       };
-      return { tokens: tokens && (() => tokens.value), whyNot, onRefused };
+      return { tokens: tokens && (() => tokens.value), denialFor: whyNot, onDenied: onRefused };
     },
     about() {
       if (keys === undefined && tls === undefined) return {};
       const certificate = tls === undefined ? {} : { certificateUntil: new Date(tls.value.untilMs).toISOString() };
       return { access: { clusterKeys: keys?.value.length ?? 0, clients, ...certificate, refused: denials.count } };
     },
-    attention: () => [keys?.problem, tokens?.problem, tls?.problem, tls?.ending()].filter((text) => text !== undefined),
+    attention: () => [keys?.problem, tokens?.problem, tls?.problem, tls?.expiryWarning()].filter((text) => text !== undefined),
     get certificateUntilMs() {
       return tls?.value.untilMs;
     },
@@ -92,14 +99,14 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
         [tokenFile, TOKENS],
         [tlsPaths?.key, "the certificate's key"],
       ] as const) {
-        const line = path === undefined ? undefined : publicityOf(path, what);
+        const line = path === undefined ? undefined : permissionWarning(path, what);
         if (line !== undefined) log.write("warn", line);
       }
       keys?.follow(log);
       tokens?.follow(log, () => {
         // Also close the open streams and connections of clients whose token was revoked.
-        server.cut((request) => incoming?.hasLostToken(request) === true);
-        redis.lookAgain();
+        server.abortResponses((request) => incoming?.isTokenRevoked(request) === true);
+        redis.recheckTokens();
       });
       tls?.follow(log, (renewed) => server.renew(renewed));
     },
@@ -115,12 +122,12 @@ const LOCAL_CLIENTS_ONLY =
 const KEY = "the cluster key file";
 const TOKENS = "the token file";
 
-function reloadableKeys(path: string): Current<ClusterKeys> {
-  return new Current({ what: "the cluster key", paths: [path], read: () => readClusterKeys(path) });
+function reloadableKeys(path: string): Reloadable<ClusterKeys> {
+  return new Reloadable({ what: "the cluster key", paths: [path], read: () => readClusterKeys(path) });
 }
 
 /** The cluster key grants peer rights, so it must not also be used as a client token. */
-function reloadableTokens(path: string, keys: () => ClusterKeys): Current<Tokens> {
+function reloadableTokens(path: string, keys: () => ClusterKeys): Reloadable<Tokens> {
   const read = (): Tokens => {
     const tokens = readTokens(path);
     const isShared = keys().some((key) => tokens.roleOf(key.export().toString("utf8")) !== undefined);
@@ -130,5 +137,5 @@ function reloadableTokens(path: string, keys: () => ClusterKeys): Current<Tokens
       );
     return tokens;
   };
-  return new Current({ what: TOKENS, paths: [path], read });
+  return new Reloadable({ what: TOKENS, paths: [path], read });
 }

@@ -7,14 +7,14 @@
 import { readTlsFiles, whyRefused, type TlsIdentity, type TlsPaths } from "../net/auth/tls-files.ts";
 import { invalid } from "../net/auth/secret-file.ts";
 import type { Log } from "../core/ports.ts";
-import { Current } from "./reloadable.ts";
+import { Reloadable } from "./reloadable.ts";
 
 export interface Certificate {
   readonly value: TlsIdentity;
   /** Why the files on disk are not in use. */
   readonly problem: string | undefined;
   /** A warning about the expiry. Undefined while the expiry is far off. */
-  ending(): string | undefined;
+  expiryWarning(): string | undefined;
   follow(log: Log, onReloaded: (renewed: TlsIdentity) => void): void;
   stop(): void;
 }
@@ -33,7 +33,7 @@ export function openCertificate(paths: TlsPaths): Certificate {
     if (why === undefined || before === undefined || whyRefused(before, Date.now()) !== undefined) return renewed;
     throw invalid(`peers would reject the certificate in ${paths.cert}: ${why}`);
   };
-  const current = new Current({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read });
+  const current = new Reloadable({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read });
   const daysLeft = (): number => (current.value.untilMs - Date.now()) / DAY_MS;
   let timer: NodeJS.Timeout | undefined;
   return {
@@ -43,7 +43,7 @@ export function openCertificate(paths: TlsPaths): Certificate {
     get problem() {
       return current.problem;
     },
-    ending: () => (daysLeft() < WARN_DAYS[0] ? expiryText(daysLeft()) : undefined),
+    expiryWarning: () => (daysLeft() < WARN_DAYS[0] ? expiryText(daysLeft()) : undefined),
     follow(log, onReloaded) {
       let warned = Infinity;
       const checkExpiry = (): void => {

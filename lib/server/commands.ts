@@ -26,7 +26,7 @@ export function createCommands({ kv, reserve, policies, clock, random, log, ...o
   const broadcast = new Broadcast({
     ...others,
     firstExchange: random.uint32(),
-    onPublished: (publications) => publications.forEach((publication) => runner.store.channels.tell(publication)),
+    onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),
     onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });
   const nowMs = (): number => clock.now().wallMs;

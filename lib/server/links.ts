@@ -3,19 +3,19 @@
  * nothing else, reverse polls where only one side can connect, and an MQTT broker.
  */
 import type { PeerInbox } from "../api/http/peer/peer.ts";
-import type { TakePairs } from "../api/http/store/store.ts";
+import type { MergePairs } from "../api/http/store/store.ts";
 import type { Kv } from "../core/interface/kv.ts";
 import type { Clock, Log } from "../core/ports.ts";
 import type { MemberView } from "../core/interface/status.ts";
 import type { Transport } from "../core/wire/transport.ts";
 import { isAtBroker, type BrokerLink } from "../net/mqtt/link.ts";
 import type { Node } from "../cluster/node/node.ts";
-import { Visits } from "../cluster/node/reverse-poll.ts";
+import { ReversePolling } from "../cluster/node/reverse-poll.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { createBaseMemory } from "../net/transport/base-memory.ts";
 import { createBasePeers } from "../net/transport/base-peer.ts";
 import { createHttpTransport, type HttpTransport, type HttpTransportOptions } from "../net/transport/http.ts";
-import { createHttpVisit } from "../net/transport/reverse-poll.ts";
+import { createHttpReversePoll } from "../net/transport/reverse-poll.ts";
 
 export interface LinksDeps extends HttpTransportOptions {
   readonly replica: Replica;
@@ -32,7 +32,7 @@ export interface Links {
   readonly transport: Transport;
   /** Receives the requests of peers. */
   readonly inbox: PeerInbox;
-  readonly takePairs: TakePairs;
+  readonly takePairs: MergePairs;
   /** True while data is being sent to a peer. */
   readonly isBusy: boolean;
   /** Reports that a push to this peer was dropped. */
@@ -54,10 +54,10 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
   const later = (afterMs: number, run: () => void): void => void setTimeout(run, afterMs).unref();
   const receive: Node["receive"] = (from, message, reply) => node().receive(from, message, reply);
   const unreachable: Node["unreachable"] = (to, why) => node().unreachable(to, why);
-  const visits = new Visits({
+  const visits = new ReversePolling({
     address: options.address,
     transport: http,
-    visit: createHttpVisit(http, options.address),
+    visit: createHttpReversePoll(http, options.address),
     node: { receive, unreachable },
     membership: replica.membership,
     clock,
@@ -88,9 +88,9 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
       receive: (from, message, reply) => visits.request(from, message, reply),
       visits,
     },
-    takePairs: (pairs) => base.memory.take(pairs),
+    takePairs: (pairs) => base.memory.merge(pairs),
     get isBusy() {
-      return http.pushesUnderWay > 0 || base.basePeers.isWorking || broker?.isBusy === true;
+      return http.pushesInFlight > 0 || base.basePeers.isWorking || broker?.isBusy === true;
     },
     request: (to, peerRequest) => http.request(to, peerRequest),
     forget: (peer) => base.basePeers.forget(peer),
@@ -107,7 +107,7 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
         hungUp: (to) => node().hungUp(to),
         moving: (to, exchange, received) => node().moving(to, exchange, received),
         // A peer that uses reverse polls is unreachable, so the server at its address is something else.
-        speakBase: (to, message) => void (visits.sideOf(to) === "peer" || base.basePeers.speak(to, message)),
+        sendToBasePeer: (to, message) => void (visits.sideOf(to) === "peer" || base.basePeers.send(to, message)),
       });
       broker?.begin();
     },

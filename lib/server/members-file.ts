@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../core/ports.ts";
 import { decodeRemembered, encodeRemembered, type Remembered } from "../core/wire/member-gossip.ts";
-import { keepFile } from "./state-file.ts";
+import { writeStateFile } from "./state-file.ts";
 
 export const MEMBERS_FILE = "concord-members.json";
 
@@ -17,5 +17,5 @@ export function readMembersFile(folder: string): Remembered | undefined {
 
 /** Synchronous: the file has a few hundred bytes per member and rarely changes. */
 export function writeMembersFile(folder: string, remembered: Remembered, log: Log): void {
-  keepFile(join(folder, MEMBERS_FILE), encodeRemembered(remembered), "the member list", log);
+  writeStateFile(join(folder, MEMBERS_FILE), encodeRemembered(remembered), "the member list", log);
 }

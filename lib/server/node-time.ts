@@ -13,7 +13,7 @@ import type { Store } from "../core/store/store.ts";
 import { decodeKept, encodeKept } from "../core/time/time-report.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { readBoot } from "../runtime/boot.ts";
-import { keepFile } from "./state-file.ts";
+import { writeStateFile } from "./state-file.ts";
 
 /**
  * Stored in the data folder. If it is missing, or the machine has rebooted, the node starts from the machine's clock and then follows its
@@ -60,7 +60,7 @@ export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeD
       const { monotonicMs } = clock.now();
       logClockOffset(time);
       const fresh = time.takeKept(monotonicMs);
-      if (fresh !== undefined && path !== undefined) keepFile(path, encodeKept(fresh), "the cluster time", log);
+      if (fresh !== undefined && path !== undefined) writeStateFile(path, encodeKept(fresh), "the cluster time", log);
     },
     about({ membership, time: timeExchange }) {
       const peers = membership.members().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
@@ -71,7 +71,7 @@ export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeD
 }
 
 /** Logs once when the clock becomes wrong, and once when it is correct again. */
-export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAheadMs" | "isClockOfMost" | "takeStep">) => void {
+export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAheadMs" | "isClockInMajority" | "takeStep">) => void {
   let reportedMs = 0;
   return (time) => {
     const [steppedMs, aheadMs] = [time.takeStep(), time.clockAheadMs];
@@ -80,7 +80,7 @@ export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAhead
     const isOff = Math.abs(aheadMs) > CLOCK_OFF_MS;
     if (isOff && Math.abs(aheadMs - reportedMs) > Math.max(CLOCK_OFF_MS, REPORT_AGAIN_SHARE * Math.abs(reportedMs))) {
       reportedMs = aheadMs;
-      if (time.isClockOfMost) {
+      if (time.isClockInMajority) {
         log.write("info", `the cluster time is ${offText(-aheadMs)} the machines' clocks; it is being adjusted by 1% until they agree`);
       } else {
         const advice = "values still expire on time, but synchronise the clock, for example with chrony";

@@ -9,7 +9,7 @@ import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/
 import type { Log, Storage } from "../core/ports.ts";
 import { ENTRY_BYTES_MAX } from "../core/store/capacity.ts";
 import { readBrokerAddress } from "../net/mqtt/broker-address.ts";
-import { isCronText, type CreateTicker } from "../runtime/cron.ts";
+import { isCronExpression, type CreateTicker } from "../runtime/cron.ts";
 import type { LogOptions } from "../runtime/log.ts";
 import type { BackupPlan } from "./maintenance/backups.ts";
 
@@ -107,7 +107,7 @@ export function checkNodeOptions(options: NodeOptions): void {
     throw invalid(`the cluster name must have 1 to ${NAME_BYTES_MAX} bytes`);
   checkMs("the ping interval", pingEveryMs);
   checkMs("the timeout", timeoutMs);
-  if (scrub !== undefined && !isCronText(scrub)) {
+  if (scrub !== undefined && !isCronExpression(scrub)) {
     throw invalid(`scrub is ${JSON.stringify(scrub)}, which is not a cron expression: write "0 3 * * *" for every day at 03:00 UTC`);
   }
   if (tokenFile !== undefined && clusterKeyFile === undefined) {

@@ -5,7 +5,7 @@
 import type { Bindings, FetchApp } from "../api/http/exchange/call.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 
-export function partServers(clients: HttpServer, peers: HttpServer): HttpServer {
+export function combineListeners(clients: HttpServer, peers: HttpServer): HttpServer {
   const both = [clients, peers] as const;
   return {
     meter: clients.meter,
@@ -18,10 +18,10 @@ export function partServers(clients: HttpServer, peers: HttpServer): HttpServer 
       clients.serve(onPort(app, { serves: "clients", other: peers.port }), warn);
       peers.serve(onPort(app, { serves: "peers", other: clients.port }), warn);
     },
-    offerOthers: (handler) => clients.offerOthers?.(handler),
-    offerCalls: (handler) => clients.offerCalls?.(handler),
+    setOtherProtocolHandler: (handler) => clients.setOtherProtocolHandler?.(handler),
+    setGrpcHandler: (handler) => clients.setGrpcHandler?.(handler),
     renew: (tls) => both.forEach((server) => server.renew(tls)),
-    cut: (shouldAbort) => both.forEach((server) => server.cut(shouldAbort)),
+    abortResponses: (shouldAbort) => both.forEach((server) => server.abortResponses(shouldAbort)),
     close: async (deadlineMs) => void (await Promise.all(both.map((server) => server.close(deadlineMs)))),
   };
 }

@@ -5,7 +5,7 @@
 import type { Log } from "../core/ports.ts";
 import { watchFiles, type FileWatch } from "../runtime/file-watch.ts";
 
-export interface CurrentOptions<T> {
+export interface ReloadableOptions<T> {
   /** The name for log lines, such as "the cluster key". */
   readonly what: string;
   readonly paths: readonly string[];
@@ -13,16 +13,16 @@ export interface CurrentOptions<T> {
   read(before?: T): T;
 }
 
-export class Current<T> {
+export class Reloadable<T> {
   value: T;
   /** Why the files on disk are not in use. Undefined if they are. */
   problem: string | undefined;
-  readonly #options: CurrentOptions<T>;
+  readonly #options: ReloadableOptions<T>;
   readonly #files: FileWatch;
   #onChange: () => void = () => undefined;
 
   /** Throws what `read` throws. */
-  constructor(options: CurrentOptions<T>) {
+  constructor(options: ReloadableOptions<T>) {
     this.#options = options;
     // Start watching before the first read, so that no change is missed.
     this.#files = watchFiles(options.paths, () => this.#onChange());

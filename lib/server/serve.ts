@@ -8,7 +8,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { BrowsersOptions } from "../api/http/browsers.ts";
-import { createApp, type RefusedRequest } from "../api/http/app.ts";
+import { createApp, type RejectedRequest } from "../api/http/app.ts";
 import { DEFAULT_HOSTNAME, listenHttp, type HttpServer } from "../net/listener/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
 import { DEFAULT_DIGEST_KEY } from "../core/data/digest.ts";
@@ -23,13 +23,13 @@ import type { Changed } from "../core/store/change.ts";
 import { RECENT_DELETIONS_MAX } from "../core/store/recent.ts";
 import { openStore } from "../core/store/store-open.ts";
 import type { Store } from "../core/store/store.ts";
-import { createGrpcDoor } from "../api/grpc/handler.ts";
+import { createGrpcEndpoint } from "../api/grpc/handler.ts";
 import { Node } from "../cluster/node/node.ts";
 import { createKv } from "../cluster/node/kv.ts";
 import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
-import { refuseEarly } from "../api/redis/listener.ts";
+import { rejectWhileLoading } from "../api/redis/listener.ts";
 import { createRedisServer } from "../api/redis/server.ts";
-import { runTyped } from "../api/commands/cli-syntax.ts";
+import { runCommandLine } from "../api/commands/cli-syntax.ts";
 import { createSystemClock } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import { createLog } from "../runtime/log.ts";
@@ -52,15 +52,15 @@ import { createNodeMetrics, type MetricsDeps } from "./observability/metrics.ts"
 import { createObserver } from "./observability/observer.ts";
 import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
-import { partServers } from "./peer-listener.ts";
-import { Tallies } from "./observability/counters.ts";
+import { combineListeners } from "./peer-listener.ts";
+import { EventCounters } from "./observability/counters.ts";
 import { withRecoveryAdvice } from "../storage/failure.ts";
 import { openDiskStorage, type DiskStorage } from "../storage/disk.ts";
 import { createMemoryStorage } from "../storage/memory/memory.ts";
 import { readNodeId, writeNodeId } from "../storage/node-id.ts";
 import { DATA_FILE } from "../storage/lmdb/probe.ts";
 import { withCopies, type CopiedStorage } from "../storage/backup/online-copy.ts";
-import { createUpkeep, type NodeUpkeep } from "./maintenance/maintenance.ts";
+import { createMaintenance, type NodeMaintenance } from "./maintenance/maintenance.ts";
 
 export type { Kv, KvEvent, KvListing, KvOperation, KvReceipt, KvValue, NodeStatus } from "../core/interface/kv.ts";
 export { parsePolicyRule, type PolicyRule } from "../core/policy/names.ts";
@@ -112,7 +112,7 @@ export async function startNode(options: ServeOptions): Promise<RunningNode> {
   const listening = listen(options, access.tls);
   listening.catch(() => access.stop());
   const { server, peerPort } = await listening;
-  server.offerOthers?.(refuseEarly);
+  server.setOtherProtocolHandler?.(rejectWhileLoading);
   const scheme = access.tls === undefined ? "http" : "https";
   return startOn({ server, access, peers, address: options.address ?? `${scheme}://localhost:${peerPort}` }, options);
 }
@@ -132,7 +132,7 @@ async function listen(
   if (peerPort === undefined && peerHostname === undefined) return { server, peerPort: server.port };
   try {
     const peers = await listenHttp({ hostname: peerHostname ?? hostname, port: peerPort ?? server.port, idleMs, tls, meter: server.meter });
-    return { server: partServers(server, peers), peerPort: peers.port };
+    return { server: combineListeners(server, peers), peerPort: peers.port };
   } catch (error) {
     await server.close(0);
     throw error;
@@ -203,7 +203,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const core = createCore(parts, options, history, () => stopping !== undefined);
   const { node, round, links, members } = core;
   const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");
-  const upkeep = createUpkeep({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
+  const upkeep = createMaintenance({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
   const { metrics, ...reports } = createReports(parts, options, core, {
     history,
     upkeep,
@@ -216,8 +216,8 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
 
   // Everything must exist before this call, because it dispatches the queued requests immediately.
   server.serve(app, (text) => log.write("warn", text));
-  server.offerOthers?.(redis.take);
-  server.offerCalls?.(grpc.take);
+  server.setOtherProtocolHandler?.(redis.accept);
+  server.setGrpcHandler?.(grpc.handle);
   access.follow(log, server, redis);
 
   const tick = (): void => {
@@ -240,7 +240,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     url: server.url,
     port: server.port,
     kv: core.clientsKv,
-    command: (line) => runTyped(core.commands.runner, line),
+    command: (line) => runCommandLine(core.commands.runner, line),
     ready: round.gate.opened,
     failed: core.failed,
     left: members.left,
@@ -263,9 +263,9 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const shared = { replica, clock, log, node: () => node, kv: () => clientsKv };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
-  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.hasLookedAround !== false);
+  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.isDiscoveryDone !== false);
   const pace = createScrubPace(() => node);
-  const tallies = new Tallies();
+  const tallies = new EventCounters();
   let fail: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (fail = resolve));
 
@@ -309,7 +309,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
 
 interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
   readonly history: History;
-  readonly upkeep: NodeUpkeep;
+  readonly upkeep: NodeMaintenance;
   readonly requests: AboutDeps["requests"];
   readonly notReady: () => string | undefined;
 }
@@ -347,8 +347,8 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
   const about = createAbout({ folder: options.folder, requests, ...recent, others });
   const status = (withHistory: boolean) => ({ ...kv.status(), ...about(withHistory) });
   const cluster = createCluster({ name, address, replica, clock, links, status });
-  const onRefused = (request: RefusedRequest): void => history.onRefused(request);
-  return { metrics, about, health, upkeep, events: observer, cluster, members, onRefused };
+  const onRejected = (request: RejectedRequest): void => history.onRefused(request);
+  return { metrics, about, health, upkeep, events: observer, cluster, members, onRejected };
 }
 
 interface HandlerDeps {
@@ -367,7 +367,7 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
-  const grpc = createGrpcDoor({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
+  const grpc = createGrpcEndpoint({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
   return { app, redis, grpc };
 }
 

@@ -6,7 +6,7 @@ import type { Log } from "../core/ports.ts";
  * Replaces the file atomically. A failure is only logged at debug level, because the storage reports disk errors. `what` names the
  * contents.
  */
-export function keepFile(path: string, text: string, what: string, log: Log): void {
+export function writeStateFile(path: string, text: string, what: string, log: Log): void {
   try {
     writeFileSync(`${path}.new`, text, { mode: 0o600 });
     renameSync(`${path}.new`, path);

@@ -18,7 +18,7 @@ export interface Plan {
 
 export interface PlannedNode {
   readonly name: string;
-  /** Its configured peers. A peer may be listed under several addresses (lib/sim/world/spelling.ts). */
+  /** Its configured peers. A peer may be listed under several addresses (lib/sim/world/address-aliases.ts). */
   readonly peers: readonly string[];
   /** When it starts for the first time. */
   readonly startMs: number;

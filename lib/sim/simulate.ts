@@ -8,11 +8,11 @@ import { Clients } from "./world/clients.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
-import { checkLimits } from "./limits.ts";
+import { checkLimits } from "./checks/limits.ts";
 import { Machine } from "./world/machine.ts";
 import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
-import { machineAt } from "./world/spelling.ts";
+import { machineAt } from "./world/address-aliases.ts";
 import type { Plan } from "./plan.ts";
 import { World, type Failure } from "./world/world.ts";
 

@@ -4,12 +4,12 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { createApiClient, jsonOf, type ApiClient } from "./request.ts";
 import { hrefOf, useNow, useRoute, useStatus, type Polled } from "./hooks.tsx";
 import { KeysView } from "./keys/keys-view.tsx";
-import { HashBadge } from "./parts.tsx";
-import { fingerprintsOf } from "./print.ts";
+import { HashBadge } from "./components.tsx";
+import { fingerprintsOf } from "./fingerprint.ts";
 import { RunView } from "./run/run-view.tsx";
 import { SeeView } from "./see/see-view.tsx";
 import type { ClusterSnapshot } from "./see/story.ts";
-import { duration } from "./words.ts";
+import { duration } from "./format.ts";
 
 const VIEWS = [
   ["see", "See"],

@@ -16,16 +16,16 @@ test("the connection limit reserves descriptors for files and peers; the warning
     [64, 1_024, 4_096, Infinity].map((max) => create(max).connectionsMax),
     [32, 896, 2_000, 2_000],
   );
-  create(4_096).turnedAway();
+  create(4_096).onDropped();
   t.deepEqual(warnings, [], "no warning when the node's own limit is reached");
   const low = create(64);
-  for (let i = 0; i < 3; i++) low.turnedAway();
+  for (let i = 0; i < 3; i++) low.onDropped();
   t.is(warnings.length, 1);
   t.regex(warnings[0]!, /limit of 64 open files allows only 32 connections; .*ulimit -n 4096.*LimitNOFILE=4096/);
   nowMs = 60_000;
-  low.refused(Object.assign(new Error("accept EMFILE"), { code: "EMFILE" }));
+  low.onError(Object.assign(new Error("accept EMFILE"), { code: "EMFILE" }));
   nowMs = 120_000;
-  low.refused(Object.assign(new Error("accept ENFILE"), { code: "ENFILE" }));
+  low.onError(Object.assign(new Error("accept ENFILE"), { code: "ENFILE" }));
   t.regex(warnings[1]!, /this process has reached its open-file limit; .*ulimit/);
   t.regex(warnings[2]!, /this machine .* fs\.file-max/);
   t.is(warnings.length, 3);

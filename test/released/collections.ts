@@ -1,5 +1,5 @@
 /** Hashes, sets, counters and expiry written through the Redis protocol, which nodes speak since 0.2.0. */
-import { runElsewhere } from "../../lib/api/redis/remote-command.ts";
+import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 
 /** Replies as redis-cli shows them, by command. */
 export type Replies = Readonly<Record<string, string>>;
@@ -61,7 +61,7 @@ export function readCollections(url: string, mark: string): Promise<Replies> {
 async function runAll(url: string, commands: readonly string[]): Promise<Replies> {
   const replies: Record<string, string> = {};
   for (const command of commands) {
-    const reply = await runElsewhere({ url }, command);
+    const reply = await runRemoteCommand({ url }, command);
     if (/^(\(error\)|Error)/.test(reply)) throw new Error(`${command}: ${reply}`);
     replies[command] = reply;
   }

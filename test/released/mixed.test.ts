@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { allDown, allUp, freePorts, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
-import { runElsewhere } from "../../lib/api/redis/remote-command.ts";
+import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 import { openGate } from "../e2e/gate.ts";
 import { send } from "../support/http.ts";
 import { MERGE, readData, writeData } from "./data.ts";
@@ -48,7 +48,7 @@ for (const release of releases) {
     await agree(t, nodes);
 
     // What is counted inside of an object the released one cannot add up; it keeps it, also when it writes beside it.
-    const count = (by: number): Promise<string> => runElsewhere({ url: today.url }, `hincrby config:counted n ${by}`);
+    const count = (by: number): Promise<string> => runRemoteCommand({ url: today.url }, `hincrby config:counted n ${by}`);
     t.is(await count(5), "(integer) 5");
     t.is(await count(3), "(integer) 8");
     await sameHash(nodes);

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from "ava";
 import { getTasks } from "node-cron";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
-import { createCronSchedule, patternsOf, createCronTicker, isCronText } from "../../lib/runtime/cron.ts";
+import { createCronSchedule, patternsOf, createCronTicker, isCronExpression } from "../../lib/runtime/cron.ts";
 import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
 import { pause } from "../support/nodes.ts";
@@ -152,8 +152,8 @@ test("log: gives each name its own colour on a terminal", (t) => {
 });
 
 test("cron expression: valid and invalid ones are distinguished", (t) => {
-  for (const text of ["0 3 * * *", "*/5 * * * *", "30 2 * * 1-5", "0 0 3 1 * *", "0 3 * * sunday"]) t.true(isCronText(text), text);
-  for (const text of ["", " ", "at three", "0 25 * * *", "0 3 * *", "* * * * * * *", "3am"]) t.false(isCronText(text), text);
+  for (const text of ["0 3 * * *", "*/5 * * * *", "30 2 * * 1-5", "0 0 3 1 * *", "0 3 * * sunday"]) t.true(isCronExpression(text), text);
+  for (const text of ["", " ", "at three", "0 25 * * *", "0 3 * *", "* * * * * * *", "3am"]) t.false(isCronExpression(text), text);
 });
 
 test("cron expression: either the day of the month or the weekday may match, as in a crontab", (t) => {

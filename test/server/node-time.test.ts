@@ -30,10 +30,10 @@ function offBy(ms: number): Clock {
 test("a wrong clock is logged once, again when it is much further off, and when it is correct", (t) => {
   const { log, take } = createLines();
   const tell = createClockLines(log);
-  const linesAt = (clockAheadMs: number, isClockOfMost = false, steppedMs = 0) => {
-    tell({ clockAheadMs, isClockOfMost, takeStep: () => steppedMs } satisfies Pick<
+  const linesAt = (clockAheadMs: number, isClockInMajority = false, steppedMs = 0) => {
+    tell({ clockAheadMs, isClockInMajority, takeStep: () => steppedMs } satisfies Pick<
       ClusterTime,
-      "clockAheadMs" | "isClockOfMost" | "takeStep"
+      "clockAheadMs" | "isClockInMajority" | "takeStep"
     >);
     return take().join("\n");
   };

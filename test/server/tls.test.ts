@@ -127,7 +127,7 @@ async function reasonAt(t: ExecutionContext, url: string, certificates: Certific
     transport.attach({
       receive: (_from, message: Message) => resolve(message.kind),
       unreachable: (_to, why) => resolve(why),
-      speakBase: () => resolve("it speaks the base protocol"),
+      sendToBasePeer: () => resolve("it speaks the base protocol"),
     });
     transport.send(url, ping);
   });

@@ -15,7 +15,7 @@ import { Disk } from "../../lib/sim/world/disk.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { Network } from "../../lib/sim/world/network.ts";
 import { Prng } from "../../lib/sim/prng.ts";
-import { View } from "../../lib/sim/checks/view.ts";
+import { StoreObserver } from "../../lib/sim/checks/store-observer.ts";
 import { World } from "../../lib/sim/world/world.ts";
 
 interface Bench {
@@ -23,7 +23,7 @@ interface Bench {
   readonly disk: Disk;
   readonly storage: Storage;
   readonly store: Store;
-  readonly view: View;
+  readonly view: StoreObserver;
   readonly put: (key: string, text: string) => Change;
   /** Ends the turn and makes its batch durable. */
   readonly flush: () => Promise<void>;
@@ -32,12 +32,12 @@ interface Bench {
 async function createBench(world = new World(generatePlan(1), false), name = "n1"): Promise<Bench> {
   const disk = new Disk({ nowMs: () => world.events.nowMs, delayMs: () => 0, after: (_, happen) => happen() });
   world.disks.set(name, disk);
-  const storage = disk.open({ handedOver: () => view.endTurn() });
+  const storage = disk.open({ onSubmitted: () => view.endBatch() });
   const options = { name, digestKey: DEFAULT_DIGEST_KEY, random: new Prng(name), recentDeletionsMax: 10 };
   const { store } = await openStore(storage, options);
   const clock = new MachineClock(world.events).startTime(true);
   clock.now();
-  const view: View = new View(world, name, clock, store);
+  const view: StoreObserver = new StoreObserver(world, name, clock, store);
   const bench: Bench = {
     ...{ world, disk, storage, store, view },
     put(key, text) {
@@ -192,7 +192,7 @@ test("a value that the disk loses with a batch may leave at that moment; not lat
   ]) {
     const { world, disk, store, put, flush } = await createBench();
     const network = new Network(world);
-    network.attach("n1", { disk, deliver: () => false, visited: () => false, unreachable: () => undefined });
+    network.attach("n1", { disk, deliver: () => false, deliverReversePoll: () => false, unreachable: () => undefined });
     const { dot, entry } = put("a", "one");
     await flush();
     store.applyFix(losing(dot));
@@ -239,7 +239,7 @@ test("a disk: atomic batches, crashes, failures and copies", async (t) => {
       () => "durable",
       (error: Error) => error.name,
     );
-  const first = disk.open({ handedOver: () => undefined });
+  const first = disk.open({ onSubmitted: () => undefined });
   const written = write(first, "ea");
   t.is(first.get("ea"), undefined, "not shown before it is durable");
   queue.shift()!();
@@ -247,10 +247,10 @@ test("a disk: atomic batches, crashes, failures and copies", async (t) => {
   disk.takeCopy();
   void write(first, "eb");
   t.true(disk.crash(false));
-  void write(disk.open({ handedOver: () => undefined }), "ec");
+  void write(disk.open({ onSubmitted: () => undefined }), "ec");
   t.true(disk.crash(true));
   t.deepEqual([...disk.rows().keys()], ["ea", "ec"]);
-  const second = disk.open({ handedOver: () => undefined });
+  const second = disk.open({ onSubmitted: () => undefined });
   disk.state = "full";
   const refused = write(second, "ed");
   queue.splice(0).forEach((happen) => happen());

@@ -13,7 +13,7 @@ const FOUND: Record<string, readonly number[]> = {
   "a node that is back without its folder before it was missed is taken in": [2993],
   "a node whose peers have gone draws no cluster id alone": [1664, 2273, 19_875],
   "a node and a copy of its folder do not get each other's messages": [9551],
-  "two groups that never met keep all promises once they have one name": [17_301],
+  "two groups that never met keep all promises once they have one name": [14_348, 17_301],
   "a wrong guess of the time is not held against nodes that could not know better": [4453, 5628, 20_465],
   "a read of two nodes may be refused when the other was forgotten a moment ago": [2902],
   "a first node that restarts before it has heard the cluster's id is still a member": [927],

@@ -32,7 +32,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "a record that cannot be read is shown as one that is not there",
     file: "lib/cluster/node/kv.ts",
-    find: "    throw damagedNow(error);",
+    find: "    throw damagedReadError(error);",
     replace: "    return undefined as never;",
     from: 28,
   },

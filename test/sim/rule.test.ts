@@ -5,7 +5,7 @@ import { compareDots } from "../../lib/core/data/dot.ts";
 import { merge as mergeSiblings, type Sibling, type Siblings } from "../../lib/core/data/entry.ts";
 import { judge, weigh } from "../../lib/sim/rule/judge.ts";
 import { nameOf, ruleIn, type Dot, type Entry, type Held, type MergeRule } from "../../lib/sim/rule/rule.ts";
-import { tellStory } from "../../lib/sim/rule/story.ts";
+import { formatStory } from "../../lib/sim/rule/story.ts";
 import * as start from "../../examples/11-your-own-merge-rule/rule.ts";
 
 const beginning = start as unknown as MergeRule;
@@ -56,7 +56,7 @@ const BROKEN: Readonly<Record<string, readonly [MergeRule, RegExp]>> = {
 for (const [name, [rule, expected]] of Object.entries(BROKEN)) {
   test(`broken: ${name}`, async (t) => {
     const { failed, seeds } = await judge(rule, 1, 50);
-    const { lines, end } = tellStory(failed!.steps, failed!.flaw);
+    const { lines, end } = formatStory(failed!.steps, failed!.flaw);
     t.regex(end.join(" "), expected);
     t.true(seeds < 10 && lines.length <= 6 && failed!.steps.length < failed!.stepsBefore, lines.join("\n"));
   });

@@ -116,7 +116,7 @@ function ping(from: TestMachine, to: TestMachine, sentMs: number, delayMs: () =>
   const backMs = arrivedMs + delayMs();
   const [sent, arrived, back] = [from.now(sentMs), to.now(arrivedMs), from.now(backMs)];
   to.time!.read(arrived);
-  const answer = to.time!.tell(arrived.monotonicMs);
+  const answer = to.time!.report(arrived.monotonicMs);
   from.time!.read(back);
-  from.time!.hear(to.name, to.instance, answer, sent.monotonicMs, back.monotonicMs);
+  from.time!.onReport(to.name, to.instance, answer, sent.monotonicMs, back.monotonicMs);
 }

@@ -9,7 +9,7 @@ import type { Message, RepairAnswer, RepairRequest, SketchFound, Summary, WireEn
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 import { STAMP_MS_MAX } from "../../lib/core/data/time.ts";
 import { TRUST } from "../../lib/core/time/time-votes.ts";
-import type { ToldTime } from "../../lib/core/time/time-report.ts";
+import type { TimeReport } from "../../lib/core/time/time-report.ts";
 
 /** Without null prototypes, which strict equality tells from plain objects. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record<T>(model, { noNullPrototype: true });
@@ -129,7 +129,7 @@ const plainMessage: fc.Arbitrary<Message> = fc.oneof(
 
 const ms = fc.nat({ max: STAMP_MS_MAX });
 
-const time: fc.Arbitrary<ToldTime> = record({
+const time: fc.Arbitrary<TimeReport> = record({
   ...{ ms, clockMs: ms, guessMs: ms, errorMs: ms, ageMs: ms },
   trust: fc.constantFrom(...Object.values(TRUST)),
 });

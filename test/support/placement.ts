@@ -8,7 +8,7 @@ import { Policies, type PolicyName } from "../../lib/core/policy/names.ts";
 import { show } from "../../lib/core/policy/policy.ts";
 import { dotsSeenIn } from "../../lib/core/policy/stored.ts";
 import type { Store } from "../../lib/core/store/store.ts";
-import { carryOutOperation } from "../../lib/cluster/replica/operations.ts";
+import { applyOperation } from "../../lib/cluster/replica/operations.ts";
 import type { Operation } from "../../lib/cluster/replica/input.ts";
 import { openTestStore, type TestStore } from "./stores.ts";
 
@@ -37,7 +37,7 @@ export class Placement {
 
   /** A client's operation at one of the nodes. Returns what its writer has seen then. */
   act(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
-    const applied = carryOutOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
+    const applied = applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
     if (applied === undefined) return [];
     this.#note(at, applied.gone);
     return "counter" in applied.dots ? [applied.dots] : applied.dots;

@@ -86,7 +86,7 @@ export class SpelledNodes {
     const sighting = { address, name: `node${other}`, id: `id${other}`.padEnd(8, "-"), instance: seen.instance };
     this.#carryOut(
       node,
-      life.pinger.onSighted(sighting, () => SUMMARY, at(this.#nowMs)),
+      life.pinger.onDiscovered(sighting, () => SUMMARY, at(this.#nowMs)),
     );
   }
 

@@ -39,7 +39,7 @@ const layers: Readonly<Record<string, Layer>> = {
   "net/listener": { from: ["core", "net/auth", "api/http"], node: true },
   "net/mqtt": { from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts"], node: true },
   "api/http": { from: ["core", "net/auth", "net/listener"], node: true },
-  "api/commands": { from: ["core", "api/redis", "lib/runtime/install-command.ts"], node: true },
+  "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
   "api/redis": { from: ["core", "api/commands"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
@@ -81,7 +81,7 @@ const layers: Readonly<Record<string, Layer>> = {
       // Backup files are read and written on the machine that runs the command.
       ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
       // The page and `concord doctor` share their findings.
-      ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/words.ts"],
+      ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
     ],
     node: true,
   },

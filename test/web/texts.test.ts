@@ -6,9 +6,9 @@ import fc from "fast-check";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
 import { drawingOf } from "../../lib/web/keys/history.ts";
-import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-form.ts";
+import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-format.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/web/keys/rows.ts";
-import { fingerprintsOf } from "../../lib/web/print.ts";
+import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
 import { findingsIn } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { guessFor } from "../../lib/web/see/guesses.ts";
@@ -24,7 +24,7 @@ import {
   type Story,
 } from "../../lib/web/see/story.ts";
 import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
-import { compareKeys, duration, listed, size, visible } from "../../lib/web/words.ts";
+import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { holds } from "../support/property.ts";
 
 test("paging through the key tree lists every key exactly once", (t) => {

@@ -65,7 +65,7 @@ export function remoteBackend(client: Client, name: string, connection: NodeConn
       return nodesOf(name, (await client.status()).peers);
     },
     async run(line) {
-      const { runElsewhere } = await import("../../../lib/api/redis/remote-command.ts");
+      const { runRemoteCommand: runElsewhere } = await import("../../../lib/api/redis/remote-command.ts");
       return runElsewhere(connection, line);
     },
     async keys(prefix, limit) {

@@ -126,7 +126,7 @@ async function runRedisCommand(backend: Backend, line: string): Promise<Answer> 
 
 /** Imported lazily, only when a word is not a console command. */
 async function redisCommandNames(): Promise<readonly string[]> {
-  return (await import("../../../lib/api/commands/cli-syntax.ts")).TYPED_NAMES;
+  return (await import("../../../lib/api/commands/cli-syntax.ts")).COMMAND_NAMES;
 }
 
 /** Returns the completions for the last word of the line, and that word. */

@@ -4,7 +4,7 @@
  */
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../../../lib/web/status.ts";
-import { listed } from "../../../lib/web/words.ts";
+import { listed } from "../../../lib/web/format.ts";
 import type { Why } from "../why.ts";
 
 export interface ClusterView {

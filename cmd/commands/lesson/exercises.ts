@@ -3,7 +3,7 @@
  * which test/cmd/lesson.test.ts verifies.
  */
 import { nameOf } from "../../../lib/web/status.ts";
-import { listed } from "../../../lib/web/words.ts";
+import { listed } from "../../../lib/web/format.ts";
 import type { Why } from "../why.ts";
 import { differing, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
 

@@ -9,10 +9,17 @@ import { request as send, type IncomingHttpHeaders, type IncomingMessage } from 
 import { Readable } from "node:stream";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { guardBrowsers } from "../../../lib/api/http/browsers.ts";
-import { answer, json, HttpError, errorAnswer, httpErrorOf, type Answer } from "../../../lib/api/http/exchange/answer.ts";
+import {
+  httpResponse,
+  json,
+  HttpError,
+  errorResponse,
+  httpErrorOf,
+  type HttpResponse,
+} from "../../../lib/api/http/exchange/http-response.ts";
 import { callOf, createHono, rawUrl, type Call, type Handler } from "../../../lib/api/http/exchange/call.ts";
 import { createEventStreams, STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
-import { ApiError, PROBLEM_KINDS } from "../../../lib/api/http/exchange/problem.ts";
+import { ApiError, PROBLEM_KINDS } from "../../../lib/api/http/exchange/api-error.ts";
 import { respond } from "../../../lib/api/http/exchange/response.ts";
 import { createPageRoute } from "../../../lib/api/http/page-route.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
@@ -46,7 +53,7 @@ export async function startPageServer(supervisor: Supervisor, port: number, logE
   app.use(guardBrowsers({ allowed: [], trustsOwnMachine: true, address: url }), admit({ routesOfPath: [] }));
   for (const plan of supervisor.plans) {
     // The node's own page uses relative URLs.
-    app.all(`/${plan.name}`, (c) => respond(c, answer(undefined, { location: `${plan.name}/` }, 308)));
+    app.all(`/${plan.name}`, (c) => respond(c, httpResponse(undefined, { location: `${plan.name}/` }, 308)));
     app.all(`/${plan.name}/*`, async (c) => respond(c, await proxy(plan, c.env)));
   }
   for (const [method, path, handle] of routes) {
@@ -72,11 +79,11 @@ export async function startPageServer(supervisor: Supervisor, port: number, logE
   };
 }
 
-function describeError(error: Error): Answer {
+function describeError(error: Error): HttpResponse {
   const known = httpErrorOf(error);
-  if (known !== undefined) return errorAnswer(known.status, known.message, known.headers);
-  if (error instanceof ApiError) return errorAnswer(PROBLEM_KINDS[error.kind].status, error.message);
-  return errorAnswer(500, `internal error: ${error.message}`);
+  if (known !== undefined) return errorResponse(known.status, known.message, known.headers);
+  if (error instanceof ApiError) return errorResponse(PROBLEM_KINDS[error.kind].status, error.message);
+  return errorResponse(500, `internal error: ${error.message}`);
 }
 
 type Route = readonly [method: "GET" | "POST", path: string, handle: Handler];
@@ -89,7 +96,7 @@ function createRoutes(
 ): readonly Route[] {
   const streams = createEventStreams(closing, LIMITS);
   const page = createPageRoute({ write: (_level, line) => logError(line) }, plainTextGuide);
-  const events = ({ context, incoming }: Call): Answer =>
+  const events = ({ context, incoming }: Call): HttpResponse =>
     streams.open(context, {
       log: () => reporter.log,
       lastEventId: incoming.headers["last-event-id"] as string | undefined,
@@ -97,8 +104,8 @@ function createRoutes(
       resetHint: "the missed events are no longer available; the full known history follows",
       greeting: () => reporter.begin(),
     });
-  const view = async (status = 200): Promise<Answer> => json(JSON.stringify(await reporter.now()), status);
-  const act = async (work: Promise<void>): Promise<Answer> => {
+  const view = async (status = 200): Promise<HttpResponse> => json(JSON.stringify(await reporter.now()), status);
+  const act = async (work: Promise<void>): Promise<HttpResponse> => {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<"late">((resolve) => (timer = setTimeout(() => resolve("late"), ACTION_MS_MAX)));
     const outcome = await Promise.race([work, late]).finally(() => clearTimeout(timer));
@@ -107,7 +114,7 @@ function createRoutes(
     return view(outcome === "late" ? 202 : 200);
   };
 
-  const setWire = (name: string, action: (typeof WIRE_ACTIONS)[number]): Promise<Answer> => {
+  const setWire = (name: string, action: (typeof WIRE_ACTIONS)[number]): Promise<HttpResponse> => {
     supervisor.setWire(name, action);
     return view();
   };
@@ -147,7 +154,7 @@ const NOT_FORWARDED: ReadonlySet<string> = new Set([
 ]);
 
 /** Proxies a request to the node, streaming in both directions. */
-function proxy({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "incoming" | "outgoing">): Promise<Answer> {
+function proxy({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "incoming" | "outgoing">): Promise<HttpResponse> {
   const headers = forwardedHeaders(incoming.headers);
   const options = {
     host: HOSTNAME,
@@ -162,9 +169,9 @@ function proxy({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "inc
       const responseHeaders = Object.entries(forwardedHeaders(response.headers)).map(([header, value]) => [header, String(value)]);
       const status = response.statusCode ?? 502;
       const body = status === 204 || status === 304 ? undefined : (Readable.toWeb(response) as ReadableStream<Uint8Array>);
-      resolve({ status, headers: Object.fromEntries(responseHeaders) as Answer["headers"], body });
+      resolve({ status, headers: Object.fromEntries(responseHeaders) as HttpResponse["headers"], body });
     });
-    request.on("error", (error) => resolve(errorAnswer(502, `${name} does not answer: ${error.message}`)));
+    request.on("error", (error) => resolve(errorResponse(502, `${name} does not answer: ${error.message}`)));
     outgoing.once("close", () => request.destroy());
     incoming.pipe(request);
   });

@@ -6,11 +6,11 @@
 import { isUtf8 } from "node:buffer";
 import { COMMANDS } from "./commands.ts";
 import { splitWords } from "./split-words.ts";
-import { encodeReplies, Refused, refusedBy } from "./reply.ts";
+import { encodeReplies, CommandError, toCommandError } from "./reply.ts";
 import type { CommandRunner } from "./runner.ts";
 
 /** In lower case. */
-export const TYPED_NAMES: readonly string[] = [...COMMANDS.keys()].map((name) => name.toLowerCase()).sort();
+export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()].map((name) => name.toLowerCase()).sort();
 
 /** Splits a line into words, which may be quoted. Returns undefined if a quote is not closed. */
 export function wordsOf(line: string): readonly Buffer[] | undefined {
@@ -18,30 +18,30 @@ export function wordsOf(line: string): readonly Buffer[] | undefined {
 }
 
 /** Runs a command line and resolves with the formatted reply. */
-export async function runTyped(runner: Pick<CommandRunner, "run">, line: string): Promise<string> {
+export async function runCommandLine(runner: Pick<CommandRunner, "run">, line: string): Promise<string> {
   const [name, ...args] = wordsOf(line) ?? [];
-  if (name === undefined) return formatReply(new Refused("ERR unbalanced quotes"));
+  if (name === undefined) return formatReply(new CommandError("ERR unbalanced quotes"));
   try {
     return formatReply(await runner.run(name.toString("utf8"), args));
   } catch (error) {
-    const commandError = refusedBy(error);
+    const commandError = toCommandError(error);
     if (commandError === undefined) throw error;
     return formatReply(commandError);
   }
 }
 
 function formatReply(reply: Parameters<typeof encodeReplies>[0][number]): string {
-  return showAnswer(encodeReplies([reply], 2))!.text;
+  return formatEncodedReply(encodeReplies([reply], 2))!.text;
 }
 
-export interface ShownAnswer {
+export interface FormattedReply {
   readonly text: string;
   /** The offset of the next reply. */
   readonly end: number;
 }
 
 /** Formats the RESP2 reply at offset `at`. Returns undefined if the reply is incomplete. */
-export function showAnswer(bytes: Buffer, at = 0): ShownAnswer | undefined {
+export function formatEncodedReply(bytes: Buffer, at = 0): FormattedReply | undefined {
   const lineEnd = bytes.indexOf("\r\n", at, "latin1");
   if (lineEnd < 0) return undefined;
   const [sign, rest] = [String.fromCharCode(bytes[at]!), bytes.toString("utf8", at + 1, lineEnd)];
@@ -56,11 +56,11 @@ export function showAnswer(bytes: Buffer, at = 0): ShownAnswer | undefined {
   return after + 2 > bytes.length ? undefined : { text: quoted(bytes.subarray(end, after)), end: after + 2 };
 }
 
-function formatList(bytes: Buffer, start: number, length: number): ShownAnswer | undefined {
+function formatList(bytes: Buffer, start: number, length: number): FormattedReply | undefined {
   const lines: string[] = [];
   let end = start;
   for (let i = 1; i <= length; i++) {
-    const one = showAnswer(bytes, end);
+    const one = formatEncodedReply(bytes, end);
     if (one === undefined) return undefined;
     const head = `${String(i).padStart(String(length).length)}) `;
     lines.push(head + one.text.replaceAll("\n", `\n${" ".repeat(head.length)}`));

@@ -6,26 +6,26 @@
  * An emptied collection is stored as `{}` or `[]` and treated as absent. Deleting the key would not show other nodes which parts were
  * removed.
  */
-import { parsedLately } from "../../core/data/parse-cache.ts";
+import { cachedParser } from "../../core/data/parse-cache.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { validateJson } from "../../core/json/json.ts";
 import {
   ALL_KEYS,
-  keepTime,
+  keepTtl,
   MANY,
   NO_KEYS,
   ONE_KEY,
   syntaxError,
-  wholeNumber,
-  wordOf,
+  parseInteger,
+  optionName,
   type Command,
   type Effect,
   type Store,
 } from "./command.ts";
 import { parseGlob } from "./glob.ts";
-import { OK, Pairs, Refused, type Reply } from "./reply.ts";
-import { keyOf, lettersOf, partOf, textOf, textOfPart, type Kind } from "./values.ts";
+import { OK, Pairs, CommandError, type Reply } from "./reply.ts";
+import { keyOf, unquoteJson, partOf, textOf, textOfPart, type Kind } from "./values.ts";
 
 /** Maps a hash field to its value, or a set element to itself. The map's values are JSON text. */
 export type Parts = Map<string, string>;
@@ -38,7 +38,7 @@ export const HASH_COMMANDS: readonly Command[] = [
   ...["HSET", "HMSET"].map((name) =>
     writeCommand("hash", name, "key field value [field value ...]", [3, MANY], "Sets fields", (fields, args) => {
       if (args.length % 2 === 1)
-        throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: each field needs a value`);
+        throw new CommandError(`ERR wrong number of arguments for '${name.toLowerCase()}' command: each field needs a value`);
       let added = 0;
       for (let i = 0; i < args.length; i += 2) {
         const field = textOfPart(args[i]!);
@@ -65,10 +65,10 @@ export const HASH_COMMANDS: readonly Command[] = [
     "key",
     [1, 1],
     "Returns all fields",
-    (fields) => new Map([...fields].map(([name, json]) => [name, lettersOf(json)])),
+    (fields) => new Map([...fields].map(([name, json]) => [name, unquoteJson(json)])),
   ),
   readCommand("hash", "HKEYS", "key", [1, 1], "Returns the names of all fields", (fields) => [...fields.keys()]),
-  readCommand("hash", "HVALS", "key", [1, 1], "Returns the values of all fields", (fields) => [...fields.values()].map(lettersOf)),
+  readCommand("hash", "HVALS", "key", [1, 1], "Returns the values of all fields", (fields) => [...fields.values()].map(unquoteJson)),
   readCommand("hash", "HLEN", "key", [1, 1], "Counts the fields", (fields) => fields.size),
   readCommand("hash", "HEXISTS", "key field", [2, 2], "Checks whether a field exists", (fields, [field]) =>
     Number(fields.has(textOfPart(field!))),
@@ -77,12 +77,12 @@ export const HASH_COMMANDS: readonly Command[] = [
     Buffer.byteLength(fieldValue(fields, field!) ?? ""),
   ),
   readCommand("hash", "HRANDFIELD", "key [count [WITHVALUES]]", [1, 3], "Returns random fields", (fields, [count, option]) => {
-    if (option !== undefined && wordOf(option) !== "WITHVALUES") throw syntaxError("HRANDFIELD takes WITHVALUES");
+    if (option !== undefined && optionName(option) !== "WITHVALUES") throw syntaxError("HRANDFIELD takes WITHVALUES");
     const picked = pick(fields, count);
     if (count === undefined) return picked[0] ?? null;
-    return option === undefined ? picked : new Pairs(picked.map((name) => [name, lettersOf(fields.get(name)!)] as const));
+    return option === undefined ? picked : new Pairs(picked.map((name) => [name, unquoteJson(fields.get(name)!)] as const));
   }),
-  scanCommand("hash", "HSCAN", ([name, json]) => [name, lettersOf(json)]),
+  scanCommand("hash", "HSCAN", ([name, json]) => [name, unquoteJson(json)]),
 ];
 
 export const SET_COMMANDS: readonly Command[] = [
@@ -93,7 +93,7 @@ export const SET_COMMANDS: readonly Command[] = [
   }),
   writeCommand("set", "SREM", "key element [element ...]", [2, MANY], "Removes elements", deleteParts),
   writeCommand("set", "SPOP", "key [count]", [1, 2], "Removes and returns random elements", (elements, [count]) => {
-    if (count !== undefined && wholeNumber(count) < 0) throw new Refused("ERR value is out of range, must be positive");
+    if (count !== undefined && parseInteger(count) < 0) throw new CommandError("ERR value is out of range, must be positive");
     const picked = pick(elements, count);
     for (const element of picked) elements.delete(element);
     return count === undefined ? (picked[0] ?? null) : new Set(picked);
@@ -125,14 +125,14 @@ export const SET_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     about: "Counts the elements in the intersection of the sets",
     run({ values }, [count, ...args]) {
-      const keys = args.slice(0, wholeNumber(count!));
+      const keys = args.slice(0, parseInteger(count!));
       const [option, max, ...others] = args.slice(keys.length);
-      if (keys.length === 0 || wholeNumber(count!) !== keys.length)
-        throw new Refused("ERR numkeys should be greater than 0 and not over the number of keys");
-      if (others.length > 0 || (option !== undefined && (wordOf(option) !== "LIMIT" || max === undefined)))
+      if (keys.length === 0 || parseInteger(count!) !== keys.length)
+        throw new CommandError("ERR numkeys should be greater than 0 and not over the number of keys");
+      if (others.length > 0 || (option !== undefined && (optionName(option) !== "LIMIT" || max === undefined)))
         throw syntaxError("SINTERCARD takes LIMIT");
-      const limit = max === undefined ? 0 : wholeNumber(max);
-      if (limit < 0) throw new Refused("ERR LIMIT can't be negative");
+      const limit = max === undefined ? 0 : parseInteger(max);
+      if (limit < 0) throw new CommandError("ERR LIMIT can't be negative");
       const [first, ...rest] = keys.map((key) => readParts(values, "set", keyOf(key), values.get(key)));
       const shared = [...first!.keys()].filter((element) => rest.every((set) => set.has(element))).length;
       return limit === 0 ? shared : Math.min(limit, shared);
@@ -171,7 +171,7 @@ function writeCommand(
       const reply = change(parts, args);
       if (parts.size === before.size && [...parts].every(([part, json]) => before.get(part) === json)) return { reply };
       return {
-        write: { value: Buffer.from(textFor(kind, parts), "utf8"), contentType: "", parts: POLICIES[kind], ...keepTime(current) },
+        write: { value: Buffer.from(textFor(kind, parts), "utf8"), contentType: "", parts: POLICIES[kind], ...keepTtl(current) },
         reply,
       };
     });
@@ -195,7 +195,7 @@ function scanCommand(kind: PartsKind, name: string, toReply: (part: readonly [na
     (parts, [, ...options]) => {
       let matches = (_name: string): boolean => true;
       for (let at = 0; at < options.length; at += 2) {
-        const [word, value] = [wordOf(options[at]), options[at + 1]];
+        const [word, value] = [optionName(options[at]), options[at + 1]];
         if (value === undefined || (word !== "MATCH" && word !== "COUNT"))
           throw syntaxError(`${name} takes MATCH and COUNT, each with a value`);
         if (word === "MATCH") ({ matches } = parseGlob(value.toString("utf8")));
@@ -213,15 +213,15 @@ export function partsIn(values: Store["values"], kind: PartsKind, key: string, c
 function readParts(values: Store["values"], kind: PartsKind, key: string, current: KvValue | undefined): ReadParts {
   if (current === undefined) return new Map();
   const parts = values.kindOf(key, current) === kind ? parseParts(current.value) : undefined;
-  if (parts === undefined) throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
+  if (parts === undefined) throw new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
   return parts;
 }
 
 /** Parses a JSON object or array. */
-const parseParts = parsedLately((value): ReadParts | undefined => {
+const parseParts = cachedParser((value): ReadParts | undefined => {
   const checked = validateJson(textOf(value));
   if (!checked.ok) return undefined;
-  return membersOf(checked.text) ?? new Map(elementsOf(checked.text)!.map((json) => [lettersOf(json), json]));
+  return membersOf(checked.text) ?? new Map(elementsOf(checked.text)!.map((json) => [unquoteJson(json), json]));
 });
 
 export function textFor(kind: PartsKind, parts: Parts): string {
@@ -231,7 +231,7 @@ export function textFor(kind: PartsKind, parts: Parts): string {
 
 function fieldValue(parts: ReadParts, name: Buffer): string | null {
   const json = parts.get(textOfPart(name));
-  return json === undefined ? null : lettersOf(json);
+  return json === undefined ? null : unquoteJson(json);
 }
 
 function deleteParts(parts: Parts, args: readonly Buffer[]): number {
@@ -241,7 +241,7 @@ function deleteParts(parts: Parts, args: readonly Buffer[]): number {
 /** Picks one random part, or `count` distinct ones. A negative count allows repeats. */
 function pick(parts: ReadParts, count: Buffer | undefined): string[] {
   const names = [...parts.keys()];
-  const wanted = count === undefined ? 1 : wholeNumber(count);
+  const wanted = count === undefined ? 1 : parseInteger(count);
   const randomIndex = (from: number): number => from + Math.floor(Math.random() * (names.length - from));
   if (wanted < 0) return names.length === 0 ? [] : Array.from({ length: Math.min(-wanted, PICKED_MAX) }, () => names[randomIndex(0)]!);
   const left = Math.min(wanted, names.length);

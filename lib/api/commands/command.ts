@@ -3,11 +3,11 @@
  */
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Changes } from "./transactions/changes.ts";
-import type { Channels } from "../redis/channels.ts";
+import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
-import type { KeyEvents } from "../redis/key-events.ts";
-import { Refused, type Reply } from "./reply.ts";
+import type { KeyEvents } from "./pubsub/key-events.ts";
+import { CommandError, type Reply } from "./reply.ts";
 import type { Scripts } from "./scripting/scripts.ts";
 import type { Values } from "./values.ts";
 
@@ -42,7 +42,7 @@ export interface Command {
   readonly keys: readonly [first: number, last: number, step: number];
   readonly about: string;
   /** The command may read any key. It cannot run in a transaction, which must know its read set. */
-  readonly looksAtAll?: boolean;
+  readonly readsAllKeys?: boolean;
   /** Throws or rejects with errors that `toCommandError` can convert. */
   run(store: Store, args: readonly Buffer[]): Reply | Promise<Reply>;
 }
@@ -60,26 +60,26 @@ export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name"
   return args.slice(first - 1, last < 0 ? args.length : last).filter((_, i) => i % step === 0);
 }
 
-export function syntaxError(problem: string): Refused {
-  return new Refused(`ERR syntax error: ${problem}`);
+export function syntaxError(problem: string): CommandError {
+  return new CommandError(`ERR syntax error: ${problem}`);
 }
 
 /** Throws CommandError. */
-export function wholeNumber(arg: Buffer): number {
+export function parseInteger(arg: Buffer): number {
   const text = arg.toString("latin1");
   const number = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new Refused("ERR value is not an integer or out of range: the maximum is 2^53 - 1");
+  throw new CommandError("ERR value is not an integer or out of range: the maximum is 2^53 - 1");
 }
 
 /** Throws CommandError. */
-export function checkCount({ name, count: [min, max], usage }: Pick<Command, "name" | "count" | "usage">, args: readonly unknown[]): void {
+export function checkArity({ name, count: [min, max], usage }: Pick<Command, "name" | "count" | "usage">, args: readonly unknown[]): void {
   if (args.length >= min && args.length <= max) return;
-  throw new Refused(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${usage}`.trimEnd());
+  throw new CommandError(`ERR wrong number of arguments for '${name.toLowerCase()}' command: ${name} ${usage}`.trimEnd());
 }
 
 /** An option name in upper case. */
-export function wordOf(arg: Buffer | undefined): string {
+export function optionName(arg: Buffer | undefined): string {
   return arg === undefined ? "" : arg.toString("latin1").toUpperCase();
 }
 
@@ -92,7 +92,7 @@ export function mayExpire(option: string, currentTtlMs: number | undefined, ttlM
 }
 
 /** Options that are followed by a time. */
-export const TIMES: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
+export const EXPIRY_OPTIONS: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
 
 /** The store's own limit (lib/cluster/node/kv.ts). */
 const TTL_MS_MAX = 100 * 366 * 86_400_000;
@@ -102,15 +102,15 @@ export function timeToLive(unit: string, arg: Buffer | undefined, nowMs: number,
   if (arg === undefined) throw syntaxError(`${unit} needs a time`);
   // An integer beyond 2^53 is still valid in Redis, so it must not get the "not an integer" error.
   const [large, sign] = /^(-?)\d{17,19}$/.exec(arg.toString("latin1")) ?? [];
-  const number = large === undefined ? wholeNumber(arg) : sign === "-" ? -Infinity : Infinity;
+  const number = large === undefined ? parseInteger(arg) : sign === "-" ? -Infinity : Infinity;
   const ms = unit.startsWith("P") ? number : number * 1000;
   const ttlMs = unit.endsWith("AT") ? ms - nowMs : ms;
   if (ttlMs <= TTL_MS_MAX) return ttlMs;
-  throw new Refused(`ERR invalid expire time in '${command.toLowerCase()}' command: the maximum is 100 years`);
+  throw new CommandError(`ERR invalid expire time in '${command.toLowerCase()}' command: the maximum is 100 years`);
 }
 
 /** Write options that keep the key's current TTL. */
-export function keepTime(current: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
+export function keepTtl(current: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
   const keptExpiryMs = current?.expiresAtMs ?? 0;
   return current?.expiresInMs === undefined ? { keptExpiryMs } : { keptExpiryMs, ttlMs: Math.max(1, current.expiresInMs) };
 }

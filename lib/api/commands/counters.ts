@@ -8,8 +8,8 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import { membersOf } from "../../core/json/json-parts.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "../../core/policy/decimal.ts";
-import { Refused } from "./reply.ts";
-import { lettersOf, textOf } from "./values.ts";
+import { CommandError } from "./reply.ts";
+import { unquoteJson, textOf } from "./values.ts";
 
 export interface Counters {
   /** Resolves with the new value. Rejects with CommandError if the key does not hold an integer. */
@@ -54,7 +54,7 @@ export function createCounters(kv: Kv): Counters {
     const stored = fieldsOf(kv.get(key));
     for (const [field, fieldAdditions] of fields) {
       const json = stored.get(field);
-      resolveRunningSums(json === undefined ? sums.get(field)! : numberOf(lettersOf(json)), sums.get(field)!, fieldAdditions);
+      resolveRunningSums(json === undefined ? sums.get(field)! : numberOf(unquoteJson(json)), sums.get(field)!, fieldAdditions);
     }
   };
 
@@ -120,6 +120,6 @@ function fieldsOf(value: KvValue | undefined): ReadonlyMap<string, string> {
 const NO_INTEGER = "value is not an integer or out of range";
 const NO_FLOAT = "value is not a valid float";
 
-function notAdded({ message }: Error, errorText: string): Refused {
-  return new Refused(`ERR ${message.startsWith("the sum") ? "increment or decrement would overflow" : errorText}: ${message}`);
+function notAdded({ message }: Error, errorText: string): CommandError {
+  return new CommandError(`ERR ${message.startsWith("the sum") ? "increment or decrement would overflow" : errorText}: ${message}`);
 }

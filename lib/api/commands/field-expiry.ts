@@ -4,27 +4,27 @@
  */
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
 import {
-  keepTime,
+  keepTtl,
   MANY,
   mayExpire,
   ONE_KEY,
   syntaxError,
   timeToLive,
-  TIMES,
-  wholeNumber,
-  wordOf,
+  EXPIRY_OPTIONS,
+  parseInteger,
+  optionName,
   type Command,
   type Store,
 } from "./command.ts";
 import { partsIn, textFor, type Parts } from "./collections.ts";
-import { Refused, type Reply } from "./reply.ts";
+import { CommandError, type Reply } from "./reply.ts";
 import { keyOf, partOf, textOfPart } from "./values.ts";
 
 type Ttls = Map<string, number | undefined>;
 
 const CONDITIONS = ["NX", "XX", "GT", "LT"];
 
-export const FIELD_TIME_COMMANDS: readonly Command[] = [
+export const FIELD_EXPIRY_COMMANDS: readonly Command[] = [
   {
     name: "HSETEX",
     usage:
@@ -79,23 +79,23 @@ function changeFields(store: Store, rawKey: Buffer, change: (fields: Parts, curr
     const after = textFor("hash", fields);
     if (after === before && ttls.size === 0) return { reply };
     const value = Buffer.from(after, "utf8");
-    const write: Omit<KvOperation, "key"> = { value, contentType: "", parts: "fields", partTtlsMs: ttls, ...keepTime(current) };
+    const write: Omit<KvOperation, "key"> = { value, contentType: "", parts: "fields", partTtlsMs: ttls, ...keepTtl(current) };
     return { write, reply };
   });
 }
 
 function setWithExpiry(store: Store, [key, ...args]: readonly Buffer[]): Promise<Reply> {
-  const at = args.findIndex((word) => wordOf(word) === "FIELDS");
+  const at = args.findIndex((word) => optionName(word) === "FIELDS");
   const [options, count, pairs] = [args.slice(0, Math.max(0, at)), args[at + 1], args.slice(at + 2)];
-  if (at < 0 || pairs.length === 0 || pairs.length !== 2 * wholeNumber(count ?? Buffer.from("x")))
+  if (at < 0 || pairs.length === 0 || pairs.length !== 2 * parseInteger(count ?? Buffer.from("x")))
     throw syntaxError("HSETEX needs FIELDS, the number of fields, and a value for each field");
-  const condition = ["FNX", "FXX"].includes(wordOf(options[0])) ? wordOf(options[0]) : undefined;
+  const condition = ["FNX", "FXX"].includes(optionName(options[0])) ? optionName(options[0]) : undefined;
   const [unit, time, ...more] = condition === undefined ? options : options.slice(1);
-  const word = wordOf(unit);
-  if (more.length > 0 || (unit !== undefined && word !== "KEEPTTL" && !TIMES.includes(word)))
+  const word = optionName(unit);
+  if (more.length > 0 || (unit !== undefined && word !== "KEEPTTL" && !EXPIRY_OPTIONS.includes(word)))
     throw syntaxError("HSETEX takes FNX or FXX, and one expiry option");
   const nowMs = store.nowMs();
-  const ttlMs = TIMES.includes(word) ? timeToLive(word, time, nowMs, "HSETEX") : undefined;
+  const ttlMs = EXPIRY_OPTIONS.includes(word) ? timeToLive(word, time, nowMs, "HSETEX") : undefined;
   return changeFields(store, key!, (fields, current) => {
     const ttls: Ttls = new Map();
     const names = pairs.filter((_, i) => i % 2 === 0).map(textOfPart);
@@ -122,7 +122,7 @@ function expireCommand(name: string, time: string, unit: string): Command {
     run(store, [key, amount, ...rest]) {
       const nowMs = store.nowMs();
       const ttlMs = timeToLive(unit, amount, nowMs, name);
-      const condition = CONDITIONS.includes(wordOf(rest[0])) ? wordOf(rest[0]) : undefined;
+      const condition = CONDITIONS.includes(optionName(rest[0])) ? optionName(rest[0]) : undefined;
       const names = parseFieldNames(condition === undefined ? rest : rest.slice(1));
       return changeFields(store, key!, (fields, current) => {
         const ttls: Ttls = new Map();
@@ -162,8 +162,8 @@ function ttlCommand(name: string, about: string, convert: (atMs: number, nowMs: 
 
 /** Parses `FIELDS count field ...`. Throws CommandError. */
 function parseFieldNames([word, count, ...names]: readonly Buffer[]): readonly string[] {
-  if (wordOf(word) !== "FIELDS") throw new Refused("ERR Mandatory argument FIELDS is missing or not at the right position");
-  if (count === undefined || wholeNumber(count) !== names.length || names.length === 0)
-    throw new Refused("ERR The `numfields` parameter must match the number of arguments");
+  if (optionName(word) !== "FIELDS") throw new CommandError("ERR Mandatory argument FIELDS is missing or not at the right position");
+  if (count === undefined || parseInteger(count) !== names.length || names.length === 0)
+    throw new CommandError("ERR The `numfields` parameter must match the number of arguments");
   return names.map(textOfPart);
 }

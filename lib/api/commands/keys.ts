@@ -8,13 +8,13 @@ import {
   ONE_KEY,
   syntaxError,
   timeToLive,
-  wholeNumber,
-  wordOf,
+  parseInteger,
+  optionName,
   type Command,
   type Store,
 } from "./command.ts";
 import { parseGlob, type Glob } from "./glob.ts";
-import { OK, Refused, Status, type Reply } from "./reply.ts";
+import { OK, CommandError, Status, type Reply } from "./reply.ts";
 import { keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
@@ -60,7 +60,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 7],
     effect: "read",
     keys: NO_KEYS,
-    looksAtAll: true,
+    readsAllKeys: true,
     about: "Returns a page of keys and the next cursor",
     run: scan,
   },
@@ -70,7 +70,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: NO_KEYS,
-    looksAtAll: true,
+    readsAllKeys: true,
     about: "Returns all keys that match",
     run: allKeys,
   },
@@ -80,7 +80,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
-    looksAtAll: true,
+    readsAllKeys: true,
     about: "Counts the keys",
     run: ({ values }) => values.kv.status().keys,
   },
@@ -90,7 +90,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [0, 0],
     effect: "read",
     keys: NO_KEYS,
-    looksAtAll: true,
+    readsAllKeys: true,
     about: "Returns a random key; the distribution is not uniform",
     run: randomKey,
   },
@@ -111,7 +111,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: [2, 2, 1],
     about: "Returns the size of a key and its value in bytes",
     run({ values }, [what, key, ...options]) {
-      if (wordOf(what) !== "USAGE" || (options.length > 0 && (wordOf(options[0]) !== "SAMPLES" || options.length !== 2)))
+      if (optionName(what) !== "USAGE" || (options.length > 0 && (optionName(options[0]) !== "SAMPLES" || options.length !== 2)))
         throw syntaxError("MEMORY takes USAGE key [SAMPLES count]");
       const current = values.get(key!);
       return current === undefined ? null : key!.length + current.value.length;
@@ -161,10 +161,10 @@ function flushCommand(name: string): Command {
     count: [0, 1],
     effect: "change",
     keys: NO_KEYS,
-    looksAtAll: true,
+    readsAllKeys: true,
     about: "Deletes all keys that this node holds; the deletions replicate",
     async run({ values: { kv } }, [mode]) {
-      if (!["", "ASYNC", "SYNC"].includes(wordOf(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
+      if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
       let after: string | undefined;
       do {
         const { entries, cursor } = kv.list({ limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
@@ -202,12 +202,12 @@ function expireCommand(name: string, time: string, unit: string): Command {
     about: "Sets when a key expires",
     run({ changes, nowMs }, [key, amount, ...options]) {
       const ttlMs = timeToLive(unit, amount, nowMs(), name);
-      const words = options.map(wordOf);
+      const words = options.map(optionName);
       const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
-      if (unknown !== undefined) throw new Refused(`ERR Unsupported option ${unknown.slice(0, 40)}`);
-      if (words.includes("GT") && words.includes("LT")) throw new Refused("ERR GT and LT options at the same time are not compatible");
+      if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${unknown.slice(0, 40)}`);
+      if (words.includes("GT") && words.includes("LT")) throw new CommandError("ERR GT and LT options at the same time are not compatible");
       if (words.includes("NX") && words.some((word) => word !== "NX")) {
-        throw new Refused("ERR NX and XX, GT or LT options at the same time are not compatible");
+        throw new CommandError("ERR NX and XX, GT or LT options at the same time are not compatible");
       }
       return changes.change(key!, (current) => {
         if (current === undefined || !words.every((word) => mayExpire(word, current.expiresInMs, ttlMs))) return { reply: 0 };
@@ -222,15 +222,15 @@ function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[
   let limit = 10;
   let kind: string | undefined;
   for (let at = 0; at < options.length; at += 2) {
-    const [word, value] = [wordOf(options[at]), options[at + 1]];
+    const [word, value] = [optionName(options[at]), options[at + 1]];
     if (value === undefined) throw syntaxError(`${word.slice(0, 40)} needs a value`);
     if (word === "MATCH") glob = parseGlob(value.toString("utf8"));
-    else if (word === "COUNT") limit = wholeNumber(value);
+    else if (word === "COUNT") limit = parseInteger(value);
     else if (word === "TYPE") kind = value.toString("latin1").toLowerCase();
     else throw syntaxError("SCAN takes MATCH, COUNT and TYPE");
   }
   if (limit < 1) throw syntaxError("COUNT must be at least 1");
-  const after = cursors.take(cursor!.toString("latin1"));
+  const after = cursors.resolve(cursor!.toString("latin1"));
   const page = values.kv.list({
     limit: Math.min(limit, PAGE_KEYS),
     ...(after === undefined ? {} : { after }),
@@ -239,7 +239,7 @@ function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[
   const wanted = page.entries.filter(({ key, value }) => {
     return glob?.matches(key) !== false && (kind === undefined || values.kindOf(key, value) === kind);
   });
-  return [cursors.give(page.cursor), wanted.map(({ key }) => key)];
+  return [cursors.issue(page.cursor), wanted.map(({ key }) => key)];
 }
 
 async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
@@ -249,7 +249,7 @@ async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise
   do {
     const page = values.kv.list({ prefix: glob.prefix, limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
     for (const { key } of page.entries) if (glob.matches(key)) keys.push(key);
-    if (keys.length > KEYS_MAX) throw new Refused(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
+    if (keys.length > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
     after = page.cursor;
     if (after !== undefined) await new Promise((resolve) => setImmediate(resolve));
   } while (after !== undefined);

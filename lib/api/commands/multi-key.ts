@@ -1,14 +1,14 @@
 /** Commands that read some keys and write another. Each runs as one transaction on this node. */
 import type { KvValue } from "../../core/interface/kv.ts";
-import { ALL_KEYS, MANY, syntaxError, wordOf, type Command, type Store } from "./command.ts";
+import { ALL_KEYS, MANY, syntaxError, optionName, type Command, type Store } from "./command.ts";
 import { SET_COMMANDS } from "./collections.ts";
-import { OK, Refused, type Reply } from "./reply.ts";
-import { runTogether } from "./transactions/atomic.ts";
+import { OK, CommandError, type Reply } from "./reply.ts";
+import { runAtomically } from "./transactions/atomic.ts";
 import { keyOf } from "./values.ts";
 
 const TWO_KEYS = [1, 2, 1] as const;
 
-export const SEVERAL_COMMANDS: readonly Command[] = [
+export const MULTI_KEY_COMMANDS: readonly Command[] = [
   {
     name: "COPY",
     usage: "source destination [DB 0] [REPLACE]",
@@ -17,11 +17,11 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Copies the value of a key to another key",
     run(store, [source, destination, ...options]) {
-      const words = options.map(wordOf);
+      const words = options.map(optionName);
       const replaces = words.includes("REPLACE");
       const rest = words.filter((word) => word !== "REPLACE").join(" ");
       if (rest !== "" && rest !== "DB 0") throw syntaxError("COPY takes DB 0 and REPLACE");
-      return runTogether(store, (draft) => copy(draft, source!, destination!, replaces), [source!, destination!]);
+      return runAtomically(store, (draft) => copy(draft, source!, destination!, replaces), [source!, destination!]);
     },
   },
   {
@@ -32,7 +32,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Renames a key",
     run: (store, [key, other]) =>
-      runTogether(
+      runAtomically(
         store,
         async (draft) => {
           await rename(draft, key!, other!, true);
@@ -48,7 +48,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: TWO_KEYS,
     about: "Renames a key if the new name does not exist on this node",
-    run: (store, [key, other]) => runTogether(store, (draft) => rename(draft, key!, other!, false), [key!, other!]),
+    run: (store, [key, other]) => runAtomically(store, (draft) => rename(draft, key!, other!, false), [key!, other!]),
   },
   {
     name: "SMOVE",
@@ -58,7 +58,7 @@ export const SEVERAL_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Moves an element from one set to another",
     run: (store, [source, destination, element]) =>
-      runTogether(
+      runAtomically(
         store,
         async (draft) => {
           if (draft.values.get(source!) === undefined) return 0;
@@ -86,7 +86,7 @@ function storeCommand(name: string, from: string): Command {
     keys: ALL_KEYS,
     about: `Stores the result of ${from} in a key and returns its size`,
     run: (store, [destination, ...keys]) =>
-      runTogether(
+      runAtomically(
         store,
         async (draft) => {
           const elements = [...((await runOn(draft, from, ...keys)) as ReadonlySet<string>)];
@@ -105,7 +105,7 @@ async function runOn(store: Store, name: string, ...args: readonly Buffer[]): Pr
 
 async function copy({ values }: Store, source: Buffer, destination: Buffer, replaces: boolean): Promise<number> {
   const stored = values.get(source);
-  if (source.equals(destination)) throw new Refused("ERR source and destination objects are the same");
+  if (source.equals(destination)) throw new CommandError("ERR source and destination objects are the same");
   if (stored === undefined || (!replaces && values.get(destination) !== undefined)) return 0;
   await write(values, keyOf(source), keyOf(destination), stored);
   return 1;
@@ -113,7 +113,7 @@ async function copy({ values }: Store, source: Buffer, destination: Buffer, repl
 
 async function rename({ values }: Store, key: Buffer, other: Buffer, replaces: boolean): Promise<number> {
   const stored = values.get(key);
-  if (stored === undefined) throw new Refused("ERR no such key");
+  if (stored === undefined) throw new CommandError("ERR no such key");
   if (key.equals(other)) return Number(replaces);
   if (!replaces && values.get(other) !== undefined) return 0;
   await write(values, keyOf(key), keyOf(other), stored);

@@ -4,9 +4,9 @@
  */
 import { decimalOf, PLACES_MAX, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
 import { membersOf } from "../../core/json/json-parts.ts";
-import { ONE_KEY, wholeNumber, type Command, type Store } from "./command.ts";
-import { Refused } from "./reply.ts";
-import { keyOf, lettersOf, textOf, textOfPart, type Kind } from "./values.ts";
+import { ONE_KEY, parseInteger, type Command, type Store } from "./command.ts";
+import { CommandError } from "./reply.ts";
+import { keyOf, unquoteJson, textOf, textOfPart, type Kind } from "./values.ts";
 
 export const NUMBER_COMMANDS: readonly Command[] = [
   incrementCommand("INCR", 1),
@@ -31,10 +31,10 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     keys: ONE_KEY,
     about: "Increments a field; increments from all nodes add up",
     run(store, [key, field, by]) {
-      const added = { units: BigInt(wholeNumber(by!)), places: 0 };
+      const added = { units: BigInt(parseInteger(by!)), places: 0 };
       return runIfKind("hash", store, key!, async () => {
         const current = fieldIn(store, key!, field!);
-        if (current !== undefined && decimalOf(current)?.places !== 0) throw new Refused("ERR hash value is not an integer");
+        if (current !== undefined && decimalOf(current)?.places !== 0) throw new CommandError("ERR hash value is not an integer");
         return Number(textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), added)));
       });
     },
@@ -49,7 +49,7 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     run: (store, [key, field, by]) =>
       runIfKind("hash", store, key!, async () => {
         const current = fieldIn(store, key!, field!);
-        if (current !== undefined && decimalOf(current) === undefined) throw new Refused("ERR hash value is not a float");
+        if (current !== undefined && decimalOf(current) === undefined) throw new CommandError("ERR hash value is not a float");
         return textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), floatOf(by!)));
       }),
   },
@@ -64,7 +64,7 @@ function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
     keys: ONE_KEY,
     about: sign === 1 ? "Increments a number; changes from all nodes add up" : "Decrements a number; changes from all nodes add up",
     run: (store, [key, amount]) => {
-      const added = sign * (amount === undefined ? 1 : wholeNumber(amount));
+      const added = sign * (amount === undefined ? 1 : parseInteger(amount));
       return store.counters.add(keyOf(key!), added).catch((error: unknown) => {
         checkKind("string", store, key!);
         throw error;
@@ -82,13 +82,13 @@ async function runIfKind<T>(kind: Kind, store: Store, key: Buffer, run: () => Pr
 function checkKind(kind: Kind, { values }: Store, key: Buffer): void {
   const current = values.get(key);
   if (current !== undefined && values.kindOf(keyOf(key), current) !== kind)
-    throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
+    throw new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
 }
 
 function fieldIn({ values }: Store, key: Buffer, field: Buffer): string | undefined {
   const current = values.get(key);
   const json = current && membersOf(textOf(current.value))?.get(textOfPart(field));
-  return json === undefined ? undefined : lettersOf(json);
+  return json === undefined ? undefined : unquoteJson(json);
 }
 
 /** Throws CommandError. */
@@ -101,6 +101,6 @@ function floatOf(arg: Buffer): Decimal {
     .replace(/^(-?\d+)\.(?!\d)/, "$1");
   const number = decimalOf(text);
   if (number !== undefined) return number;
-  if (/^-?(?:inf(?:inity)?|nan)$/i.test(text)) throw new Refused("ERR value is NaN or Infinity: no sum would produce a number");
-  throw new Refused(`ERR value is not a valid float: at most ${PLACES_MAX} decimal places are allowed`);
+  if (/^-?(?:inf(?:inity)?|nan)$/i.test(text)) throw new CommandError("ERR value is NaN or Infinity: no sum would produce a number");
+  throw new CommandError(`ERR value is not a valid float: at most ${PLACES_MAX} decimal places are allowed`);
 }

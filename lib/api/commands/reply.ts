@@ -32,7 +32,7 @@ export class Push {
 }
 
 /** Several replies to one command. */
-export class Several {
+export class MultiReply {
   readonly replies: readonly Reply[];
 
   constructor(replies: readonly Reply[]) {
@@ -46,7 +46,7 @@ export const NULL_ARRAY = new Status("null array");
 export const OK = new Status("OK");
 
 /** An error reply, thrown or returned. The first word of the message is a code for programs, such as ERR or WRONGTYPE. */
-export class Refused extends Error {}
+export class CommandError extends Error {}
 
 /** A string is sent as UTF-8. */
 export type Reply =
@@ -55,10 +55,10 @@ export type Reply =
   | string
   | Uint8Array
   | Status
-  | Refused
+  | CommandError
   | Pairs
   | Push
-  | Several
+  | MultiReply
   | readonly Reply[]
   | ReadonlyMap<string, Reply>
   | ReadonlySet<Reply>;
@@ -75,9 +75,9 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
 };
 
 /** Undefined for an error that is not meant for the client. */
-export function refusedBy(error: unknown): Refused | undefined {
-  if (error instanceof Refused) return error;
-  return error instanceof ConcordError ? new Refused(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
+export function toCommandError(error: unknown): CommandError | undefined {
+  if (error instanceof CommandError) return error;
+  return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }
 
 /** One encoding buffer for all connections. A large reply gets a temporary larger buffer. */
@@ -103,8 +103,8 @@ function write(reply: Reply, protocol: Protocol): void {
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
   // A line break in the message would start another reply.
-  if (reply instanceof Refused) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);
-  if (reply instanceof Several) return reply.replies.forEach((one) => write(one, protocol));
+  if (reply instanceof CommandError) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);
+  if (reply instanceof MultiReply) return reply.replies.forEach((one) => write(one, protocol));
   if (reply instanceof Push) {
     writeLine(`${protocol === 3 ? ">" : "*"}${reply.parts.length}`);
     return reply.parts.forEach((one) => write(one, protocol));

@@ -8,14 +8,14 @@ import type { Kv } from "../../core/interface/kv.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { createChanges } from "./transactions/changes.ts";
-import { createChannels, type Publication } from "../redis/channels.ts";
-import { checkCount, type Store } from "./command.ts";
+import { createChannels, type Publication } from "./pubsub/channels.ts";
+import { checkArity, type Store } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { createCounters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
-import { createKeyEvents } from "../redis/key-events.ts";
-import { whyUnknown } from "./unsupported.ts";
-import { Refused, refusedBy, type Reply } from "./reply.ts";
+import { createKeyEvents } from "./pubsub/key-events.ts";
+import { unknownCommandMessage } from "./unsupported.ts";
+import { CommandError, toCommandError, type Reply } from "./reply.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { createValues } from "./values.ts";
 
@@ -53,12 +53,12 @@ export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: R
     },
     async run(name, args) {
       const command = COMMANDS.get(name.toUpperCase());
-      if (command === undefined) throw new Refused(whyUnknown(name.toUpperCase()));
-      checkCount(command, args);
+      if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
+      checkArity(command, args);
       try {
         return await command.run(store, args.map(bytesOf));
       } catch (error) {
-        throw refusedBy(error) ?? error;
+        throw toCommandError(error) ?? error;
       }
     },
   };

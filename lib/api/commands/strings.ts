@@ -4,19 +4,19 @@ import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
 import { wasWritten } from "./transactions/changes.ts";
 import {
   ALL_KEYS,
-  keepTime,
+  keepTtl,
   MANY,
   ONE_KEY,
   syntaxError,
   timeToLive,
-  TIMES,
-  wholeNumber,
-  wordOf,
+  EXPIRY_OPTIONS,
+  parseInteger,
+  optionName,
   type Command,
   type Effect,
   type Store,
 } from "./command.ts";
-import { OK, Refused, type Reply } from "./reply.ts";
+import { OK, CommandError, type Reply } from "./reply.ts";
 import { bytesOf, keyOf } from "./values.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -49,7 +49,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "write",
     keys: ONE_KEY,
     about: "Writes a value if the key does not exist on this node",
-    run: async ({ values }, [key, value]) => Number(await wasWritten(values.kv, [{ ...values.stringAt(key!, value!), condition: ABSENT }])),
+    run: async ({ values }, [key, value]) =>
+      Number(await wasWritten(values.kv, [{ ...values.stringWrite(key!, value!), condition: ABSENT }])),
   },
   {
     name: "GETSET",
@@ -59,7 +60,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: ONE_KEY,
     about: "Writes a value and returns the previous one",
     run: ({ values, changes }, [key, value]) =>
-      changes.change(key!, (current, name) => ({ write: values.stringAt(key!, value!), reply: readToChange(values, name, current) })),
+      changes.change(key!, (current, name) => ({ write: values.stringWrite(key!, value!), reply: readToChange(values, name, current) })),
   },
   {
     name: "GETDEL",
@@ -97,7 +98,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: [1, -1, 2],
     about: "Writes several values, atomically on this node",
     async run({ values }, args) {
-      await values.kv.write(pairsOf(args).map(([key, value]) => values.stringAt(key, value)));
+      await values.kv.write(pairsOf(args).map(([key, value]) => values.stringWrite(key, value)));
       return OK;
     },
   },
@@ -109,7 +110,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: [1, -1, 2],
     about: "Writes several values if none of the keys exists on this node",
     async run({ values }, args) {
-      const operations = pairsOf(args).map(([key, value]) => ({ ...values.stringAt(key, value), condition: ABSENT }));
+      const operations = pairsOf(args).map(([key, value]) => ({ ...values.stringWrite(key, value), condition: ABSENT }));
       return Number(await wasWritten(values.kv, operations));
     },
   },
@@ -131,7 +132,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Returns a substring; both offsets are inclusive, and negative ones count from the end",
     run({ values }, [key, start, end]) {
       const bytes = read(values.kv.get(keyOf(key!))) ?? EMPTY;
-      const [from, to] = [wholeNumber(start!), wholeNumber(end!)];
+      const [from, to] = [parseInteger(start!), parseInteger(end!)];
       const indexOf = (at: number): number => (at < 0 ? Math.max(0, bytes.length + at) : at);
       return from < 0 && to < from ? EMPTY : bytes.subarray(indexOf(from), indexOf(to) + 1);
     },
@@ -144,16 +145,16 @@ export const STRING_COMMANDS: readonly Command[] = [
     keys: ONE_KEY,
     about: "Overwrites part of a value, padding with zero bytes if needed",
     run({ values, changes }, [key, offset, part]) {
-      const start = wholeNumber(offset!);
-      if (start < 0) throw new Refused("ERR offset is out of range");
-      if (start + part!.length > RANGE_END_MAX) throw new Refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+      const start = parseInteger(offset!);
+      if (start < 0) throw new CommandError("ERR offset is out of range");
+      if (start + part!.length > RANGE_END_MAX) throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
       return changes.change(key!, (current, name) => {
         const before = readToChange(values, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };
         const whole = Buffer.alloc(Math.max(before.length, start + part!.length));
         whole.set(before);
         whole.set(part!, start);
-        return { write: { ...values.stringAt(key!, whole), ...keepTime(current) }, reply: whole.length };
+        return { write: { ...values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
       });
     },
   },
@@ -167,7 +168,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     run: ({ values, changes }, [key, more]) =>
       changes.change(key!, (current, name) => {
         const whole = Buffer.concat([readToChange(values, name, current) ?? EMPTY, more!]);
-        return { write: { ...values.stringAt(key!, whole), ...keepTime(current) }, reply: whole.length };
+        return { write: { ...values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
       }),
   },
 ];
@@ -187,12 +188,12 @@ function read(value: KvValue | undefined): Uint8Array | null {
  */
 function readToChange(values: Store["values"], key: string, value: KvValue | undefined): Uint8Array | null {
   if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
-    throw new Refused("WRONGTYPE Operation against a key holding the wrong kind of value");
+    throw new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
   return read(value);
 }
 
 async function setWithoutOptions({ values }: Store, key: Buffer, value: Buffer): Promise<Reply> {
-  await values.kv.write([values.stringAt(key, value)]);
+  await values.kv.write([values.stringWrite(key, value)]);
   return OK;
 }
 
@@ -207,16 +208,17 @@ function setOptions(args: readonly Buffer[], nowMs: number): SetOptions {
   let ttlMs: number | undefined;
   const words = new Set<string>();
   for (let at = 2; at < args.length; at++) {
-    const word = wordOf(args[at]);
-    if (TIMES.includes(word)) {
+    const word = optionName(args[at]);
+    if (EXPIRY_OPTIONS.includes(word)) {
       ttlMs = timeToLive(word, args[++at], nowMs, "SET");
-      if (wholeNumber(args[at]!) <= 0) throw new Refused("ERR invalid expire time in 'set' command");
+      if (parseInteger(args[at]!) <= 0) throw new CommandError("ERR invalid expire time in 'set' command");
     } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word)) throw syntaxError(`SET has no option ${JSON.stringify(word.slice(0, 40))}`);
     words.add(word);
   }
   const keepsTtl = words.has("KEEPTTL");
   if (words.has("NX") && words.has("XX")) throw syntaxError("NX and XX cannot be combined");
-  if (TIMES.filter((word) => words.has(word)).length + Number(keepsTtl) > 1) throw syntaxError("only one expiry option is allowed");
+  if (EXPIRY_OPTIONS.filter((word) => words.has(word)).length + Number(keepsTtl) > 1)
+    throw syntaxError("only one expiry option is allowed");
   const condition = words.has("NX") ? ABSENT : words.has("XX") ? PRESENT : undefined;
   return { ttlMs, condition, returnsOld: words.has("GET"), keepsTtl };
 }
@@ -230,19 +232,19 @@ function withTtl(write: Omit<KvOperation, "key">, ttlMs: number | undefined): Om
 async function setWithOptions({ values, changes, nowMs }: Store, args: readonly Buffer[]): Promise<Reply> {
   const [key, value] = args as readonly [Buffer, Buffer];
   const { ttlMs, condition, returnsOld, keepsTtl } = setOptions(args, nowMs());
-  const write = withTtl(values.stringAt(key, value), ttlMs);
+  const write = withTtl(values.stringWrite(key, value), ttlMs);
   if (!returnsOld && !keepsTtl) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
   return changes.change(key, (current, name) => {
     const isMet = condition === undefined || (condition === PRESENT) === (current !== undefined);
     const reply = returnsOld ? readToChange(values, name, current) : isMet ? OK : null;
-    return { write: isMet ? { ...write, ...(keepsTtl ? keepTime(current) : {}) } : undefined, reply };
+    return { write: isMet ? { ...write, ...(keepsTtl ? keepTtl(current) : {}) } : undefined, reply };
   });
 }
 
 /** SET with GET or KEEPTTL reads the key, so it must wait for earlier writes. */
 export function effectOf({ name, effect }: Command, args: readonly Buffer[]): Effect {
   if (name !== "SET" || args.length === 2) return effect;
-  return args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(wordOf(option))) ? "change" : effect;
+  return args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(optionName(option))) ? "change" : effect;
 }
 
 function setExpiringCommand(name: string, usage: string, unit: string): Command {
@@ -258,12 +260,12 @@ function setExpiringCommand(name: string, usage: string, unit: string): Command 
 }
 
 function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
-  const word = wordOf(option);
+  const word = optionName(option);
   const persists = word === "PERSIST" && time === undefined;
-  if (option !== undefined && !persists && !TIMES.includes(word))
+  if (option !== undefined && !persists && !EXPIRY_OPTIONS.includes(word))
     throw syntaxError("GETEX takes EX, PX, EXAT or PXAT with a time, or PERSIST");
   const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, nowMs(), "GETEX");
-  if (ttlMs !== undefined && wholeNumber(time!) <= 0) throw new Refused("ERR invalid expire time in 'getex' command");
+  if (ttlMs !== undefined && parseInteger(time!) <= 0) throw new CommandError("ERR invalid expire time in 'getex' command");
   return changes.change(key!, (current, name) => {
     const write = ttlMs !== undefined && ttlMs <= 0 ? { value: undefined } : { value: undefined, touch: true, ttlMs };
     const isUnchanged = current === undefined || option === undefined || (persists && current.expiresInMs === undefined);
@@ -272,6 +274,6 @@ function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: rea
 }
 
 function pairsOf(args: readonly Buffer[]): (readonly [key: Buffer, value: Buffer])[] {
-  if (args.length % 2 === 1) throw new Refused("ERR wrong number of arguments for 'mset' command: each key needs a value");
+  if (args.length % 2 === 1) throw new CommandError("ERR wrong number of arguments for 'mset' command: each key needs a value");
   return args.flatMap((key, i) => (i % 2 === 0 ? [[key, args[i + 1]!] as const] : []));
 }

@@ -17,7 +17,7 @@ const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
 ];
 
 /** The error for a command that is not in the table. */
-export function whyUnknown(name: string): string {
+export function unknownCommandMessage(name: string): string {
   const why = REASONS.find(([names]) => names.test(name))?.[1];
   const shown = name.slice(0, 40);
   return why === undefined

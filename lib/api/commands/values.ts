@@ -9,7 +9,7 @@ import { keyToBytes } from "../../core/data/layout.ts";
 import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
 import { validateJson } from "../../core/json/json.ts";
 import type { Policies, PolicyName } from "../../core/policy/names.ts";
-import { Refused } from "./reply.ts";
+import { CommandError } from "./reply.ts";
 
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
@@ -28,7 +28,7 @@ export interface Values {
   kindOf(key: string, value: KvValue): Kind;
   policyOf(key: string): PolicyName;
   /** Builds the write that stores a string. */
-  stringAt(key: Buffer, bytes: Buffer): StringWrite;
+  stringWrite(key: Buffer, bytes: Buffer): StringWrite;
 }
 
 export type StringWrite = Pick<KvOperation, "key" | "value" | "contentType" | "validated">;
@@ -59,7 +59,7 @@ export function createValues(kv: Kv, policies: Policies): Values {
 
   return {
     kv,
-    stringAt: (arg, bytes) => stringFor(keyOf(arg), bytes),
+    stringWrite: (arg, bytes) => stringFor(keyOf(arg), bytes),
     on: (other) => createValues(other, policies),
     policyOf,
     kindOf,
@@ -76,14 +76,14 @@ const [QUOTE, OPEN_OBJECT, OPEN_ARRAY] = [0x22, 0x7b, 0x5b];
 /** Keys must be UTF-8. Throws CommandError. */
 export function keyOf(arg: Buffer): string {
   const key = arg.toString("utf8");
-  if (key.includes("\ufffd") && !isUtf8(arg)) throw new Refused("ERR keys must be UTF-8 text: encode other bytes as hex or base64");
+  if (key.includes("\ufffd") && !isUtf8(arg)) throw new CommandError("ERR keys must be UTF-8 text: encode other bytes as hex or base64");
   return key;
 }
 
 /** The bytes that GET returns. */
 export function bytesOf({ contentType, value }: Pick<KvValue, "contentType" | "value">): Uint8Array {
   if (contentType !== "" || value[0] !== QUOTE) return value;
-  return Buffer.from(lettersOf(textOf(value)), "utf8");
+  return Buffer.from(unquoteJson(textOf(value)), "utf8");
 }
 
 export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
@@ -91,7 +91,7 @@ export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
 }
 
 /** Unquotes a JSON string. Other JSON is returned unchanged. */
-export function lettersOf(json: string): string {
+export function unquoteJson(json: string): string {
   if (!json.startsWith('"')) return json;
   return json.endsWith('"') && !json.includes("\\") ? json.slice(1, -1) : (JSON.parse(json) as string);
 }
@@ -100,13 +100,15 @@ export function lettersOf(json: string): string {
 export function partOf(arg: Buffer): string {
   if (isWholeNumber(arg)) return arg.toString("latin1");
   if (!isUtf8(arg))
-    throw new Refused("ERR hashes and sets can only hold UTF-8 text: encode other bytes as hex or base64, or store them in their own key");
+    throw new CommandError(
+      "ERR hashes and sets can only hold UTF-8 text: encode other bytes as hex or base64, or store them in their own key",
+    );
   return JSON.stringify(arg.toString("utf8"));
 }
 
 /** Decodes a field name or set element. Throws CommandError if it is not UTF-8. */
 export function textOfPart(arg: Buffer): string {
-  return lettersOf(partOf(arg));
+  return unquoteJson(partOf(arg));
 }
 
 /** 2^53 has sixteen digits. */

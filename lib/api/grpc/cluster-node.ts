@@ -2,9 +2,9 @@
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import type { Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
-import { Pairs, Refused, refusedBy, Several, Status, type Reply } from "../commands/reply.ts";
+import { Pairs, CommandError, toCommandError, MultiReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
-import { runTogether } from "../commands/transactions/atomic.ts";
+import { runAtomically } from "../commands/transactions/atomic.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";
@@ -15,13 +15,13 @@ const TRANSIENT = /^(LOADING|BUSY|MISCONF) /;
 
 export function createClusterNode({ kv, commands, stopping }: GrpcDeps): ServiceImpl<typeof ClusterNode> {
   const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<CommandResult> => {
-    caller.mustBeAllowed(commands.roleFor(command) === "rw" ? "write" : "read");
+    caller.authorize(commands.roleFor(command) === "rw" ? "write" : "read");
     try {
       const response = toResult(await runCommand(commands, command, key === "" ? args : [key, ...args]));
       if (response.result?.case === "value") caller.willSend(response.result.value);
       return response;
     } catch (error) {
-      if (!(error instanceof Refused)) throw error;
+      if (!(error instanceof CommandError)) throw error;
       if (TRANSIENT.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
       return { errorMessage: error.message };
     }
@@ -69,15 +69,15 @@ async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
     return count;
   };
   try {
-    return await runTogether(store, body, [key]);
+    return await runAtomically(store, body, [key]);
   } catch (error) {
-    throw refusedBy(error) ?? error;
+    throw toCommandError(error) ?? error;
   }
 }
 
 function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};
-  if (reply instanceof Refused) return { errorMessage: reply.message };
+  if (reply instanceof CommandError) return { errorMessage: reply.message };
   if (typeof reply === "number") return { result: { case: "number", value: BigInt(reply) } };
   if (reply instanceof Map) {
     const fields = Object.fromEntries([...(reply as ReadonlyMap<string, Reply>)].map(([name, value]) => [name, bytesIn(value)]));
@@ -93,7 +93,7 @@ function toResult(reply: Reply): CommandResult {
 function partsOf(reply: Reply): readonly Reply[] | undefined {
   if (typeof reply !== "object" || reply === null || reply instanceof Uint8Array || reply instanceof Status) return undefined;
   if (reply instanceof Pairs) return reply.pairs.flat();
-  if (reply instanceof Several) return reply.replies;
+  if (reply instanceof MultiReply) return reply.replies;
   return Symbol.iterator in reply ? [...(reply as Iterable<Reply>)] : undefined;
 }
 

@@ -25,5 +25,5 @@ export interface GrpcDeps {
 export interface Calls {
   has(path: string): boolean;
   /** `has(path)` must be true. */
-  answer(path: string, incoming: Http2Request, outgoing: Http2Response): void;
+  handle(path: string, incoming: Http2Request, outgoing: Http2Response): void;
 }

@@ -3,12 +3,12 @@
  *
  * The services and their library are loaded by the first call, so they add nothing to startup time.
  */
-import { CALL_CODES, refuseCall, type TakeCall } from "../../net/listener/http2/calls.ts";
+import { GRPC_CODES, rejectGrpcCall, type GrpcHandler } from "../../net/listener/http2/calls.ts";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
 import type { Calls, GrpcDeps } from "./deps.ts";
 
-export interface GrpcDoor {
-  readonly take: TakeCall;
+export interface GrpcEndpoint {
+  readonly handle: GrpcHandler;
   /** Finished calls, by method and status code. */
   readonly counts: readonly CallCount[];
 }
@@ -29,7 +29,7 @@ const CODES = [
 /** Served even during overload. */
 const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
 
-export function createGrpcDoor(deps: GrpcDeps): GrpcDoor {
+export function createGrpcEndpoint(deps: GrpcDeps): GrpcEndpoint {
   const counts: CallCount[] = [];
   let calls: Calls | undefined;
   let loading: Promise<Calls> | undefined;
@@ -52,25 +52,25 @@ export function createGrpcDoor(deps: GrpcDeps): GrpcDoor {
   };
   const dispatch = (incoming: Http2Request, outgoing: Http2Response, found: Calls): void => {
     const path = pathOf(incoming);
-    if (found.has(path)) return found.answer(path, incoming, outgoing);
-    refuseCall(outgoing, CALL_CODES.unimplemented, `unknown method ${JSON.stringify(path)}; use server reflection to list the methods`);
+    if (found.has(path)) return found.handle(path, incoming, outgoing);
+    rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, `unknown method ${JSON.stringify(path)}; use server reflection to list the methods`);
   };
   return {
     counts,
-    take(incoming, outgoing, isOverloaded) {
+    handle(incoming, outgoing, isOverloaded) {
       outgoing.stream.once("close", () => count(pathOf(incoming), outgoing));
       if (isOverloaded && pathOf(incoming) !== HEALTH_CHECK)
-        return refuseCall(outgoing, CALL_CODES.unavailable, "too many requests; try again");
+        return rejectGrpcCall(outgoing, GRPC_CODES.unavailable, "too many requests; try again");
       if ((incoming.headers["grpc-encoding"] ?? "identity") !== "identity") {
         outgoing.setHeader("grpc-accept-encoding", "identity");
-        return refuseCall(outgoing, CALL_CODES.unimplemented, "compression is not supported: the only encoding is identity");
+        return rejectGrpcCall(outgoing, GRPC_CODES.unimplemented, "compression is not supported: the only encoding is identity");
       }
       if (calls !== undefined) return dispatch(incoming, outgoing, calls);
       load().then(
         (loaded) => dispatch(incoming, outgoing, loaded),
         (error: unknown) => {
           deps.log.write("error", `gRPC cannot be served: ${String(error)}`);
-          refuseCall(outgoing, CALL_CODES.unavailable, "internal error; see the node's log");
+          rejectGrpcCall(outgoing, GRPC_CODES.unavailable, "internal error; see the node's log");
         },
       );
     },

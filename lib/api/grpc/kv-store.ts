@@ -38,7 +38,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
 
   return {
     async put({ key, value, data }, { values }) {
-      values.get(CALLER).mustBeAllowed("write");
+      values.get(CALLER).authorize("write");
       if (data.length > 0 && value !== "") return { errorMessage: "set either value or data, not both" };
       try {
         await kv.write([{ key, ...contentFor(key, value, data) }]);

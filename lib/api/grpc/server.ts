@@ -5,7 +5,7 @@ import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import type { IncomingMessage } from "node:http";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
-import { HttpError } from "../http/exchange/answer.ts";
+import { HttpError } from "../http/exchange/http-response.ts";
 import { CHUNK_BYTES, UnreadBudget } from "../http/exchange/response.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { createClusterNode } from "./cluster-node.ts";
@@ -68,11 +68,11 @@ export function createCalls(deps: GrpcDeps): Calls {
 
   return {
     has: (path) => handlers.has(path),
-    answer(path, incoming, outgoing) {
+    handle(path, incoming, outgoing) {
       const { handler, route } = handlers.get(path)!;
       const isStreaming = handler.method.methodKind !== "unary";
       Object.assign(outgoing, { route });
-      outgoing.isConversation = isStreaming;
+      outgoing.isStreamingCall = isStreaming;
       if (isStreaming) {
         streams++;
         outgoing.stream.once("close", () => streams--);
@@ -105,9 +105,9 @@ function clampDeadline(headers: Headers): void {
 
 function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {
   return {
-    mustBeAllowed(effect) {
+    authorize(effect) {
       if (incoming.headers.origin !== undefined) throw new ConnectError("calls from web pages are not allowed", Code.PermissionDenied);
-      const why = access?.whyNot(incoming as unknown as IncomingMessage, effect);
+      const why = access?.denialFor(incoming as unknown as IncomingMessage, effect);
       if (why !== undefined) throw new ConnectError(why.problem, why.status === 401 ? Code.Unauthenticated : Code.PermissionDenied);
     },
     willSend(body) {
@@ -147,7 +147,7 @@ const TOO_MANY_STREAMS = new ConnectError(`${STREAMS_MAX} streaming calls are al
 /** Checked before any of the request body is read. */
 function readAccessError(caller: Caller): unknown {
   try {
-    caller.mustBeAllowed("read");
+    caller.authorize("read");
     return undefined;
   } catch (error) {
     return error;

@@ -10,11 +10,11 @@
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Context, MiddlewareHandler, Next } from "hono";
-import { whyElsewhere, type Elsewhere, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
+import { whyNotLocal, type Elsewhere, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
-import { answer, CLOSE, RETRY } from "./exchange/answer.ts";
+import { httpResponse, CLOSE, RETRY } from "./exchange/http-response.ts";
 import { expectBody, readBodyBytes } from "./exchange/body.ts";
 import { rawUrl, type HttpEnv } from "./exchange/call.ts";
 import { reject, respond } from "./exchange/response.ts";
@@ -24,9 +24,9 @@ export interface Access {
   /** Clients must send a token. */
   readonly needsToken: boolean;
   /** Whether the request's token has been revoked since it was checked. */
-  hasLostToken(incoming: IncomingMessage): boolean;
+  isTokenRevoked(incoming: IncomingMessage): boolean;
   /** The reason to deny a read or a write, or undefined to allow it. For gRPC calls, which have no routes. */
-  whyNot(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
+  denialFor(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
   /** The middleware for one route. */
   authorize(match: RouteMatch): MiddlewareHandler<HttpEnv>;
 }
@@ -43,7 +43,7 @@ export interface AccessOptions {
   /** Peers must present a certificate. */
   readonly certificates: boolean;
   /** For the log and for GET /status. */
-  readonly onRefused: (from: string, problem: string) => void;
+  readonly onDenied: (from: string, problem: string) => void;
 }
 
 /** RFC 6750: `error` is only sent to clients that presented a token. */
@@ -64,7 +64,7 @@ interface Denial {
 const DISCARD = { bytesMax: 0, timeMs: 500 } as const;
 
 export function createAccess(options: AccessOptions): Access {
-  const { verifier, certificates, clients, onRefused } = options;
+  const { verifier, certificates, clients, onDenied: onRefused } = options;
 
   const deny = async (c: Context<HttpEnv>, { status, problem, headers }: Denial): Promise<Response> => {
     const { incoming } = c.env;
@@ -81,7 +81,7 @@ export function createAccess(options: AccessOptions): Access {
     const denial = verdict.kind === "full" ? TOO_MANY_SENDERS : certificates ? checkCertificate(incoming) : undefined;
     if (verdict.kind === "again") {
       const headers = { "content-type": "application/json", ...FOR_PEERS, ...(await discardBody(incoming)) };
-      c.res = respond(c, answer(verdict.challenge, headers, 401));
+      c.res = respond(c, httpResponse(verdict.challenge, headers, 401));
     } else if (denial === undefined) {
       if (verdict.kind === "peer") expectBody(incoming, verdict.digest);
       await next();
@@ -93,7 +93,7 @@ export function createAccess(options: AccessOptions): Access {
 
   return {
     needsToken: clients === "token",
-    whyNot(incoming, effect) {
+    denialFor(incoming, effect) {
       const denial = checkClient(options, incoming, effect === "write" ? "rw" : "ro");
       if (denial !== undefined) onRefused(incoming.socket.remoteAddress ?? "a closed connection", denial.problem);
       return denial;
@@ -109,7 +109,7 @@ export function createAccess(options: AccessOptions): Access {
         who === "peer" ? (certificates ? checkCertificate(incoming) : undefined) : checkClient(options, incoming, roleFor(match, who));
       return denial === undefined ? next() : deny(c, denial);
     },
-    hasLostToken({ headers }) {
+    isTokenRevoked({ headers }) {
       const token = tokenIn(headers);
       return clients === "token" && token !== undefined && options.tokens()?.roleOf(token) === undefined;
     },
@@ -123,7 +123,7 @@ async function signResponse(c: Context<HttpEnv>, seal: Seal): Promise<void> {
   const signed = { ...Object.fromEntries(headers), "authentication-info": seal(status, bytes) };
   // Cleared first, or Hono would copy the old response's headers into yet another Response.
   c.res = undefined;
-  c.res = respond(c, answer(body === null ? undefined : bytes, signed, status));
+  c.res = respond(c, httpResponse(body === null ? undefined : bytes, signed, status));
 }
 
 const TOO_MANY_SENDERS: Denial = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
@@ -165,7 +165,7 @@ function tokenIn({ authorization = "" }: IncomingMessage["headers"]): string | u
 function checkClient({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Denial | undefined {
   if (clients === "anybody") return undefined;
   if (clients === "this machine") {
-    const why = whyElsewhere(incoming, ownMachine);
+    const why = whyNotLocal(incoming, ownMachine);
     return why === undefined ? undefined : { status: 403, problem: ELSEWHERE[why] };
   }
   const token = tokenIn(incoming.headers);

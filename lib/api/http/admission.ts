@@ -29,8 +29,8 @@ export function admit(match: RouteMatch): MiddlewareHandler<HttpEnv> {
       });
     } finally {
       // A streamed body is still reading from the store, so later writes on this connection wait for its end.
-      if (c.get("isStreaming") === true && !outgoing.destroyed) outgoing.once("close", () => outgoing.place?.answer());
-      else outgoing.place?.answer();
+      if (c.get("isStreaming") === true && !outgoing.destroyed) outgoing.once("close", () => outgoing.place?.finish());
+      else outgoing.place?.finish();
     }
   };
 }

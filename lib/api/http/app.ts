@@ -12,18 +12,18 @@ import type { Access } from "./access.ts";
 import { admit } from "./admission.ts";
 import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoutes } from "./client-file.ts";
-import { errorAnswer, HttpError, httpErrorOf, type Answer } from "./exchange/answer.ts";
+import { errorResponse, HttpError, httpErrorOf, type HttpResponse } from "./exchange/http-response.ts";
 import { createBodies } from "./exchange/body.ts";
 import { callOf, createHono, InvalidUrlError, type Call, type Handler, type HttpEnv } from "./exchange/call.ts";
-import { ApiError, problemResponse, problemOf } from "./exchange/problem.ts";
+import { ApiError, problemResponse, apiErrorOf } from "./exchange/api-error.ts";
 import { respond, UnreadBudget } from "./exchange/response.ts";
-import { createOperatorRoutes, type Health, type Upkeep } from "./operator.ts";
+import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createKeyRoutes } from "./store/key.ts";
-import { createStoreRoutes, type TakePairs } from "./store/store.ts";
+import { createStoreRoutes, type MergePairs } from "./store/store.ts";
 import type { NodeEvents } from "./v1/node-events.ts";
 import type { MemberAdmin } from "./v1/operation.ts";
 import type { OperationName, Operations } from "./v1/operations.ts";
@@ -31,18 +31,18 @@ import type { OperationName, Operations } from "./v1/operations.ts";
 export interface AppDeps {
   readonly meter: Meter;
   readonly health: Health;
-  readonly upkeep: Upkeep;
+  readonly upkeep: Maintenance;
   /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
   readonly kv: Kv & SeparateWrites;
   readonly policies: Policies;
   readonly inbox: PeerInbox;
-  readonly takePairs: TakePairs;
+  readonly takePairs: MergePairs;
   readonly events: NodeEvents;
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
   /** Called for each rejected request about keys. */
-  readonly onRefused: (request: RefusedRequest) => void;
+  readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
   readonly gate: Gate;
   readonly browsers: BrowsersOptions;
@@ -109,7 +109,7 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
         return respond(c, result);
       } catch (error) {
         const result = formatError(error, match, c.req.path) ?? internalError(error, log, match, c.req.path);
-        if (route?.waits === true && isRejection(result.status)) deps.onRefused(rejectedRequest(result.status, error, route, call));
+        if (route?.waits === true && isRejection(result.status)) deps.onRejected(rejectedRequest(result.status, error, route, call));
         return respond(c, result);
       }
     };
@@ -158,7 +158,7 @@ function rejectUnrouted({ routesOfPath }: RouteMatch, { req: { method, path } }:
 }
 
 /** A rejected request about keys, as shown to the operator. */
-export interface RefusedRequest {
+export interface RejectedRequest {
   readonly status: number;
   /** Method and path, as in the route table. */
   readonly route: string;
@@ -168,7 +168,7 @@ export interface RefusedRequest {
 
 const WHY_CHARS_MAX = 300;
 
-function rejectedRequest(status: number, error: unknown, route: Route, call: Call | undefined): RefusedRequest {
+function rejectedRequest(status: number, error: unknown, route: Route, call: Call | undefined): RejectedRequest {
   const key = call?.key === "" ? call.query.get("key") : call?.key;
   return {
     status,
@@ -179,18 +179,18 @@ function rejectedRequest(status: number, error: unknown, route: Route, call: Cal
 }
 
 /** The error in the format of the route's protocol. Undefined for an error that the client should not see. */
-function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatch, path: string): Answer | undefined {
+function formatError(error: unknown, { route, routesOfPath: [first] }: RouteMatch, path: string): HttpResponse | undefined {
   if (isV1(path) || (first !== undefined && "operation" in first)) {
-    const apiError = problemOf(error);
+    const apiError = apiErrorOf(error);
     if (apiError === undefined) return undefined;
     return problemResponse(error instanceof InvalidUrlError ? new ApiError(apiError.kind, apiError.message, { field: "URL" }) : apiError);
   }
   const known = httpErrorOf(error);
   const field = route !== undefined && "errorField" in route ? route.errorField : undefined;
-  return known && errorAnswer(known.status, known.message, known.headers, field);
+  return known && errorResponse(known.status, known.message, known.headers, field);
 }
 
-function internalError(error: unknown, log: Log, match: RouteMatch, path: string): Answer {
+function internalError(error: unknown, log: Log, match: RouteMatch, path: string): HttpResponse {
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
   log.write("error", `unexpected error in a request: ${text}`);
   return formatError(new HttpError(500, "internal error; see the node's log"), match, path)!;

@@ -10,8 +10,8 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { Context, MiddlewareHandler } from "hono";
-import { isFromLoopback, leadsHere } from "../../net/auth/own-machine.ts";
-import { CLOSE } from "./exchange/answer.ts";
+import { isFromLoopback, isOwnHost } from "../../net/auth/own-machine.ts";
+import { CLOSE } from "./exchange/http-response.ts";
 import type { HttpEnv } from "./exchange/call.ts";
 import { reject } from "./exchange/response.ts";
 
@@ -29,7 +29,7 @@ const HOST = /^(?:[\w.-]*|\[[\da-f:.]+\])(?::\d*)?$/i;
 
 export function guardBrowsers({ allowed, trustsOwnMachine, address }: BrowsersOptions): MiddlewareHandler<HttpEnv> {
   const names = new Set([new URL(address).hostname]);
-  const isTrusted = (host: string): boolean => !trustsOwnMachine || leadsHere(host, names);
+  const isTrusted = (host: string): boolean => !trustsOwnMachine || isOwnHost(host, names);
   // Nearly all requests use the same Host.
   let lastGoodHost: string | undefined;
   const check = (c: Context<HttpEnv>): Response | undefined => {

@@ -1,7 +1,7 @@
 /** GET /client.js: the client library as one file, for `import { connect } from "/client.js"`. GET /client.d.ts: its types. */
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import { answer, errorAnswer } from "./exchange/answer.ts";
+import { httpResponse, errorResponse } from "./exchange/http-response.ts";
 import type { Handler } from "./exchange/call.ts";
 import { matchesTag } from "./v1/conditions.ts";
 
@@ -25,11 +25,11 @@ function createRoute(name: Name, log: Log): Handler {
       const { text, tag } = await load();
       // Browsers revalidate each time, so after an upgrade a page gets the client that matches the node.
       const headers = { etag: `"${tag}"`, "cache-control": "no-cache", "x-content-type-options": "nosniff" };
-      if (matchesTag(incoming.headers["if-none-match"], tag)) return answer(undefined, headers, 304);
-      return answer(text, { ...headers, "content-type": TYPES[name] });
+      if (matchesTag(incoming.headers["if-none-match"], tag)) return httpResponse(undefined, headers, 304);
+      return httpResponse(text, { ...headers, "content-type": TYPES[name] });
     } catch (error) {
       log.write("warn", `cannot serve /${name}: ${error instanceof Error ? error.message : String(error)}`);
-      return errorAnswer(503, `${name} has not been built: run npm run build`);
+      return errorResponse(503, `${name} has not been built: run npm run build`);
     }
   };
 }

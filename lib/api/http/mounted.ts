@@ -5,12 +5,12 @@
 import { IncomingMessage, type ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Hono } from "hono";
-import { whyElsewhere } from "../../net/auth/own-machine.ts";
+import { whyNotLocal } from "../../net/auth/own-machine.ts";
 import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
-import { RETRY } from "./exchange/answer.ts";
+import { RETRY } from "./exchange/http-response.ts";
 import type { Bindings, FetchApp } from "./exchange/call.ts";
-import { isBodyConsumed, readAgain } from "./exchange/parsed-body.ts";
+import { isBodyConsumed, rebuildRequest } from "./exchange/parsed-body.ts";
 
 export interface Mounted {
   readonly meter: Meter;
@@ -25,7 +25,7 @@ export interface Mounted {
   /** Starts serving this app; called once. */
   serve(app: FetchApp): void;
   /** Aborts the streamed responses of the matching requests. Other responses end soon by themselves. */
-  cut(matches: (incoming: IncomingMessage) => boolean): void;
+  abortResponses(matches: (incoming: IncomingMessage) => boolean): void;
   /** Rejects new requests, and resolves when those in progress have finished or the deadline has passed. */
   close(deadlineMs: number): Promise<void>;
 }
@@ -52,8 +52,8 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     const mount = splitUrl(incoming, path);
     if (mount === undefined) return jsonError(404, `this node answers under ${path}`);
     if (app === undefined || isClosed) return jsonError(503, "this node is stopping; use another one", RETRY);
-    if (ownMachineOnly && whyElsewhere(incoming, { names }) !== undefined) return jsonError(403, ELSEWHERE);
-    const reread = isBodyConsumed(incoming) ? readAgain(incoming) : undefined;
+    if (ownMachineOnly && whyNotLocal(incoming, { names }) !== undefined) return jsonError(403, ELSEWHERE);
+    const reread = isBodyConsumed(incoming) ? rebuildRequest(incoming) : undefined;
     if (reread?.ok === false) return jsonError(500, reread.problem);
     const startedMs = performance.now();
     inFlight++;
@@ -79,7 +79,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     listener: (incoming, outgoing) => handleRequest({ fetch }, { incoming, outgoing }),
     fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), isInProcess: true }),
     serve: (given) => void (app = given),
-    cut(matches) {
+    abortResponses(matches) {
       for (const { incoming, outgoing } of streaming) if (matches(incoming)) outgoing.destroy();
     },
     async close(deadlineMs) {

@@ -1,6 +1,6 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
-import { answer, json, errorAnswer, HttpError, RETRY, type Answer } from "./exchange/answer.ts";
+import { httpResponse, json, errorResponse, HttpError, RETRY, type HttpResponse } from "./exchange/http-response.ts";
 import type { Handler } from "./exchange/call.ts";
 
 export interface Health {
@@ -18,7 +18,7 @@ export interface MetricsText {
 }
 
 /** Maintenance that an operator can request. */
-export interface Upkeep {
+export interface Maintenance {
   /** Streams a backup. Throws ConcordError. */
   backup(): ReadableStream<Uint8Array>;
   /** Starts compacting the data file. Returns the number under which the status reports it. Throws ConcordError. */
@@ -38,12 +38,12 @@ export interface OperatorRoutes {
 }
 
 /** Liveness only. Readiness is a separate check. */
-export const ALIVE: Answer = json('{"alive":true}');
+export const ALIVE: HttpResponse = json('{"alive":true}');
 
-const READY: Answer = json('{"ready":true}');
+const READY: HttpResponse = json('{"ready":true}');
 
 /** Sent while the data is being opened. Without a response, a supervisor would consider the node hung and restart it. */
-export const OPENING: Answer = notReady("the data is being opened");
+export const OPENING: HttpResponse = notReady("the data is being opened");
 
 const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "acceptRemovals"]);
 
@@ -51,7 +51,7 @@ const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "accep
 export function createOperatorRoutes(
   kv: Kv,
   health: Health,
-  upkeep: Upkeep,
+  upkeep: Maintenance,
   about: (withHistory?: boolean) => Readonly<Record<string, unknown>>,
 ): OperatorRoutes {
   return {
@@ -71,14 +71,14 @@ export function createOperatorRoutes(
 
     async metrics() {
       const { text, contentType } = await health.metrics();
-      return answer(text, { "content-type": contentType });
+      return httpResponse(text, { "content-type": contentType });
     },
 
     status: ({ query }) => json(JSON.stringify({ ...kv.status(), ...about(query.get("history") === "true") })),
 
     scrub: () => json(`{"scrub":${kv.scrub()}}`, 202),
 
-    backup: () => answer(upkeep.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
+    backup: () => httpResponse(upkeep.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
 
     compact: () => json(`{"compaction":${upkeep.compact()}}`, 202),
 
@@ -97,8 +97,8 @@ export function createOperatorRoutes(
   };
 }
 
-function notReady(reason: string): Answer {
-  return errorAnswer(503, `not ready: ${reason}`, RETRY);
+function notReady(reason: string): HttpResponse {
+  return errorResponse(503, `not ready: ${reason}`, RETRY);
 }
 
 function flagOf(query: ReadonlyMap<string, string>, name: string): boolean {

@@ -8,27 +8,27 @@ import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import { answer, errorAnswer, type Answer } from "./exchange/answer.ts";
+import { httpResponse, errorResponse, type HttpResponse } from "./exchange/http-response.ts";
 import type { Call, Handler } from "./exchange/call.ts";
 import { matchesTag } from "./v1/conditions.ts";
 
 /** `textFor` builds the response for clients that do not accept HTML. `base` is the requested URL without a trailing slash. */
 export function createPageRoute(log: Log, textFor: (base: string) => string = commandsFor): Handler {
   const load = createBuiltFile("page/index.html");
-  let page: { readonly response: Answer; readonly tag: string } | undefined;
+  let page: { readonly response: HttpResponse; readonly tag: string } | undefined;
   return async (call) => {
     const { accept = "", "if-none-match": known } = call.incoming.headers;
     if (!accept.includes("text/html"))
-      return answer(textFor(baseOf(call)), { "content-type": "text/plain; charset=utf-8", vary: "Accept" });
+      return httpResponse(textFor(baseOf(call)), { "content-type": "text/plain; charset=utf-8", vary: "Accept" });
     try {
       if (page === undefined) {
         const { text, tag } = await load();
-        page = { response: answer(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
+        page = { response: httpResponse(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
       }
       return matchesTag(known, page.tag) ? { ...page.response, status: 304, body: undefined } : page.response;
     } catch (error) {
       log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
-      return errorAnswer(503, "the page has not been built: run npm run build");
+      return errorResponse(503, "the page has not been built: run npm run build");
     }
   };
 }

@@ -24,7 +24,7 @@ export function createRouteMeters(meter: Meter): (route: Route | undefined, meth
     byRoute.set(route, counted);
   }
   return (route, method, path) => {
-    if (route?.waits === true) meter.asked[route.who === "reader" ? "reads" : "writes"]++;
+    if (route?.waits === true) meter.keyRequests[route.who === "reader" ? "reads" : "writes"]++;
     return byRoute.get(route) ?? (isV1(path) ? v1.get(method) : undefined);
   };
 }

@@ -1,5 +1,5 @@
 /** The app that runs while the port is bound but the data is not open yet. It answers health checks, and holds other requests. */
-import { RETRY } from "./exchange/answer.ts";
+import { RETRY } from "./exchange/http-response.ts";
 import { createHono, type FetchApp } from "./exchange/call.ts";
 import { reject, respond } from "./exchange/response.ts";
 import { ALIVE, OPENING } from "./operator.ts";

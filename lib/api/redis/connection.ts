@@ -6,17 +6,17 @@
  */
 import type { Socket } from "node:net";
 import type { Log } from "../../core/ports.ts";
-import type { Channels, Listener, Subscriptions } from "./channels.ts";
-import { checkCount, type Command, type Store } from "../commands/command.ts";
+import type { Channels, Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
+import { checkArity, type Command, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
-import type { KeyEvents } from "./key-events.ts";
+import type { KeyEvents } from "../commands/pubsub/key-events.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
-import { whyUnknown } from "../commands/unsupported.ts";
-import { encodeReplies, Refused, refusedBy, type Protocol, type Reply } from "../commands/reply.ts";
-import { SESSION_COMMANDS, type AboutNode, type Session, type SessionCommand } from "./session.ts";
+import { unknownCommandMessage } from "../commands/unsupported.ts";
+import { encodeReplies, CommandError, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
+import { SESSION_COMMANDS, type NodeInfo, type Session, type SessionCommand } from "./session.ts";
 import { effectOf } from "../commands/strings.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
-import { createWritten, type Written } from "./wait.ts";
+import { createWriteTracker, type WriteTracker } from "./wait.ts";
 
 export type Role = "metrics" | "ro" | "rw";
 
@@ -30,8 +30,8 @@ export interface ConnectionAccess {
   /** Undefined if clients need no token. */
   readonly tokens: (() => Tokens | undefined) | undefined;
   /** The reason to reject this connection, if any. */
-  whyNot(socket: Socket): string | undefined;
-  onRefused(from: string, problem: string): void;
+  denialFor(socket: Socket): string | undefined;
+  onDenied(from: string, problem: string): void;
 }
 
 /** Commands since startup. A failed command is counted under its kind and also in `refused`. */
@@ -50,7 +50,7 @@ export interface ConnectionDeps {
   readonly access: ConnectionAccess | undefined;
   /** Commands wait until the node has contacted its peers. */
   readonly gate: { readonly isOpen: boolean; readonly opened: Promise<void> };
-  readonly about: AboutNode;
+  readonly about: NodeInfo;
   readonly log: Log;
   readonly limits: ReaderLimits;
 }
@@ -89,12 +89,12 @@ const LINGER_MS = 500;
 const SUBSCRIBED_MODE_HINT =
   "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
 
-const INTERNAL = new Refused("ERR internal error; see the node's log");
+const INTERNAL = new CommandError("ERR internal error; see the node's log");
 
 /** A subscriber with more unread bytes than this is disconnected. */
 const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
 
-export class Connection implements Session, Listener {
+export class Connection implements Session, Subscriber {
   readonly id: number;
   name = "";
   protocol: Protocol = 2;
@@ -103,7 +103,7 @@ export class Connection implements Session, Listener {
   readonly #socket: Socket;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
-  readonly #writeTracker: Written;
+  readonly #writeTracker: WriteTracker;
   #token: string | undefined;
   #role: Role | undefined;
   /** The token set from which `#role` was derived. */
@@ -132,13 +132,13 @@ export class Connection implements Session, Listener {
       this.subscriptions.close();
       this.transaction.unwatch();
     });
-    this.#writeTracker = createWritten(deps.store.values.kv);
+    this.#writeTracker = createWriteTracker(deps.store.values.kv);
     this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : UNAUTHENTICATED_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
     socket.on("drain", () => this.#work());
   }
 
-  get about(): AboutNode {
+  get about(): NodeInfo {
     return this.#deps.about;
   }
 
@@ -152,21 +152,21 @@ export class Connection implements Session, Listener {
 
   /** The connection is only waiting for the rest of a partly received command. */
   get isStalled(): boolean {
-    return this.#slots.length === 0 && this.#next === undefined && this.#reader.isInside;
+    return this.#slots.length === 0 && this.#next === undefined && this.#reader.hasPartialCommand;
   }
 
   /** A token is required, and the client has not sent one. */
-  get isStranger(): boolean {
+  get isUnauthenticated(): boolean {
     return this.#deps.access?.tokens !== undefined && this.#token === undefined;
   }
 
-  take(packet: Buffer): void {
+  receive(packet: Buffer): void {
     if (this.#isEnding) return;
     this.#reader.push(packet);
     this.#work();
   }
 
-  speak(protocol: Protocol): void {
+  setProtocol(protocol: Protocol): void {
     this.#flush();
     this.protocol = protocol;
   }
@@ -176,13 +176,15 @@ export class Connection implements Session, Listener {
     if (access?.tokens === undefined) {
       // Like Redis, whose default user accepts any password until one is set.
       if (namesUser) return;
-      throw new Refused("ERR AUTH <password> called without any password configured for the default user: this node does not use tokens");
+      throw new CommandError(
+        "ERR AUTH <password> called without any password configured for the default user: this node does not use tokens",
+      );
     }
     const tokens = access.tokens();
     const role = dataRoleOf(tokens, token);
     if (role === undefined) {
-      access.onRefused(this.#socket.remoteAddress ?? "a closed connection", "the token is not in this node's token file");
-      throw new Refused("WRONGPASS invalid username-password pair: the token is not in this node's token file");
+      access.onDenied(this.#socket.remoteAddress ?? "a closed connection", "the token is not in this node's token file");
+      throw new CommandError("WRONGPASS invalid username-password pair: the token is not in this node's token file");
     }
     [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
     this.#reader.limits = limits;
@@ -193,13 +195,13 @@ export class Connection implements Session, Listener {
   }
 
   /** Disconnects the client if its token was revoked. A subscriber may never send another command that would be checked. */
-  lookAgain(): void {
+  recheckToken(): void {
     const tokens = this.#deps.access?.tokens;
     if (tokens === undefined || this.#token === undefined || dataRoleOf(tokens(), this.#token) !== undefined) return;
     this.#socket.end("-NOAUTH the token has been revoked\r\n", () => this.#socket.destroy());
   }
 
-  checkKnown(): void {
+  checkAuthenticated(): void {
     this.#checkRole("read");
   }
 
@@ -208,12 +210,12 @@ export class Connection implements Session, Listener {
   }
 
   /** Sends a pub/sub message. */
-  tell(bytes: Buffer): void {
+  sendMessage(bytes: Buffer): void {
     if (this.#isEnding || !this.#socket.writable) return;
     try {
       this.#checkRole("read");
       if (this.#socket.writableLength > UNREAD_BYTES_MAX)
-        throw new Refused(`it has more than ${UNREAD_BYTES_MAX} bytes of unread messages`);
+        throw new CommandError(`it has more than ${UNREAD_BYTES_MAX} bytes of unread messages`);
     } catch (error) {
       this.#deps.log.write("warn", `disconnected a subscriber: ${error instanceof Error ? error.message : String(error)}`);
       return void this.#socket.destroy();
@@ -297,12 +299,17 @@ export class Connection implements Session, Listener {
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
     if (name === "SELECT") this.#hasNoDatabase = args.length !== 1 || !/^-?0+$/.test(args[0]!.toString("latin1"));
-    if (this.transaction.isOpen && SESSION_TABLE.get(name)?.isOfTransactions !== true && !HTTP_WORDS.has(name)) {
+    if (this.transaction.isOpen && SESSION_TABLE.get(name)?.runsInsideMulti !== true && !HTTP_WORDS.has(name)) {
       this.#queue(name, command, args);
       return true;
     }
-    if (this.protocol === 2 && this.subscriptions.count > 0 && SESSION_TABLE.get(name)?.isOfListeners !== true && !HTTP_WORDS.has(name)) {
-      this.#reply(this.#errorReply(new Refused(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
+    if (
+      this.protocol === 2 &&
+      this.subscriptions.count > 0 &&
+      SESSION_TABLE.get(name)?.allowedWhileSubscribed !== true &&
+      !HTTP_WORDS.has(name)
+    ) {
+      this.#reply(this.#errorReply(new CommandError(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
       return true;
     }
     const effect = command === undefined ? "read" : effectOf(command, args);
@@ -323,12 +330,12 @@ export class Connection implements Session, Listener {
     try {
       const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
-        checkCount(session, args);
+        checkArity(session, args);
         return this.#reply(this.transaction.queue({ ...session, run: (_, queuedArgs) => session.run(this, queuedArgs) }, args));
       }
       if (command === undefined)
-        throw new Refused(SESSION_TABLE.has(name) ? `ERR ${name} is not allowed in a transaction` : whyUnknown(name));
-      if (command.looksAtAll === true) throw new Refused(`ERR ${name} reads all keys, so it is not allowed in a transaction`);
+        throw new CommandError(SESSION_TABLE.has(name) ? `ERR ${name} is not allowed in a transaction` : unknownCommandMessage(name));
+      if (command.readsAllKeys === true) throw new CommandError(`ERR ${name} reads all keys, so it is not allowed in a transaction`);
       this.#admit(command, args);
       this.#reply(this.transaction.queue(command, args));
     } catch (error) {
@@ -347,9 +354,9 @@ export class Connection implements Session, Listener {
     const needed = command.effect === "read" ? "read" : "write";
     this.#deps.counts[needed]++;
     this.#checkRole(needed);
-    checkCount(command, args);
+    checkArity(command, args);
     if (this.#hasNoDatabase && !WITHOUT_DATABASE.has(command.name))
-      throw new Refused("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
+      throw new CommandError("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
     if (needed === "write") this.#writeTracker.note(command, args);
   }
 
@@ -361,9 +368,9 @@ export class Connection implements Session, Listener {
       this.#isEnding = true;
     }
     const command = SESSION_TABLE.get(name);
-    if (command?.isFirst !== true) this.#checkRole("read");
-    if (command === undefined) throw new Refused(whyUnknown(name));
-    checkCount(command, args);
+    if (command?.allowedBeforeAuth !== true) this.#checkRole("read");
+    if (command === undefined) throw new CommandError(unknownCommandMessage(name));
+    checkArity(command, args);
     return command.run(this, args);
   }
 
@@ -376,9 +383,9 @@ export class Connection implements Session, Listener {
       this.#roleSource = tokens;
       this.#role = this.#token === undefined ? undefined : dataRoleOf(tokens, this.#token);
     }
-    if (this.#role === undefined) throw new Refused("NOAUTH Authentication required: send AUTH TOKEN");
+    if (this.#role === undefined) throw new CommandError("NOAUTH Authentication required: send AUTH TOKEN");
     if (this.#role === "ro" && needed === "write") {
-      throw new Refused("NOPERM this token is read-only: use one that the token file lists with rw");
+      throw new CommandError("NOPERM this token is read-only: use one that the token file lists with rw");
     }
   }
 
@@ -427,9 +434,9 @@ export class Connection implements Session, Listener {
     if (this.#socket.writable) this.#socket.write(bytes);
   }
 
-  #errorReply(error: unknown): Refused {
+  #errorReply(error: unknown): CommandError {
     this.#deps.counts.refused++;
-    const commandError = refusedBy(error);
+    const commandError = toCommandError(error);
     if (commandError !== undefined) return commandError;
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     this.#deps.log.write("error", `a command failed unexpectedly: ${text}`);

@@ -26,7 +26,7 @@ function isInlineCommand(first: Buffer): boolean {
 }
 
 /** Rejects Redis clients while the data is being opened. Clients retry after LOADING. */
-export function refuseEarly(first: Buffer, socket: Socket): boolean {
+export function rejectWhileLoading(first: Buffer, socket: Socket): boolean {
   if (!isRedis(first)) return false;
   socket.end("-LOADING the data is being opened; try again\r\n", () => socket.destroy());
   return true;

@@ -5,7 +5,7 @@
  * Parsing takes linear time: the parser keeps its state within a partial command, and joins a long argument only when its last byte has
  * arrived. Arguments are views of the packets and must not be modified.
  */
-import { Refused } from "../commands/reply.ts";
+import { CommandError } from "../commands/reply.ts";
 import { splitWords } from "../commands/split-words.ts";
 
 export interface ReaderLimits {
@@ -44,7 +44,7 @@ export class CommandReader {
   }
 
   /** Part of a command has been received. */
-  get isInside(): boolean {
+  get hasPartialCommand(): boolean {
     return this.#argumentsLeft > 0 || this.#at < this.#buffer.length || this.#queuedBytes > 0;
   }
 
@@ -107,11 +107,11 @@ export class CommandReader {
     if (this.#length < 0) {
       if (this.#at === this.#buffer.length) return this.#need(1) !== undefined;
       if (this.#buffer[this.#at] !== DOLLAR) {
-        throw new Refused(`ERR Protocol error: expected '$', got '${String.fromCharCode(this.#buffer[this.#at]!)}'`);
+        throw new CommandError(`ERR Protocol error: expected '$', got '${String.fromCharCode(this.#buffer[this.#at]!)}'`);
       }
       const length = this.#readLength();
       if (length === undefined) return false;
-      if (length < 0) throw new Refused("ERR Protocol error: invalid bulk length");
+      if (length < 0) throw new CommandError("ERR Protocol error: invalid bulk length");
       this.#bytes += length;
       if (this.#bytes > this.limits.bytesMax) throw tooLarge(`invalid bulk length: a command is limited to ${this.limits.bytesMax} bytes`);
       this.#length = length;
@@ -119,7 +119,7 @@ export class CommandReader {
     const end = this.#at + this.#length;
     if (end + 2 > this.#buffer.length) return this.#need(this.#length + 2) !== undefined;
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF)
-      throw new Refused("ERR Protocol error: an argument is longer than its declared length");
+      throw new CommandError("ERR Protocol error: an argument is longer than its declared length");
     this.#command.push(this.#buffer.subarray(this.#at, end));
     this.#at = end + 2;
     this.#length = -1;
@@ -140,7 +140,7 @@ export class CommandReader {
       number = number * 10 + digit;
     }
     const isWrong = at - first > LENGTH_CHARS_MAX || (at < buffer.length && (at === first || buffer[at] !== CR));
-    if (isWrong || (at + 1 < buffer.length && buffer[at + 1] !== LF)) throw new Refused("ERR Protocol error: invalid length");
+    if (isWrong || (at + 1 < buffer.length && buffer[at + 1] !== LF)) throw new CommandError("ERR Protocol error: invalid length");
     if (at + 2 > buffer.length) return this.#need(buffer.length - this.#at + 1);
     this.#at = at + 2;
     return isNegative ? -number : number;
@@ -150,12 +150,12 @@ export class CommandReader {
   #readInline(): Buffer[] | undefined {
     const end = this.#buffer.indexOf(LF, this.#at);
     const length = (end < 0 ? this.#buffer.length : end) - this.#at;
-    if (length > Math.min(LINE_BYTES_MAX, this.limits.bytesMax)) throw new Refused("ERR Protocol error: too big inline request");
+    if (length > Math.min(LINE_BYTES_MAX, this.limits.bytesMax)) throw new CommandError("ERR Protocol error: too big inline request");
     if (end < 0) return this.#need(length + 1);
     const line = this.#buffer.subarray(this.#at, end);
     this.#at = end + 1;
     const words = splitWords(line.toString("latin1"));
-    if (words === undefined) throw new Refused("ERR Protocol error: unbalanced quotes in request");
+    if (words === undefined) throw new CommandError("ERR Protocol error: unbalanced quotes in request");
     return words;
   }
 
@@ -165,6 +165,6 @@ export class CommandReader {
   }
 }
 
-function tooLarge(problem: string): Refused {
-  return new Refused(`ERR Protocol error: ${problem}`);
+function tooLarge(problem: string): CommandError {
+  return new CommandError(`ERR Protocol error: ${problem}`);
 }

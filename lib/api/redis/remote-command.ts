@@ -2,9 +2,9 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { ConcordError } from "../../core/errors.ts";
-import { showAnswer, wordsOf } from "../commands/cli-syntax.ts";
+import { formatEncodedReply, wordsOf } from "../commands/cli-syntax.ts";
 
-export interface Elsewhere {
+export interface RemoteNode {
   /** The node's base URL. */
   readonly url: string;
   readonly token?: string | undefined;
@@ -15,7 +15,7 @@ export interface Elsewhere {
 const IDLE_TIMEOUT_MS = 30_000;
 
 /** Resolves with the formatted reply. Rejects with `peer-failed` if the node does not reply in the Redis protocol. */
-export async function runElsewhere({ url, token, ca }: Elsewhere, line: string): Promise<string> {
+export async function runRemoteCommand({ url, token, ca }: RemoteNode, line: string): Promise<string> {
   const words = wordsOf(line);
   if (words === undefined) return "Error: unbalanced quotes";
   const { protocol, hostname, port, pathname } = new URL(url);
@@ -50,7 +50,7 @@ function commandFailed(url: string, why: string): ConcordError {
 function lastReply(received: Buffer, replies: number): string | undefined {
   let at = 0;
   for (let left = replies; ; left--) {
-    const formatted = showAnswer(received, at);
+    const formatted = formatEncodedReply(received, at);
     if (formatted === undefined || left === 1 || received[at] === 0x2d) return formatted?.text;
     at = formatted.end;
   }

@@ -6,10 +6,10 @@ import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
 import { isRedis } from "./listener.ts";
-import { SESSION_COMMANDS, type AboutCommand, type AboutNode } from "./session.ts";
+import { SESSION_COMMANDS, type CommandInfo, type NodeInfo } from "./session.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
-  readonly about: Pick<AboutNode, "version" | "port" | "isDurable">;
+  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable">;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
@@ -17,9 +17,9 @@ export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log
 
 export interface RedisServer {
   /** Takes a new connection if its first bytes, already read into `packet`, are the Redis protocol. */
-  readonly take: (packet: Buffer, socket: Socket) => boolean;
+  readonly accept: (packet: Buffer, socket: Socket) => boolean;
   /** Call after the tokens have changed. */
-  lookAgain(): void;
+  recheckTokens(): void;
   readonly connections: number;
   readonly counts: Readonly<CommandCounts>;
 }
@@ -41,13 +41,13 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const { kv } = store.values;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
-  const about: AboutNode = {
+  const about: NodeInfo = {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,
     connections: () => sockets.size,
     keys: () => kv.status().keys,
     peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
-    commands: new Map<string, AboutCommand>([...COMMANDS, ...SESSION_COMMANDS.map((command) => [command.name, command] as const)]),
+    commands: new Map<string, CommandInfo>([...COMMANDS, ...SESSION_COMMANDS.map((command) => [command.name, command] as const)]),
   };
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
@@ -61,9 +61,9 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
 
   return {
     counts,
-    take(packet, socket) {
+    accept(packet, socket) {
       if (!isRedis(packet)) return false;
-      const problem = access?.whyNot(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
+      const problem = access?.denialFor(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
       if (problem !== undefined || stopping.aborted) {
         socket.end(`-${problem ?? "LOADING this node is stopping; try another node"}\r\n`, () => socket.destroy());
         return true;
@@ -74,15 +74,15 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       socket.setTimeout(STALLED_MS);
       socket.on("timeout", () => {
         // An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer.
-        if (socket.writableLength > 0 || connection.isStranger || connection.isStalled) socket.destroy();
+        if (socket.writableLength > 0 || connection.isUnauthenticated || connection.isStalled) socket.destroy();
       });
       socket.on("end", () => connection.finish());
-      socket.on("data", (more: Buffer) => connection.take(more));
-      connection.take(packet);
+      socket.on("data", (more: Buffer) => connection.receive(more));
+      connection.receive(packet);
       return true;
     },
-    lookAgain() {
-      for (const connection of sockets.values()) connection.lookAgain();
+    recheckTokens() {
+      for (const connection of sockets.values()) connection.recheckToken();
     },
     get connections() {
       return sockets.size;

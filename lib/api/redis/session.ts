@@ -1,13 +1,13 @@
 /**
  * Commands that concern the connection or the whole node: authentication, protocol version, transactions, subscriptions and introspection.
  */
-import { subscribe, tellOfChannels, unsubscribe } from "../commands/channels-commands.ts";
-import type { Channels, Subscriptions } from "./channels.ts";
-import { ALL_KEYS, MANY, NO_KEYS, syntaxError, wholeNumber, wordOf, type Command } from "../commands/command.ts";
+import { subscribe, runPubsub, unsubscribe } from "../commands/pubsub/commands.ts";
+import type { Channels, Subscriptions } from "../commands/pubsub/channels.ts";
+import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command } from "../commands/command.ts";
 import { parseGlob } from "../commands/glob.ts";
-import type { KeyEvents } from "./key-events.ts";
+import type { KeyEvents } from "../commands/pubsub/key-events.ts";
 import type { Transaction } from "../commands/transactions/transaction.ts";
-import { OK, Refused, Status, type Protocol, type Reply } from "../commands/reply.ts";
+import { OK, CommandError, Status, type Protocol, type Reply } from "../commands/reply.ts";
 
 /** Clients use the version to decide which commands they can send. */
 const REDIS_VERSION = "7.2.0";
@@ -18,11 +18,11 @@ export interface Session {
   readonly protocol: Protocol;
   name: string;
   /** Takes effect with the next reply. */
-  speak(protocol: Protocol): void;
+  setProtocol(protocol: Protocol): void;
   /** Throws CommandError. */
   authenticate(token: string, namesUser: boolean): void;
   /** Throws CommandError if the client still has to authenticate. */
-  checkKnown(): void;
+  checkAuthenticated(): void;
   /** Throws CommandError unless the token may write. */
   checkWriter(): void;
   readonly transaction: Transaction;
@@ -33,10 +33,10 @@ export interface Session {
   end(): void;
   /** Waits until `peers` other nodes hold this connection's writes, and returns how many do. */
   waitFor(peers: number, timeoutMs: number): Promise<number>;
-  readonly about: AboutNode;
+  readonly about: NodeInfo;
 }
 
-export interface AboutNode {
+export interface NodeInfo {
   readonly version: string;
   readonly port: number;
   /** False when the data is in memory only. */
@@ -46,18 +46,18 @@ export interface AboutNode {
   keys(): number;
   peersUp(): number;
   /** Every command, for COMMAND. */
-  readonly commands: ReadonlyMap<string, AboutCommand>;
+  readonly commands: ReadonlyMap<string, CommandInfo>;
 }
 
-export type AboutCommand = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
+export type CommandInfo = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
 
 export interface SessionCommand extends Omit<Command, "effect" | "run"> {
   /** Allowed before authentication. */
-  readonly isFirst?: boolean;
+  readonly allowedBeforeAuth?: boolean;
   /** Runs immediately, even between MULTI and EXEC. */
-  readonly isOfTransactions?: boolean;
+  readonly runsInsideMulti?: boolean;
   /** Allowed for a RESP2 client that has subscriptions. */
-  readonly isOfListeners?: boolean;
+  readonly allowedWhileSubscribed?: boolean;
   run(session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;
 }
 
@@ -68,7 +68,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [0, 1],
     keys: NO_KEYS,
     about: "Returns PONG, or the message",
-    isOfListeners: true,
+    allowedWhileSubscribed: true,
     run({ protocol, subscriptions }, [message]) {
       if (protocol === 2 && subscriptions.count > 0) return ["pong", message ?? ""];
       return message ?? new Status("PONG");
@@ -81,7 +81,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [1, 2],
     keys: NO_KEYS,
     about: "Authenticates with one of the node's tokens; the name is ignored",
-    isFirst: true,
+    allowedBeforeAuth: true,
     run(session, args) {
       session.authenticate(args.at(-1)!.toString("utf8"), args.length === 2);
       return OK;
@@ -93,7 +93,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [0, 6],
     keys: NO_KEYS,
     about: "Selects the protocol version, 2 or 3",
-    isFirst: true,
+    allowedBeforeAuth: true,
     run: hello,
   },
   { name: "SELECT", usage: "0", count: [1, 1], keys: NO_KEYS, about: "Selects a database; only 0 exists", run: select },
@@ -103,9 +103,9 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [0, MANY],
     keys: NO_KEYS,
     about: "Closes the connection",
-    isFirst: true,
-    isOfTransactions: true,
-    isOfListeners: true,
+    allowedBeforeAuth: true,
+    runsInsideMulti: true,
+    allowedWhileSubscribed: true,
     run(session) {
       session.end();
       return OK;
@@ -115,14 +115,14 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
   transactionCommand("EXEC", "Runs the queued commands atomically on this node", (transaction) => transaction.execute()),
   transactionCommand("DISCARD", "Discards the queued commands", (transaction) => transaction.discard()),
   transactionCommand("WATCH", "Aborts the next EXEC if one of the keys changes", (transaction, keys) => transaction.watch(keys), [1, MANY]),
-  { ...transactionCommand("UNWATCH", "Stops watching all keys", (transaction) => transaction.unwatch()), isOfTransactions: false },
+  { ...transactionCommand("UNWATCH", "Stops watching all keys", (transaction) => transaction.unwatch()), runsInsideMulti: false },
   {
     name: "WAIT",
     usage: "nodes milliseconds",
     count: [2, 2],
     keys: NO_KEYS,
     about: "Waits until this many other nodes hold the connection's writes; returns how many do",
-    run: (session, [nodes, ms]) => session.waitFor(wholeNumber(nodes!), wholeNumber(ms!)),
+    run: (session, [nodes, ms]) => session.waitFor(parseInteger(nodes!), parseInteger(ms!)),
   },
   subscriptionCommand("SUBSCRIBE", "channel [channel ...]", "Subscribes to channels", (subscriptions, names) =>
     subscribe(subscriptions, "channel", names),
@@ -142,7 +142,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Describes the subscriptions on this node",
-    run: ({ channels }, [subcommand, ...args]) => tellOfChannels(channels, wordOf(subcommand), args),
+    run: ({ channels }, [subcommand, ...args]) => runPubsub(channels, optionName(subcommand), args),
   },
   {
     name: "CLIENT",
@@ -179,7 +179,7 @@ function transactionCommand(
 ): SessionCommand {
   const usage = count[1] === 0 ? "" : "key [key ...]";
   const keys = count[1] === 0 ? NO_KEYS : ALL_KEYS;
-  return { name, usage, count, keys, about, isOfTransactions: true, run: ({ transaction }, args) => run(transaction, args) };
+  return { name, usage, count, keys, about, runsInsideMulti: true, run: ({ transaction }, args) => run(transaction, args) };
 }
 
 function subscriptionCommand(
@@ -189,24 +189,32 @@ function subscriptionCommand(
   run: (subscriptions: Subscriptions, names: readonly Buffer[]) => Reply,
 ): SessionCommand {
   const count = [usage.startsWith("[") ? 0 : 1, MANY] as const;
-  return { name, usage, count, keys: NO_KEYS, about, isOfListeners: true, run: ({ subscriptions }, names) => run(subscriptions, names) };
+  return {
+    name,
+    usage,
+    count,
+    keys: NO_KEYS,
+    about,
+    allowedWhileSubscribed: true,
+    run: ({ subscriptions }, names) => run(subscriptions, names),
+  };
 }
 
 function hello(session: Session, [version, ...options]: readonly Buffer[]): Reply {
-  const protocol = version === undefined ? session.protocol : wholeNumber(version);
-  if (protocol !== 2 && protocol !== 3) throw new Refused("NOPROTO unsupported protocol version: use 2 or 3");
+  const protocol = version === undefined ? session.protocol : parseInteger(version);
+  if (protocol !== 2 && protocol !== 3) throw new CommandError("NOPROTO unsupported protocol version: use 2 or 3");
   let name = session.name;
   for (let at = 0; at < options.length;) {
-    const word = wordOf(options[at]);
+    const word = optionName(options[at]);
     const isAuth = word === "AUTH" && at + 2 < options.length;
     if (!isAuth && (word !== "SETNAME" || at + 1 >= options.length)) throw syntaxError("HELLO takes AUTH name token, and SETNAME name");
     if (isAuth) session.authenticate(options[at + 2]!.toString("utf8"), true);
     else name = clientName(options[at + 1]!);
     at += isAuth ? 3 : 2;
   }
-  session.checkKnown();
+  session.checkAuthenticated();
   session.name = name;
-  session.speak(protocol);
+  session.setProtocol(protocol);
   return new Map<string, Reply>([
     ["server", "redis"],
     ["version", REDIS_VERSION],
@@ -219,35 +227,35 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
 }
 
 function select(_session: Session, [index]: readonly Buffer[]): Reply {
-  if (wholeNumber(index!) === 0) return OK;
-  throw new Refused("ERR DB index is out of range: only database 0 exists; use a key prefix instead");
+  if (parseInteger(index!) === 0) return OK;
+  throw new CommandError("ERR DB index is out of range: only database 0 exists; use a key prefix instead");
 }
 
 function clientName(arg: Buffer): string {
   const name = arg.toString("latin1");
   if (/^[!-~]{0,255}$/.test(name)) return name;
-  throw new Refused("ERR Client names cannot contain spaces, newlines or special characters.");
+  throw new CommandError("ERR Client names cannot contain spaces, newlines or special characters.");
 }
 
 function client(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
-  const word = wordOf(subcommand);
+  const word = optionName(subcommand);
   if (word === "ID") return session.id;
   if (word === "GETNAME") return session.name === "" ? null : session.name;
   if (word === "SETINFO" && args.length === 2) return OK;
   if (word !== "SETNAME" || args.length !== 1) {
-    throw new Refused(`ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, GETNAME, SETNAME name, and SETINFO name value`);
+    throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, GETNAME, SETNAME name, and SETINFO name value`);
   }
   session.name = clientName(args[0]!);
   return OK;
 }
 
 function command({ about: { commands } }: Session, [subcommand, ...names]: readonly Buffer[]): Reply {
-  const word = wordOf(subcommand);
-  const wanted = names.length === 0 ? [...commands.values()] : names.map((name) => commands.get(wordOf(name)));
+  const word = optionName(subcommand);
+  const wanted = names.length === 0 ? [...commands.values()] : names.map((name) => commands.get(optionName(name)));
   if (word === "COUNT") return commands.size;
   if (word === "LIST") return [...commands.keys()].map((name) => name.toLowerCase());
   if (word === "" || word === "INFO") return wanted.map((one) => (one === undefined ? null : describe(one)));
-  if (word !== "DOCS") throw new Refused(`ERR unknown subcommand '${word.slice(0, 40)}': COMMAND takes COUNT, LIST, INFO and DOCS`);
+  if (word !== "DOCS") throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': COMMAND takes COUNT, LIST, INFO and DOCS`);
   return new Map(
     wanted.flatMap((one) => {
       if (one === undefined) return [];
@@ -258,7 +266,7 @@ function command({ about: { commands } }: Session, [subcommand, ...names]: reado
 }
 
 /** In Redis the arity includes the command name, and a negative arity means "at least". */
-function describe({ name, count: [min, max], effect, keys }: AboutCommand): Reply {
+function describe({ name, count: [min, max], effect, keys }: CommandInfo): Reply {
   const flags = effect === undefined ? ["fast"] : effect === "read" ? ["readonly"] : ["write"];
   return [name.toLowerCase(), min === max ? min + 1 : -min - 1, flags.map((flag) => new Status(flag)), ...keys];
 }
@@ -297,8 +305,9 @@ function info({ about }: Session): Reply {
 const KEY_EVENTS = "notify-keyspace-events";
 
 function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
-  if (wordOf(subcommand) === "SET") return configure(session, args);
-  if (wordOf(subcommand) !== "GET" || args.length === 0) throw new Refused(`ERR CONFIG takes GET and names, and SET ${KEY_EVENTS}`);
+  if (optionName(subcommand) === "SET") return configure(session, args);
+  if (optionName(subcommand) !== "GET" || args.length === 0)
+    throw new CommandError(`ERR CONFIG takes GET and names, and SET ${KEY_EVENTS}`);
   const { isDurable } = session.about;
   const settings: readonly (readonly [string, string])[] = [
     ["save", ""],
@@ -317,7 +326,7 @@ function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Rep
 function configure(session: Session, [name, flags, ...more]: readonly Buffer[]): Reply {
   session.checkWriter();
   if (name?.toString("latin1").toLowerCase() !== KEY_EVENTS || flags === undefined || more.length > 0)
-    throw new Refused(`ERR CONFIG SET takes ${KEY_EVENTS}: other settings are flags; see concord help serve`);
+    throw new CommandError(`ERR CONFIG SET takes ${KEY_EVENTS}: other settings are flags; see concord help serve`);
   session.keyEvents.flags = flags.toString("latin1");
   return OK;
 }

@@ -1,9 +1,9 @@
 /** WAIT: counts the other nodes that hold the writes of one connection. */
 import type { Kv } from "../../core/interface/kv.ts";
 import { keysOf, type Command } from "../commands/command.ts";
-import { Refused } from "../commands/reply.ts";
+import { CommandError } from "../commands/reply.ts";
 
-export interface Written {
+export interface WriteTracker {
   note(command: Command, args: readonly Buffer[]): void;
   /**
    * Resolves with the number of peers that hold every write, once it reaches `peers` or the timeout expires. A timeout of 0 means
@@ -20,7 +20,7 @@ const POLL_INTERVAL_MS = 50;
 /** Bounds the polling for a client that has disconnected. */
 const WAIT_MS_MAX = 60_000;
 
-export function createWritten(kv: Kv): Written {
+export function createWriteTracker(kv: Kv): WriteTracker {
   const keys = new Set<string>();
 
   const count = async (): Promise<number> => {
@@ -43,7 +43,7 @@ export function createWritten(kv: Kv): Written {
       if (keys.size === 0) return kv.status().peers.filter(({ status }) => status === "alive").length;
       if (keys.size > KEYS_MAX) {
         keys.clear();
-        throw new Refused(`ERR more than ${KEYS_MAX} keys were written since the last WAIT: send it sooner`);
+        throw new CommandError(`ERR more than ${KEYS_MAX} keys were written since the last WAIT: send it sooner`);
       }
       const endMs = performance.now() + (timeoutMs === 0 ? WAIT_MS_MAX : Math.min(timeoutMs, WAIT_MS_MAX));
       for (;;) {

@@ -5,10 +5,10 @@
  */
 import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
-import { CLUSTER_IDS_MAX, type KeptCluster, type ToldCluster } from "../../core/wire/member-gossip.ts";
+import { CLUSTER_IDS_MAX, type SavedCluster, type ClusterGossip } from "../../core/wire/member-gossip.ts";
 
 /** What a node reports about itself and about the node that it talks to. */
-export type Claim = Omit<ToldCluster, "isWaiting">;
+export type Claim = Omit<ClusterGossip, "isWaiting">;
 
 /** `not-yet`: one of the two waits for its `--join` target, which decides its cluster. */
 export type Verdict = "together" | "apart" | "not-yet";
@@ -34,7 +34,7 @@ export class ClusterIdentity {
   #isAlone: boolean;
 
   /** `isEmpty`: nothing was ever written to the store. */
-  constructor(name: string, kept: KeptCluster | undefined, isEmpty: boolean) {
+  constructor(name: string, kept: SavedCluster | undefined, isEmpty: boolean) {
     // Discard an id that no other node shares and that protects no data.
     const ids = kept === undefined || (kept.isAlone && isEmpty) ? [] : kept.ids;
     const isRenamed = name !== "" && kept?.name !== undefined && kept.name !== name;
@@ -46,7 +46,7 @@ export class ClusterIdentity {
     this.#isAlone = ids.length === 0 && kept?.isAlone !== false;
   }
 
-  get kept(): KeptCluster {
+  get kept(): SavedCluster {
     return { ids: this.#ids, isAlone: this.#isAlone, name: this.#storedName };
   }
 

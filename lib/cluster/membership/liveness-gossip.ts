@@ -5,7 +5,7 @@
  * age is forwarded, and a silent member ages on all nodes. A missed ping raises a suspicion. The suspicion holds until some node sees the
  * member again, and the nodes that ping the member try this immediately.
  */
-import type { ToldHearsay } from "../../core/wire/member-gossip.ts";
+import type { LivenessReport } from "../../core/wire/member-gossip.ts";
 
 /** In seconds. This age means "never seen". */
 const AGE_MAX = 255;
@@ -25,44 +25,44 @@ interface Suspicion {
 }
 
 /** All times are monotonic. */
-export class Hearsay {
+export class LivenessGossip {
   /** When each member was last seen by any node, by member id. */
   readonly #lastSeenMs = new Map<string, number>();
   readonly #suspicions = new Map<string, Suspicion>();
 
   /** Records a message from the member. */
-  hear(id: string, nowMs: number): void {
+  markSeen(id: string, nowMs: number): void {
     this.#lastSeenMs.set(id, nowMs);
   }
 
   /** Records a missed ping. `isSure`: the member's machine reported that the process is gone. */
-  miss(id: string, isSure: boolean, nowMs: number): void {
+  suspect(id: string, isSure: boolean, nowMs: number): void {
     this.#suspicions.set(id, { missedMs: nowMs, isSure, receivedMs: nowMs });
   }
 
-  heardMs(id: string): number {
+  lastSeenMs(id: string): number {
     return this.#lastSeenMs.get(id) ?? -Infinity;
   }
 
   /** True if the member is suspected and no node has seen it since. */
-  isMissed(id: string): boolean {
-    return (this.#suspicions.get(id)?.missedMs ?? -Infinity) > this.heardMs(id);
+  isSuspected(id: string): boolean {
+    return (this.#suspicions.get(id)?.missedMs ?? -Infinity) > this.lastSeenMs(id);
   }
 
   /** Undefined while nothing is known about the member. `silentMsMax` is the longest time that gossip needs to reach this node. */
   isUp(id: string, silentMsMax: number, nowMs: number): boolean | undefined {
     const heardMs = this.#lastSeenMs.get(id);
     if (heardMs === undefined) return undefined;
-    const suspicion = this.isMissed(id) ? this.#suspicions.get(id) : undefined;
+    const suspicion = this.isSuspected(id) ? this.#suspicions.get(id) : undefined;
     if (suspicion !== undefined && (suspicion.isSure || nowMs - suspicion.receivedMs >= REFUTE_MS)) return false;
     return nowMs - heardMs <= silentMsMax;
   }
 
   /** `ids` lists all members, in the same order as on the receiver. */
-  tell(ids: readonly string[], own: string, nowMs: number): ToldHearsay {
-    const ages = Uint8Array.from(ids, (id) => (id === own ? 0 : ageOf(this.heardMs(id), nowMs)));
+  report(ids: readonly string[], own: string, nowMs: number): LivenessReport {
+    const ages = Uint8Array.from(ids, (id) => (id === own ? 0 : ageOf(this.lastSeenMs(id), nowMs)));
     const missed = ids.flatMap((id, at) => {
-      const suspicion = this.isMissed(id) ? this.#suspicions.get(id)! : undefined;
+      const suspicion = this.isSuspected(id) ? this.#suspicions.get(id)! : undefined;
       return suspicion === undefined
         ? []
         : [{ at, isSure: suspicion.isSure, age: Math.min(AGE_MAX, Math.floor((nowMs - suspicion.missedMs) / 1_000)) }];
@@ -70,24 +70,24 @@ export class Hearsay {
     return { ages, missed };
   }
 
-  take(ids: readonly string[], { ages, missed }: ToldHearsay, nowMs: number): void {
+  merge(ids: readonly string[], { ages, missed }: LivenessReport, nowMs: number): void {
     if (ages.length !== ids.length) return;
     for (const [at, id] of ids.entries()) {
       const heardMs = nowMs - ages[at]! * 1_000;
-      if (ages[at]! < AGE_MAX && heardMs > this.heardMs(id)) this.#lastSeenMs.set(id, heardMs);
+      if (ages[at]! < AGE_MAX && heardMs > this.lastSeenMs(id)) this.#lastSeenMs.set(id, heardMs);
     }
     for (const { at, age, isSure } of missed) {
       const id = ids[at];
       const missedMs = nowMs - age * 1_000;
       // The same suspicion arrives over several paths, with times that differ by rounding. Keep the first.
-      const known = id === undefined || !this.isMissed(id) ? undefined : this.#suspicions.get(id);
-      if (id === undefined || missedMs <= this.heardMs(id) || (known !== undefined && (known.isSure || !isSure))) continue;
+      const known = id === undefined || !this.isSuspected(id) ? undefined : this.#suspicions.get(id);
+      if (id === undefined || missedMs <= this.lastSeenMs(id) || (known !== undefined && (known.isSure || !isSure))) continue;
       this.#suspicions.set(id, { missedMs, isSure, receivedMs: nowMs });
     }
   }
 
   /** Drops all entries except those of the given members. */
-  keep(ids: ReadonlySet<string>): void {
+  retain(ids: ReadonlySet<string>): void {
     for (const map of [this.#lastSeenMs, this.#suspicions]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
   }
 }

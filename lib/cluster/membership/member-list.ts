@@ -9,7 +9,14 @@
  */
 import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { ByteWriter } from "../../core/data/bytes.ts";
-import { ADDRESSES_MAX, BELONGS, MEMBERS_MAX, type Belongs, type KeptMember, type ToldMember } from "../../core/wire/member-gossip.ts";
+import {
+  ADDRESSES_MAX,
+  BELONGS,
+  MEMBERS_MAX,
+  type MembershipState,
+  type SavedMember,
+  type GossipMember,
+} from "../../core/wire/member-gossip.ts";
 
 /** How a node describes itself. */
 export interface OwnRow {
@@ -24,18 +31,18 @@ const GONE_FOR_MS = 30 * 86_400_000;
 
 const GONE_MAX = 512;
 
-export class Roll {
+export class MemberList {
   readonly #own: () => OwnRow;
   readonly #hasJoined: boolean;
   #version: number;
   #hasLeft = false;
   /** The rows of the other nodes, by id. */
-  readonly #rows = new Map<string, KeptMember>();
+  readonly #rows = new Map<string, SavedMember>();
   #hash: string | undefined;
   #ids: readonly string[] | undefined;
 
   /** `wallMs` is the initial version, so it exceeds that of the previous run. If the clock was set back, a later merge raises it. */
-  constructor(own: () => OwnRow, hasJoined: boolean, kept: readonly KeptMember[], wallMs: number) {
+  constructor(own: () => OwnRow, hasJoined: boolean, kept: readonly SavedMember[], wallMs: number) {
     this.#own = own;
     this.#hasJoined = hasJoined;
     this.#version = Math.max(1, Math.floor(wallMs));
@@ -71,19 +78,19 @@ export class Roll {
   }
 
   /** The rows to save for the next start. */
-  get kept(): readonly KeptMember[] {
+  get kept(): readonly SavedMember[] {
     return [...this.#rows.values()];
   }
 
-  find(id: string): KeptMember | undefined {
+  find(id: string): SavedMember | undefined {
     return this.#rows.get(id);
   }
 
   /** All rows, starting with this node's. `routeOf` returns the address at which this node reaches a member. */
-  list(routeOf: (id: string) => string | undefined = () => undefined): ToldMember[] {
+  list(routeOf: (id: string) => string | undefined = () => undefined): GossipMember[] {
     const { id, name, instance, address } = this.#own();
     const belongs = this.#hasLeft ? "left" : "here";
-    const ownRow: ToldMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
+    const ownRow: GossipMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
     const others = this.kept.map(({ goneMs: _, ...row }) => {
       const route = routeOf(row.id);
       return route === undefined ? row : { ...row, addresses: mergeAddresses([...row.addresses.slice(0, 1), route], row.addresses) };
@@ -92,9 +99,9 @@ export class Roll {
   }
 
   /** Adopts the newer rows. Returns the rows that have changed. */
-  merge(list: readonly ToldMember[], wallMs: number): KeptMember[] {
+  merge(list: readonly GossipMember[], wallMs: number): SavedMember[] {
     const { id: ownId } = this.#own();
-    const changed: KeptMember[] = [];
+    const changed: SavedMember[] = [];
     for (const received of list) {
       if (received.id === ownId) this.#mergeOwnRow(received);
       else if (this.#mergeRow(received, wallMs)) changed.push(this.#rows.get(received.id)!);
@@ -112,7 +119,7 @@ export class Roll {
   }
 
   /** Marks a member as permanently gone. */
-  forget(id: string, how: Exclude<Belongs, "here">, wallMs: number): boolean {
+  forget(id: string, how: Exclude<MembershipState, "here">, wallMs: number): boolean {
     const row = this.#rows.get(id);
     return row !== undefined && this.merge([{ ...row, belongs: how }], wallMs).length > 0;
   }
@@ -142,14 +149,14 @@ export class Roll {
   }
 
   /** Overrides a row that marks this node as gone, or that comes from an earlier run whose clock was ahead. */
-  #mergeOwnRow({ version, belongs, instance }: ToldMember): void {
+  #mergeOwnRow({ version, belongs, instance }: GossipMember): void {
     const isOwn = instance === this.#own().instance && belongs === "here";
     if (this.#hasLeft || version < this.#version || isOwn) return;
     this.#version = version + 1;
     this.#changed();
   }
 
-  #mergeRow(received: ToldMember, wallMs: number): boolean {
+  #mergeRow(received: GossipMember, wallMs: number): boolean {
     const known = this.#rows.get(received.id);
     const isGone = received.belongs !== "here";
     if (known === undefined && !isGone && this.#memberCount() >= MEMBERS_MAX) return false;

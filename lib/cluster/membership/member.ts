@@ -11,7 +11,7 @@ export class Member {
   /** The number of addresses that have failed in a row. */
   #failedRoutes = 0;
   /** The address that the peer advertises. It may not be reachable from here: any node can call itself localhost. */
-  toldAddress = "";
+  advertisedAddress = "";
   /** The address to show: where it last answered. Differs from `address` after the peer has moved. */
   currentAddress: string;
   /** A `--join` address that has led to this node itself, as a load balancer may. */
@@ -46,12 +46,12 @@ export class Member {
   /** The outstanding ping. */
   ping: { readonly exchange: number; readonly sentMs: number; readonly to: string; repeatedMs?: number } | undefined;
   /** The peer may have come up after the outstanding ping was sent, so it needs another ping. */
-  isToBeAskedAgain = false;
+  needsAnotherPing = false;
   lastPingMs = -Infinity;
   /** When it was last pinged because it had closed its connection. */
   hungUpMs = -Infinity;
-  lastHeardMs = -Infinity;
-  readonly detector: Detector;
+  lastSeenMs = -Infinity;
+  readonly detector: FailureDetector;
 
   constructor(address: string, listed: boolean, timeoutMs: number, wallMs: number) {
     this.address = address;
@@ -59,7 +59,7 @@ export class Member {
     this.routes = [address];
     this.listed = listed;
     this.sinceMs = wallMs;
-    this.detector = new Detector(timeoutMs);
+    this.detector = new FailureDetector(timeoutMs);
   }
 
   /** The address in use. */
@@ -115,7 +115,7 @@ export class Member {
 export type MemberStatus = "unknown" | "alive" | "suspect" | "dead";
 
 /** The failure detector for one peer. It only reads the monotonic clock, so that changing the system time does not make peers look dead. */
-export class Detector {
+export class FailureDetector {
   readonly #timeoutMs: number;
   /** Extends the timeout while other nodes still reach the peer. A reply resets it. */
   graceMs = 0;
@@ -128,12 +128,12 @@ export class Detector {
   }
 
   /** Records that a ping was sent. */
-  asked(monotonicMs: number): void {
+  onPingSent(monotonicMs: number): void {
     this.#pingSentMs ??= monotonicMs;
   }
 
   /** Records a reply. */
-  signal(): void {
+  onReply(): void {
     this.graceMs = 0;
     this.#pingSentMs = undefined;
     this.#hasReplied = true;
@@ -141,18 +141,18 @@ export class Detector {
   }
 
   /** Restarts the timeout when part of any response arrives. On a slow link, the pong may be queued behind that response. */
-  moved(monotonicMs: number): void {
+  onProgress(monotonicMs: number): void {
     if (this.#pingSentMs !== undefined) this.#pingSentMs = monotonicMs;
   }
 
   /** Marks the peer dead immediately, because it refused the connection. */
-  refused(): void {
+  onRefused(): void {
     this.#pingSentMs = undefined;
     this.#refused = true;
   }
 
   /** Sets the status from gossip, for a peer that this node does not ping. Undefined means that nothing is known yet. */
-  told(isUp: boolean | undefined): void {
+  onGossip(isUp: boolean | undefined): void {
     this.#pingSentMs = undefined;
     this.#hasReplied = isUp !== undefined;
     this.#refused = isUp === false;

@@ -190,7 +190,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     /** Forgets discovered peers that have been silent for too long. */
     onTick({ monotonicMs }) {
       for (const member of members) {
-        const silentMs = monotonicMs - member.lastHeardMs;
+        const silentMs = monotonicMs - member.lastSeenMs;
         if (!member.listed && !member.hasJoined && !member.isUp && silentMs > FORGET_AFTER_MS) remove(member);
       }
       return [];

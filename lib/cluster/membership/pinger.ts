@@ -40,7 +40,7 @@ const LOST_AFTER_MS = 1_000;
 const REPEATS = 10;
 
 /** A discovered node and its address. */
-export interface Sighting extends NodeIds {
+export interface DiscoveredNode extends NodeIds {
   readonly address: string;
   readonly name: string;
   /** True if another member reported the node. */
@@ -48,12 +48,12 @@ export interface Sighting extends NodeIds {
 }
 
 /** What gossip reports about the members. In a large cluster this node pings only some of them (neighbours.ts). */
-export interface Outlook {
+export interface GossipView {
   isPinged(id: string): boolean;
   /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
   /** True if other nodes have seen the member more recently than this node. */
-  isHeardElsewhere(member: Member): boolean;
+  isSeenElsewhere(member: Member): boolean;
 }
 
 /** The result of handling a ping or a pong. */
@@ -70,7 +70,7 @@ export class Pinger {
   readonly #membership: Membership;
   readonly #nextExchange: () => number;
   readonly #placement: Placement;
-  readonly #gossip: Outlook | undefined;
+  readonly #gossip: GossipView | undefined;
   readonly #unknownNodes = new UnknownNodes();
   #reportedAllUp = false;
 
@@ -80,7 +80,7 @@ export class Pinger {
     membership: Membership,
     nextExchange: () => number,
     placement = everywhere,
-    gossip?: Outlook,
+    gossip?: GossipView,
   ) {
     this.#self = self;
     this.#options = options;
@@ -94,8 +94,8 @@ export class Pinger {
     const outputs: Output[] = [];
     for (const member of this.#membership.members()) {
       const isPinged = this.#gossip?.isPinged(member.id) !== false;
-      if (!isPinged) member.detector.told(this.#gossip?.isUp(member.id, now));
-      const isElsewhere = this.#gossip?.isHeardElsewhere(member) === true;
+      if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
+      const isElsewhere = this.#gossip?.isSeenElsewhere(member) === true;
       if (isElsewhere && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
       const elsewhere = isElsewhere ? "; other nodes can reach it" : "";
       outputs.push(...this.#updateStatus(member, isPinged ? `no answer within the timeout${elsewhere}` : "no member can reach it", now));
@@ -123,7 +123,7 @@ export class Pinger {
   #isDue(member: Member, { monotonicMs }: Now): boolean {
     const { pingEveryMs, timeoutMs } = this.#options;
     const waitsMs = member.ping === undefined ? 0 : monotonicMs - member.ping.sentMs;
-    if (member.isToBeAskedAgain && waitsMs >= LOST_AFTER_MS) return true;
+    if (member.needsAnotherPing && waitsMs >= LOST_AFTER_MS) return true;
     if (member.routes.length > 1 && waitsMs >= timeoutMs / 2) {
       member.useNextRoute();
       return true;
@@ -140,7 +140,7 @@ export class Pinger {
     const member = this.#membership.findNode(idsOf(ping));
     if (member?.instance !== ping.instance || !member.isUp) outputs.push(...this.#pingBack(ping, member, mine, now));
     if (member === undefined) return { outputs, pullFrom: undefined };
-    member.lastHeardMs = now.monotonicMs;
+    member.lastSeenMs = now.monotonicMs;
     if (member.instance !== ping.instance || !member.isUp) return { outputs, pullFrom: undefined };
     return { outputs, pullFrom: this.#compare(member, ping, mine, outputs, now) ? member : undefined };
   }
@@ -162,7 +162,7 @@ export class Pinger {
 
   #markRefused(pinged: Member, why: string, now: Now): Output[] {
     Object.assign(pinged, { ping: undefined, isToBeAskedAgain: false, whyDown: why });
-    pinged.detector.refused();
+    pinged.detector.onRefused();
     if (pinged.isUp) return this.#updateStatus(pinged, why, now);
     // Emit no peer-down event: it would repeat the report of the refusal.
     Object.assign(pinged, { status: "dead", sinceMs: pinged.status === "dead" ? pinged.sinceMs : now.wallMs });
@@ -170,7 +170,7 @@ export class Pinger {
   }
 
   /** Handles a discovered address. A known peer gets it as an additional route. An unknown node is treated like one that has pinged. */
-  onSighted(discovered: Sighting, summary: () => Summary, now: Now): Output[] {
+  onDiscovered(discovered: DiscoveredNode, summary: () => Summary, now: Now): Output[] {
     if (discovered.instance === this.#self.instance) return [];
     const atAddress = this.#membership.find(discovered.address);
     const known = atAddress ?? this.#membership.findNode(discovered);
@@ -187,11 +187,11 @@ export class Pinger {
    */
   #pingBack(ping: Ping, known: Member | undefined, mine: Summary, now: Now): Output[] {
     const atAddress = this.#membership.find(ping.address);
-    if (atAddress !== undefined) atAddress.lastHeardMs = now.monotonicMs;
+    if (atAddress !== undefined) atAddress.lastSeenMs = now.monotonicMs;
     const outputs: Output[] = [];
     for (const member of this.#membership.members()) {
       if (member === atAddress) outputs.push(...this.#pingNow(member, ping.address, mine, now));
-      else if (member === known || (member.toldAddress === ping.address && !this.#hasJustAnswered(member, now)))
+      else if (member === known || (member.advertisedAddress === ping.address && !this.#hasJustAnswered(member, now)))
         outputs.push(...this.#pingNow(member, member.route, mine, now));
       else if (atAddress === undefined && known === undefined && !member.isUp)
         outputs.push(...this.#pingNow(member, member.route, mine, now));
@@ -211,14 +211,14 @@ export class Pinger {
 
   #pingNow(member: Member, address: string, mine: Summary, now: Now): Output[] {
     if (member.ping === undefined || now.monotonicMs - member.ping.sentMs >= LOST_AFTER_MS) return [this.#ping(member, mine, now, address)];
-    member.isToBeAskedAgain = true;
+    member.needsAnotherPing = true;
     return [];
   }
 
   #learnUnknownNodes(summary: () => Summary, now: Now): Output[] {
     const pinged = this.#membership.members().filter(({ ping }) => ping !== undefined);
     const isAwaited = ({ address, id }: UnknownNode): boolean =>
-      pinged.some((member) => !member.isUp || member.toldAddress === address || (id !== "" && member.id === id));
+      pinged.some((member) => !member.isUp || member.advertisedAddress === address || (id !== "" && member.id === id));
     const outputs: Output[] = [];
     for (const candidate of this.#unknownNodes.takeReady(isAwaited, now.monotonicMs)) {
       const known = this.#membership.findNode(candidate);
@@ -228,7 +228,7 @@ export class Pinger {
       if (!shouldAdd) continue;
       const member = this.#membership.learn(candidate.address, now.wallMs);
       if (member === undefined) continue;
-      member.lastHeardMs = now.monotonicMs;
+      member.lastSeenMs = now.monotonicMs;
       outputs.push({
         type: "event",
         event: { kind: "peer-learned", peer: member.address, name: candidate.name, ...(candidate.isTold === true && { isTold: true }) },
@@ -261,7 +261,7 @@ export class Pinger {
     const isFirst = !member.isUp;
     this.#recordPong(member, sentMs, now);
     member.name = pong.name;
-    member.toldAddress = pong.address;
+    member.advertisedAddress = pong.address;
     if (from === member.route && /^https?:[^#]*$/.test(from)) member.currentAddress = from;
     member.reads = pong.extras?.reads ?? 0;
     member.takesDeltas = pong.extras?.takesDeltas === true;
@@ -303,28 +303,28 @@ export class Pinger {
     if (member === undefined || (member.route !== to && member.ping?.to !== to)) return [];
     member.ping = undefined;
     if (member.onRouteFailed()) return [this.#ping(member, mine(), now)];
-    member.detector.refused();
+    member.detector.onRefused();
     member.whyDown = why;
     const outputs = this.#updateStatus(member, why, now);
-    if (member.isToBeAskedAgain) outputs.push(this.#ping(member, mine(), now));
+    if (member.needsAnotherPing) outputs.push(this.#ping(member, mine(), now));
     return [...outputs, ...this.#learnUnknownNodes(mine, now)];
   }
 
   #recordPong(member: Member, sentMs: number, now: Now): void {
     member.roundTripMs = now.monotonicMs - sentMs;
     member.ping = undefined;
-    member.isToBeAskedAgain = false;
-    member.lastHeardMs = now.monotonicMs;
-    member.detector.signal();
+    member.needsAnotherPing = false;
+    member.lastSeenMs = now.monotonicMs;
+    member.detector.onReply();
     member.onReached();
   }
 
   #ping(member: Member, summary: Summary, now: Now, to = member.route): Output {
     const exchange = this.#nextExchange();
     member.ping = { exchange, sentMs: now.monotonicMs, to };
-    member.isToBeAskedAgain = false;
+    member.needsAnotherPing = false;
     member.lastPingMs = now.monotonicMs;
-    member.detector.asked(now.monotonicMs);
+    member.detector.onPingSent(now.monotonicMs);
     return { type: "send", to, message: this.#message("ping", exchange, summary) };
   }
 
@@ -394,7 +394,7 @@ const IDENTIFY_WAIT_MS = 1_500;
 /** Matches the capacity of the peer list. */
 const UNKNOWN_NODES_MAX = 256;
 
-interface UnknownNode extends Sighting {
+interface UnknownNode extends DiscoveredNode {
   readonly sinceMs: number;
 }
 
@@ -408,7 +408,7 @@ class UnknownNodes {
   /** Keyed by instance. */
   readonly #waiting = new Map<string, UnknownNode>();
 
-  add({ instance, address, name, id, isTold }: Sighting, monotonicMs: number): void {
+  add({ instance, address, name, id, isTold }: DiscoveredNode, monotonicMs: number): void {
     const known = this.#waiting.get(instance);
     if (known === undefined && this.#waiting.size >= UNKNOWN_NODES_MAX) return;
     // The address may have changed to a reverse-poll address (lib/cluster/node/reverse-poll.ts).

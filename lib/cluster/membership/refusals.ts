@@ -1,6 +1,6 @@
 /** The nodes that this node has recently refused because of cluster identity. Their data messages are dropped, and the status reports them. */
 
-export interface Refusal {
+export interface RefusedNode {
   /** The refused node's lasting id. */
   readonly id: string;
   readonly peer: string;
@@ -9,7 +9,7 @@ export interface Refusal {
   readonly isForeign: boolean;
 }
 
-interface Entry extends Refusal {
+interface Entry extends RefusedNode {
   /** Meetings in a row that found it in another cluster. */
   readonly times: number;
   readonly lastMs: number;
@@ -20,7 +20,7 @@ const REPORT_FROM = 2;
 
 const ENTRIES_MAX = 64;
 
-export class Refusals {
+export class RefusedNodes {
   readonly #keepMs: number;
   /** By instance, because a copied folder has the id of a member. */
   readonly #entries = new Map<string, Entry>();
@@ -31,7 +31,7 @@ export class Refusals {
   }
 
   /** The nodes of other clusters, one for each address. */
-  get reported(): readonly Refusal[] {
+  get reported(): readonly RefusedNode[] {
     const entries = [...this.#entries.values()].filter(({ times }) => times >= REPORT_FROM);
     return [...new Map(entries.map((entry) => [entry.peer, entry])).values()];
   }
@@ -46,7 +46,7 @@ export class Refusals {
   }
 
   /** Returns true when the refusal is to be reported for the first time. */
-  add(instance: string, refusal: Refusal, monotonicMs: number): boolean {
+  add(instance: string, refusal: RefusedNode, monotonicMs: number): boolean {
     const known = this.#entries.get(instance);
     const times = refusal.isForeign ? 1 + (known?.times ?? 0) : 0;
     this.#entries.set(instance, { ...refusal, peer: known?.peer ?? refusal.peer, times, lastMs: monotonicMs });

@@ -80,7 +80,7 @@ function countByReading(storage: Storage, from: StorageKey, to: StorageKey): Sto
 }
 
 /** Keys that the page omits because their value is damaged on disk. Clients must not mistake them for deleted keys. */
-export function waitingIn(storage: Storage, options: KvRangeOptions, to: string | undefined): string[] | undefined {
+export function damagedKeysIn(storage: Storage, options: KvRangeOptions, to: string | undefined): string[] | undefined {
   const whole = remainingRange(MARK, options);
   const left = to === undefined ? undefined : remainingRange(MARK, { ...options, after: to });
   const page = left === undefined ? whole : options.reverse === true ? { ...whole, from: left.to } : { ...whole, to: left.from };

@@ -146,7 +146,7 @@ export class WriteReceipt implements KvReceipt {
 }
 
 /** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */
-export function refusalOf(result: Extract<WriteResult, { ok: false }>, digestKey: DigestKey, keys: readonly EntryKey[]): ConcordError {
+export function writeErrorOf(result: Extract<WriteResult, { ok: false }>, digestKey: DigestKey, keys: readonly EntryKey[]): ConcordError {
   const { error, dots } = result;
   if (dots === undefined) return error;
   const { tokens } = new WriteReceipt(

@@ -4,7 +4,7 @@
  * Keys, tokens and values are validated here. Reads go directly to the storage and see only durable data. Writes go to the node's inbox.
  */
 import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, siblingsIn } from "../../core/data/codec.ts";
-import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
 import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -17,7 +17,7 @@ import type { Clock, Storage } from "../../core/ports.ts";
 import { decimalOf, PLACES_MAX } from "../../core/policy/decimal.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
-import { policyProblem } from "../../core/policy/policy.ts";
+import { policyError } from "../../core/policy/policy.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
 import { refuseIfWaiting } from "../../core/store/quarantine.ts";
 import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
@@ -25,9 +25,9 @@ import { checkBytes } from "../../core/json/text.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
-import { countKeys, listKeys, waitingIn, listConflicts } from "./kv-list.ts";
+import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { explain, holdersOf } from "./kv-why.ts";
-import { show, showEach, tokenOf, WriteReceipt, refusalOf, type ShowOptions } from "./kv-view.ts";
+import { show, showEach, tokenOf, WriteReceipt, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
 import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
@@ -110,7 +110,7 @@ export function createKv(deps: KvDeps): NodeKv {
     list: (options) =>
       rejectIfDamaged(node, () => {
         const listing = listKeys(storage, showing(), options);
-        return store.quarantine.isUsed ? { ...listing, waiting: waitingIn(storage, options, listing.cursor) } : listing;
+        return store.quarantine.isUsed ? { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor) } : listing;
       }),
 
     count: (options) => rejectIfDamaged(node, () => countKeys(storage, options)),
@@ -195,7 +195,7 @@ export function createKv(deps: KvDeps): NodeKv {
     waitingBytes += bytes;
     try {
       const result = await node.write(translated, options.copies ?? 1, options.local);
-      if (!result.ok) throw refusalOf(result, digestKey, keys);
+      if (!result.ok) throw writeErrorOf(result, digestKey, keys);
       return new WriteReceipt(digestKey, keys, result.dots, result.copies);
     } finally {
       waitingBytes -= bytes;
@@ -235,7 +235,7 @@ export function createKv(deps: KvDeps): NodeKv {
     // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
     const policy = operation.beside === true ? "latest" : policies.of(key);
     const { value, parts, writtenMs, keptExpiryMs } = operation;
-    const problem = policyProblem(policy, { contentType, value }) ?? (parts && policyProblem(parts, { contentType, value }));
+    const problem = policyError(policy, { contentType, value }) ?? (parts && policyError(parts, { contentType, value }));
     if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
     const expiries = operation.partTtlsMs && new Map([...operation.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
     const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
@@ -267,7 +267,7 @@ function rejectIfDamaged<T>(node: Node, read: () => T): T {
   } catch (error) {
     if (!(error instanceof DamagedRecordError)) throw error;
     node.scrub("damage");
-    throw damagedNow(error);
+    throw damagedReadError(error);
   }
 }
 
@@ -291,7 +291,7 @@ function incrementOf({ increment, ttlMs }: KvOperation, nowMs: number): LocalWri
 
 /** Throws `invalid`. */
 function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyName, nowMs: number): LocalWrite {
-  const problem = policyProblem(policy, { contentType: "", value: Buffer.from("{}") });
+  const problem = policyError(policy, { contentType: "", value: Buffer.from("{}") });
   if (problem !== undefined) throw new ConcordError("invalid", problem);
   for (const by of given!.values()) checkIncrement(by);
   const increments = new Map([...given!].map(([name, by]) => [name, String(by)]));

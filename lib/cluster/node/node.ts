@@ -137,7 +137,7 @@ export class Node {
 
   /** A slow exchange is still making progress. `heard`: part of its reply has arrived. */
   moving(to: string, exchange: number, heard: boolean): void {
-    this.#notify({ type: "moving", to, exchange, heard });
+    this.#notify({ type: "moving", to, exchange, isReceiving: heard });
   }
 
   /** A peer has closed its connection, so it may have stopped. */
@@ -268,7 +268,7 @@ export class Node {
     this.#inFlight = batch;
     let changes: StorageBatch;
     try {
-      for (const output of this.replica.endTurn(this.#deps.clock.now()))
+      for (const output of this.replica.endBatch(this.#deps.clock.now()))
         if (output.type !== "continue" && output.type !== "again") batch.outputs.push([output, undefined]);
       changes = this.replica.store.takeChanges();
     } catch (error) {

@@ -22,12 +22,12 @@ import { WAIT_MS, type Transport } from "../../core/wire/transport.ts";
 import type { Replica } from "../replica/replica.ts";
 
 /** The part of the node that this file uses. */
-export interface VisitedNode {
+export interface PollingNode {
   receive(from: string, message: Message, reply?: (message: Message | undefined) => void): void;
   unreachable(to: string, why: string): void;
 }
 
-export interface VisitsDeps {
+export interface ReversePollingDeps {
   /** The address of this node, as in its pings. */
   readonly address: string;
   /** Sends messages directly. */
@@ -37,7 +37,7 @@ export interface VisitsDeps {
    * none. The result is "failed" if the peer was not reached.
    */
   readonly visit: (to: string, message: Message, waits: boolean, onResponse: (received: Message | undefined | "failed") => void) => void;
-  readonly node: VisitedNode;
+  readonly node: PollingNode;
   readonly membership: Pick<Replica["membership"], "find">;
   readonly clock: Clock;
   readonly later: (afterMs: number, run: () => void) => void;
@@ -69,8 +69,8 @@ interface PolledPeer {
   answeredMs: number;
 }
 
-export class Visits implements Transport {
-  readonly #deps: VisitsDeps;
+export class ReversePolling implements Transport {
+  readonly #deps: ReversePollingDeps;
   readonly #pollers = new Map<string, Poller>();
   readonly #polled = new Map<string, PolledPeer>();
   /** For each peer, the number of pongs since its last ping. */
@@ -81,7 +81,7 @@ export class Visits implements Transport {
   readonly #pings = new Map<string, Ping>();
   #isClosed = false;
 
-  constructor(deps: VisitsDeps) {
+  constructor(deps: ReversePollingDeps) {
     this.#deps = deps;
   }
 
@@ -149,7 +149,7 @@ export class Visits implements Transport {
   }
 
   /** Handles a poller's reply. Returns false if it matches no outstanding request. */
-  take(reply: Message): boolean {
+  acceptReply(reply: Message): boolean {
     for (const [address, poller] of this.#pollers) {
       const matched = poller.matchReply(reply);
       if (matched === undefined) continue;

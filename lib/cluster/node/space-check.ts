@@ -4,7 +4,7 @@
  * Deletions that are still being written may free enough space. A write therefore waits for them once, and is rejected only if the disk is still full.
  */
 import type { Storage, StorageReader } from "../../core/ports.ts";
-import { diskFull, hasDiskRoom } from "../../core/rows/disk-space.ts";
+import { diskFull, hasDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Operation } from "../replica/replica.ts";
 import type { DurableOutput, Queued } from "./write-batch.ts";
 
@@ -30,7 +30,7 @@ export class SpaceCheck {
     const { input } = queued;
     if (input.type !== "write") return undefined;
     const bytes = addedBytes(input.operations);
-    if (bytes === 0 || hasDiskRoom(this.#reader, bytes)) return undefined;
+    if (bytes === 0 || hasDiskSpace(this.#reader, bytes)) return undefined;
     if (queued.hasWaited === true)
       return [{ type: "answer-client", ticket: input.ticket, result: { ok: false, error: diskFull(), copies: 0 } }];
     this.waiting++;

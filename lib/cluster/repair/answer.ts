@@ -14,7 +14,7 @@ import { sameSummary, type RepairAnswer, type RepairRequest, type Summary } from
 import { boundRelativeTo, relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
 import type { Store } from "../../core/store/store.ts";
 import { Page, LargeDots } from "./answer-page.ts";
-import { dotsShownBy, sketchPays, type LadderOptions } from "./strategy.ts";
+import { dotsShownBy, isSketchWorthwhile, type StrategyOptions } from "./strategy.ts";
 import type { Sketches } from "./sketches.ts";
 
 /** Bytes of entries per response. Large enough to amortise about 100 bytes of overhead, small enough to be cheap to resend. */
@@ -32,7 +32,7 @@ const BOUND_EXCEPTIONS = 64;
 /** If the initiator's context has more gaps than this, its new dots are not counted, because counting copies the context. */
 const SEEN_EXCEPTIONS_MAX = 65_536;
 
-export interface AnswerOptions extends LadderOptions {
+export interface AnswerOptions extends StrategyOptions {
   /** Rows examined per step. */
   readonly answerStepMax: number;
   /** Context ranges compared per step. */
@@ -86,7 +86,7 @@ export class EntriesAnswer {
     this.#missing = store.context.minus(request.seen);
     this.#due = request.wanted ?? (request.bytesMax === 0 ? NOTHING : this.#missing);
     this.#pending = pendingRangesOf(this.#due);
-    const isSlow = inSteps && options !== undefined && areFullOfGaps(store.context, request.seen, options);
+    const isSlow = inSteps && options !== undefined && areFragmented(store.context, request.seen, options);
     this.#onlyCompares = isSlow && this.#due.dotCount() > step.work;
   }
 
@@ -127,7 +127,7 @@ export class EntriesAnswer {
       this.#pending.length > 0 ||
       this.#page.hasDeferred ||
       (this.#began !== undefined && !sameSummary(this.#began.summary, summary));
-    const namesDeletions = this.#store.recentDeletions.namesAll(this.#missing);
+    const namesDeletions = this.#store.recentDeletions.listsAll(this.#missing);
     const { entries, covered } = this.#page;
     const response = { kind: "repair-answer" as const, exchange, entries, more, namesDeletions };
     if (more) return { ...response, covered, context: this.#began?.context ?? this.#bound() };
@@ -141,7 +141,7 @@ export class EntriesAnswer {
 }
 
 /** Whether the two contexts have so many gaps that comparing them needs its own step. */
-export function areFullOfGaps(some: Context, others: Context, { stepRangesMax }: Pick<AnswerOptions, "stepRangesMax">): boolean {
+export function areFragmented(some: Context, others: Context, { stepRangesMax }: Pick<AnswerOptions, "stepRangesMax">): boolean {
   return some.exceptionCount + others.exceptionCount > stepRangesMax;
 }
 
@@ -165,7 +165,7 @@ function sketchFor(
   request: RepairRequest,
   namesDeletions: boolean,
   sketches: Sketches | undefined,
-  options: LadderOptions | undefined,
+  options: StrategyOptions | undefined,
 ): { readonly sketch?: Uint8Array } {
   if (sketches?.isReady !== true) return {};
   if (request.cells > 0) return { sketch: sketches.take(request.cells).encode() };
@@ -173,7 +173,7 @@ function sketchFor(
     namesDeletions ||
     request.seen.exceptionCount > SEEN_EXCEPTIONS_MAX ||
     options === undefined ||
-    !sketchPays(options.firstCells, store.count, options)
+    !isSketchWorthwhile(options.firstCells, store.count, options)
   )
     return {};
   // Dots that only the initiator holds are differences too, and use up capacity in the sketch.

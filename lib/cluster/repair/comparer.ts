@@ -101,7 +101,7 @@ export class Comparer {
   }
 
   /** The response to this exchange is still arriving, so the timeout restarts. */
-  onMoving(exchange: number, now: Now): void {
+  onProgress(exchange: number, now: Now): void {
     if (this.#run?.exchange === exchange) this.#run.lastProgressMs = now.monotonicMs;
   }
 

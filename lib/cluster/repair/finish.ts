@@ -76,5 +76,5 @@ export function mayRemove({ length }: readonly Dot[], { answer, theirs }: LastPa
   if (length === 0) return true;
   const gone = answer.extras?.gone;
   const unaccounted = gone === undefined ? undefined : theirs.dotCount() - summaryOf(answer).count - gone;
-  return removals.allows(length, count, { unaccounted, goneNews: theirs.minus(context).dotCount() });
+  return removals.allows(length, count, { unaccounted, newDeletions: theirs.minus(context).dotCount() });
 }

@@ -8,15 +8,15 @@ import { Context } from "../../core/data/context.ts";
 import { PeerFault } from "../../core/wire/fault.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { absoluteOf } from "../../core/data/relative-context.ts";
-import { checkJoinRoom } from "../../core/store/capacity.ts";
+import { checkJoinCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import {
-  ASKED_CELLS_MAX,
+  REQUEST_CELLS_MAX,
   differencesAtMost,
-  firstRung,
+  initialStrategy,
   nextCells,
   SKETCHES_MAX,
-  type LadderOptions,
+  type StrategyOptions,
   type PeerHint,
   type RepairKind,
 } from "./strategy.ts";
@@ -31,7 +31,7 @@ const IDLE_PAGES_MAX = 3;
 
 const NOTHING = new Context();
 
-export interface RequestOptions extends LadderOptions {
+export interface RequestOptions extends StrategyOptions {
   /** Approximate bytes of entries per page. */
   readonly answerBytesMax: number;
 }
@@ -64,7 +64,7 @@ export class RequestPlanner {
     this.#store = store;
     this.#options = options;
     this.#sketches = sketches;
-    const first = firstRung(store, hint, sketches === undefined ? undefined : options);
+    const first = initialStrategy(store, hint, sketches === undefined ? undefined : options);
     this.kind = first.kind;
     this.why = first.why;
     this.#ownCells = first.ownCells;
@@ -90,7 +90,7 @@ export class RequestPlanner {
     this.#previousExchange = undefined;
     this.#sentContext = request.seen;
     this.#hasSentSketch = request.sketch !== undefined;
-    return { ...request, goesOnFrom };
+    return { ...request, continuesFrom: goesOnFrom };
   }
 
   #next(exchange: number): RepairRequest {
@@ -106,7 +106,7 @@ export class RequestPlanner {
   contextOf({ context, found }: RepairAnswer): Context {
     if (found !== undefined && !this.#hasSentSketch) throw new PeerFault("malformed", "a response to a sketch that this node did not send");
     const theirs = absoluteOf(context, this.#sentContext);
-    checkJoinRoom(NOTHING, theirs);
+    checkJoinCapacity(NOTHING, theirs);
     return theirs;
   }
 
@@ -117,7 +117,7 @@ export class RequestPlanner {
     if (this.#idlePages > IDLE_PAGES_MAX) {
       throw new PeerFault("no-progress", "its repair pages announce more data but make no progress");
     }
-    checkJoinRoom(this.#seen, covered.minus(this.#seen));
+    checkJoinCapacity(this.#seen, covered.minus(this.#seen));
     this.#seen.join(covered);
     this.#wanted = this.#wanted.minus(covered);
     this.#note(namesDeletions);
@@ -147,8 +147,8 @@ export class RequestPlanner {
   onUndecoded(theirs: Context, theirCount: number): void {
     const differences = differencesAtMost(this.#store, { context: theirs, count: theirCount });
     // The estimate includes old deletions and may be far too high. If it exceeds the largest sketch, grow step by step instead.
-    const isEstimateUsable = cellsFor(differences) <= ASKED_CELLS_MAX;
-    const cells = Math.min(ASKED_CELLS_MAX, this.#cellsFor(isEstimateUsable ? differences : 0, this.#ownCells, theirCount));
+    const isEstimateUsable = cellsFor(differences) <= REQUEST_CELLS_MAX;
+    const cells = Math.min(REQUEST_CELLS_MAX, this.#cellsFor(isEstimateUsable ? differences : 0, this.#ownCells, theirCount));
     if (isEstimateUsable) this.#failedSketches++;
     if (this.#failedSketches >= SKETCHES_MAX) return this.toFull(SKETCHES_FAILED);
     if (cells <= this.#ownCells) return this.toFull(tooMany(differences));

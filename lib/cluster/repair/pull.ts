@@ -18,12 +18,12 @@ import { ConcordError } from "../../core/errors.ts";
 import { faultOf, type FaultReason } from "../../core/wire/fault.ts";
 import { summaryOf, type RepairAnswer, type RepairRequest, type SketchFound, type WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
-import { areFullOfGaps } from "./answer.ts";
+import { areFragmented } from "./answer.ts";
 import { RequestPlanner } from "./next-request.ts";
 import { Decoding } from "./decoding.ts";
 import { mayRemove, Finish } from "./finish.ts";
-import { differencesAtMost, type PeerHint, type RepairKind, type LadderOptions } from "./strategy.ts";
-import { NamedByPeer, Verification, type SketchShows } from "./verification.ts";
+import { differencesAtMost, type PeerHint, type RepairKind, type StrategyOptions } from "./strategy.ts";
+import { ReceivedDots, Verification, type SketchResult } from "./verification.ts";
 import { PullCounts, type PullFigures } from "./pull-counts.ts";
 import type { Sketches } from "./sketches.ts";
 
@@ -70,14 +70,14 @@ export class Pull {
   readonly #counts = new PullCounts();
   /** Pages that are not fully merged yet, in order of arrival. */
   #pages: Page[] = [];
-  #received: NamedByPeer;
+  #received: ReceivedDots;
   /** The peer's last page, once it is merged. */
   #last: Page | undefined;
   /** The sketch from the last page, if it has to be decoded. */
   #cells: Uint8Array | undefined;
   #decoding: Decoding | undefined;
   /** The result of decoding a sketch. */
-  #shown: SketchShows | undefined;
+  #shown: SketchResult | undefined;
   #verification: Verification | undefined;
   #finish: Finish | undefined;
   /** How many entries the next step merges. */
@@ -94,7 +94,7 @@ export class Pull {
     this.#sketches = sketches;
     this.#requests = new RequestPlanner(store, options, sketches, hint);
     if (kind === "full" && this.#requests.kind !== "full") this.#requests.toFull("a full repair was requested");
-    this.#received = new NamedByPeer(store);
+    this.#received = new ReceivedDots(store);
     if (store.context.isEmpty) sketches?.hold();
   }
 
@@ -109,17 +109,17 @@ export class Pull {
 
   /** True if there is local work to do. The caller should then call `advance`. */
   get isBusy(): boolean {
-    return this.hasAll || this.#pages.length > 0 || this.#requests.waitsForTable;
+    return this.hasLastPage || this.#pages.length > 0 || this.#requests.waitsForTable;
   }
 
   /** True if the next page can be requested. Pages are pipelined: the peer prepares one while this node merges the previous one. */
   get needsRequest(): boolean {
-    if (this.hasAll || this.#requests.waitsForTable || this.#pages.length >= PAGES_AHEAD) return false;
+    if (this.hasLastPage || this.#requests.waitsForTable || this.#pages.length >= PAGES_AHEAD) return false;
     return this.#pages.every(({ answer }) => answer.found === undefined);
   }
 
   /** The last page has arrived, so the peer is no longer needed. */
-  get hasAll(): boolean {
+  get hasLastPage(): boolean {
     return this.#last !== undefined || this.#pages.some(({ answer }) => !answer.more);
   }
 
@@ -173,14 +173,14 @@ export class Pull {
       return undefined;
     }
     // With many gaps, setting up the verification needs its own step.
-    return areFullOfGaps(this.#store.context, theirs, this.#options) ? undefined : this.#verify(page);
+    return areFragmented(this.#store.context, theirs, this.#options) ? undefined : this.#verify(page);
   }
 
   #verify({ answer, theirs }: Page): PullResult | undefined {
     const { kind } = this.#requests;
     this.#received.stop();
     this.#verification = new Verification(this.#store, theirs, summaryOf(answer), this.#received, kind === "full", this.#shown);
-    if (kind !== "delta" || !this.#canWait || this.#verification.dotsToWalk <= PEER_LAG_DOTS_MAX) return undefined;
+    if (kind !== "delta" || !this.#canWait || this.#verification.dotsToScan <= PEER_LAG_DOTS_MAX) return undefined;
     // The peer lacks so much that it is repairing itself, or soon will. Verification is cheap after that.
     return "behind";
   }
@@ -289,12 +289,12 @@ export class Pull {
     this.#last = undefined;
     this.#shown = undefined;
     this.#received.stop();
-    this.#received = new NamedByPeer(this.#store);
+    this.#received = new ReceivedDots(this.#store);
   }
 }
 
 /** Limits of one repair. */
-export interface PullOptions extends LadderOptions {
+export interface PullOptions extends StrategyOptions {
   /** Approximate bytes of entries per page. */
   readonly answerBytesMax: number;
   /** Limit on the entries merged per step. */

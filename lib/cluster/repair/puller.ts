@@ -195,7 +195,7 @@ export class Puller {
   }
 
   /** The response is slow but still arriving, so the timeout restarts. */
-  onMoving(exchange: number, now: Now): void {
+  onProgress(exchange: number, now: Now): void {
     if (this.#session?.exchange !== exchange) return;
     this.#session.lastProgressMs = now.monotonicMs;
     this.stalls.onProgress(this.#session.peer, now);
@@ -220,7 +220,7 @@ export class Puller {
     this.stalls.forget(peer);
     this.receipts.onMark(peer, undefined);
     if (isManual) return [this.#ended({ peer, ...NEVER_STARTED, result: "interrupted", tookMs: 0, endedMs: now.wallMs })];
-    return this.#session?.peer === peer && !this.#session.pull.hasAll ? this.#end("interrupted", now) : [];
+    return this.#session?.peer === peer && !this.#session.pull.hasLastPage ? this.#end("interrupted", now) : [];
   }
 
   /**

@@ -65,7 +65,7 @@ export interface BatchOptions {
 export interface InFlight {
   readonly exchange: number;
   /** When the batch was sent, or last made progress. */
-  movedMs: number;
+  lastProgressMs: number;
   readonly tickets: readonly number[];
   /** The keys to resend if the peer rejects the batch. Empty unless the batch contains deltas. */
   readonly retry: ReadonlyMap<EntryKey, QueuedKey>;
@@ -160,7 +160,7 @@ export class PushQueue {
       return record === entry.record ? entry : { ...entry, record };
     });
     if (sent.every((entry, i) => entry === entries[i])) batchKeys.clear();
-    this.#inFlight = { exchange, movedMs: monotonicMs, tickets, retry: batchKeys };
+    this.#inFlight = { exchange, lastProgressMs: monotonicMs, tickets, retry: batchKeys };
     return { kind: "push", exchange, entries: sent, context };
   }
 

@@ -78,7 +78,7 @@ export class Pusher {
   }
 
   /** Backpressure signal: some peer's queue is at least half full. Background work should leave the remaining capacity to clients. */
-  get isCrowded(): boolean {
+  get isCongested(): boolean {
     const { pushKeysMax } = this.#options;
     for (const queue of this.#queues.values()) if (2 * queue.size >= pushKeysMax) return true;
     return false;
@@ -96,7 +96,7 @@ export class Pusher {
   }
 
   /** Forwards a change received from one peer to the others. */
-  passOn(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
+  forward(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
     const holders = this.#placement.holdersOf(this.#placement.partitionOf(key), this.#peers.members());
     for (const { address, isUp } of holders) if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
   }
@@ -107,7 +107,7 @@ export class Pusher {
   }
 
   /** Called after the write is applied locally. Returns the reply to the client, or undefined if it must wait for a quorum. */
-  answerOrWait(ticket: number, dots: readonly (Dot | readonly Dot[] | undefined)[], copies: number, now: Now): Output | undefined {
+  replyOrWait(ticket: number, dots: readonly (Dot | readonly Dot[] | undefined)[], copies: number, now: Now): Output | undefined {
     const reply: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
     if (copies <= 1) return reply;
     const parts = dots.filter((dot) => dot !== undefined).length;
@@ -169,15 +169,15 @@ export class Pusher {
   }
 
   /** The batch is slow but still making progress, so its timeout restarts. */
-  onMoving(exchange: number, now: Now): void {
-    for (const { inFlight } of this.#allLanes()) if (inFlight?.exchange === exchange) inFlight.movedMs = now.monotonicMs;
+  onProgress(exchange: number, now: Now): void {
+    for (const { inFlight } of this.#allLanes()) if (inFlight?.exchange === exchange) inFlight.lastProgressMs = now.monotonicMs;
   }
 
   /** Times out batches and waiting writes. */
   onTick(now: Now): Output[] {
     for (const queue of this.#allLanes()) {
       const batch = queue.inFlight;
-      if (batch !== undefined && now.monotonicMs - batch.movedMs >= this.#options.pushTimeoutMs) queue.finish(batch.exchange);
+      if (batch !== undefined && now.monotonicMs - batch.lastProgressMs >= this.#options.pushTimeoutMs) queue.finish(batch.exchange);
     }
     return this.#failTimedOutWrites(now);
   }

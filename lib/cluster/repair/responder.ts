@@ -3,7 +3,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { contextBytes } from "../../core/data/relative-context.ts";
 import type { Store } from "../../core/store/store.ts";
-import { EntriesAnswer, areFullOfGaps, type AnswerOptions } from "./answer.ts";
+import { EntriesAnswer, areFragmented, type AnswerOptions } from "./answer.ts";
 import { LargeDots } from "./answer-page.ts";
 import { sketchAnswerSteps } from "./sketch-answer.ts";
 import type { Sketches } from "./sketches.ts";
@@ -16,7 +16,7 @@ const HEAVY_CONTEXT_BYTES = 16 * 1024;
  * the initiator first fills the gaps, so the response to its retry takes only about 100 bytes. A request with a sketch is never delayed:
  * its sender has a fragmented context too, and the two nodes would wait for each other.
  */
-export function isBetterAnsweredLater({ context }: Store, { seen, sketch }: RepairRequest): boolean {
+export function shouldDeferResponse({ context }: Store, { seen, sketch }: RepairRequest): boolean {
   return sketch === undefined && contextBytes(context) > HEAVY_CONTEXT_BYTES && seen.covers(context) && !context.covers(seen);
 }
 
@@ -63,7 +63,7 @@ export class RepairAnswers {
     this.#stepMax = Math.min(2 * stepMax, this.#options.answerStepMax);
     try {
       const inSteps = this.#inProgress.size < IN_STEPS_MAX;
-      if (resumed === undefined && inSteps && areFullOfGaps(this.#store.context, request.seen, this.#options))
+      if (resumed === undefined && inSteps && areFragmented(this.#store.context, request.seen, this.#options))
         return void this.#inProgress.set(request, this.#beginLater(request));
       const step = resumed ?? this.#begin(request, inSteps);
       for (;;) {

@@ -19,9 +19,9 @@ import {
 import { relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
 import type { Steps } from "../../core/wire/frame.ts";
 import type { Store } from "../../core/store/store.ts";
-import { areFullOfGaps, STEP_BYTES, type AnswerOptions } from "./answer.ts";
+import { areFragmented, STEP_BYTES, type AnswerOptions } from "./answer.ts";
 import { dotsOfPairs, namesOf } from "./decoding.ts";
-import { ASKED_CELLS_MAX } from "./strategy.ts";
+import { REQUEST_CELLS_MAX } from "./strategy.ts";
 import { readSketch } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";
 
@@ -43,9 +43,9 @@ export function* sketchAnswerSteps(
   options: Pick<AnswerOptions, "answerStepMax" | "stepRangesMax">,
 ): Steps<RepairAnswer> {
   const { answerStepMax: stepMax } = options;
-  const theirs = readSketch(frame, { key: sketches.key, cellsMax: ASKED_CELLS_MAX });
+  const theirs = readSketch(frame, { key: sketches.key, cellsMax: REQUEST_CELLS_MAX });
   // A small sketch is handled without yielding. A write during a pause would cost the initiator another request.
-  const isSlow = theirs.cells > CELLS_SHARE * stepMax && areFullOfGaps(store.context, request.seen, options);
+  const isSlow = theirs.cells > CELLS_SHARE * stepMax && areFragmented(store.context, request.seen, options);
   if (isSlow) yield;
   // Context, summary and sketch must form one consistent snapshot.
   const [seen, summary] = [store.context.clone(), store.summary()];

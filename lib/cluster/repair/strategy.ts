@@ -16,7 +16,7 @@ import { CELL_BYTES, cellsFor, SKETCH_CELLS_MAX } from "./sketch.ts";
 
 export type RepairKind = "delta" | "sketch" | "full";
 
-export interface LadderOptions {
+export interface StrategyOptions {
   /** Estimated bytes per entry of a full repair. A sketch that would cost more than a full repair is not tried. */
   readonly entryBytes: number;
   /** The size of the first sketch when there is no estimate of the difference. */
@@ -36,7 +36,7 @@ export function dotsShownBy(cells: number): number {
 const GROWTH_FACTORS = [14, 4];
 
 /** The largest sketch sent with a request. It decodes 10,000 differences, which takes the peer about 10 ms. */
-export const ASKED_CELLS_MAX = 12_288;
+export const REQUEST_CELLS_MAX = 12_288;
 
 /** After this many failed sketches, the repair falls back to `full`. */
 export const SKETCHES_MAX = 2;
@@ -57,7 +57,7 @@ export function hintOf(theirs: Summary | undefined, mine: Summary, doubted: bool
   return { doubted, count: theirs.count, sameContext: theirs.context === mine.context && !sameEntries(theirs, mine) };
 }
 
-export interface FirstRung {
+export interface InitialStrategy {
   readonly kind: RepairKind;
   readonly why: string;
   /** The size of the sketch to send with the first request. */
@@ -66,21 +66,21 @@ export interface FirstRung {
   readonly theirCells: number;
 }
 
-export interface Holding {
+export interface StoreState {
   readonly context: Context;
   readonly count: number;
 }
 
 /** `options`: undefined if there are no sketches. */
-export function firstRung(mine: Holding, hint: PeerHint, options: LadderOptions | undefined): FirstRung {
+export function initialStrategy(mine: StoreState, hint: PeerHint, options: StrategyOptions | undefined): InitialStrategy {
   if (mine.context.isEmpty) return { kind: "full", why: "this node holds nothing yet", ...NO_CELLS };
-  const delta: FirstRung = { kind: "delta", why: "the contexts show what is missing", ...NO_CELLS };
+  const delta: InitialStrategy = { kind: "delta", why: "the contexts show what is missing", ...NO_CELLS };
   if (options === undefined) return delta;
   const countDifference = hint.count === undefined ? 0 : Math.abs(mine.count - hint.count);
   const cells =
     countDifference > dotsShownBy(options.firstCells) ? Math.max(options.firstCells, cellsFor(countDifference)) : options.firstCells;
-  if (cells > SKETCH_CELLS_MAX || !sketchPays(cells, Math.max(mine.count, hint.count ?? 0), options)) return delta;
-  if (contextBytes(mine.context) > cells * CELL_BYTES && cells <= ASKED_CELLS_MAX)
+  if (cells > SKETCH_CELLS_MAX || !isSketchWorthwhile(cells, Math.max(mine.count, hint.count ?? 0), options)) return delta;
+  if (contextBytes(mine.context) > cells * CELL_BYTES && cells <= REQUEST_CELLS_MAX)
     return { kind: "sketch", why: "this node's context takes more bytes than a sketch", ownCells: cells, theirCells: 0 };
   if (hint.sameContext === true)
     return { ...delta, why: "both nodes have seen the same writes but hold different values", theirCells: cells };
@@ -91,7 +91,7 @@ export function firstRung(mine: Holding, hint: PeerHint, options: LadderOptions 
 const NO_CELLS = { ownCells: 0, theirCells: 0 };
 
 /** Upper bound on the differing dots, derived from contexts and counts. It does not hold if one side has lost entries. */
-export function differencesAtMost(mine: Holding, theirs: Holding): number {
+export function differencesAtMost(mine: StoreState, theirs: StoreState): number {
   const countDifference = Math.abs(mine.count - theirs.count);
   return Math.max(countDifference, 2 * (newDots(mine.context, theirs.context) + newDots(theirs.context, mine.context)) - countDifference);
 }
@@ -104,14 +104,14 @@ function newDots(some: Context, others: Context): number {
 }
 
 /** The size of the next sketch, or 0 if no sketch is worth its cost. `cellsBefore`: the size of the sketch that failed, or 0. */
-export function nextCells(differences: number, cellsBefore: number, count: number, options: LadderOptions): number {
+export function nextCells(differences: number, cellsBefore: number, count: number, options: StrategyOptions): number {
   const fitting = Math.max(options.firstCells, cellsFor(differences));
   const grown = cellsBefore === 0 ? [] : GROWTH_FACTORS.map((growth) => growth * cellsBefore);
   // If the estimate exceeds the capacity of the last sketch, it explains the failure and is tried first.
   const choices = fitting > cellsBefore ? [fitting, ...grown] : grown;
-  return choices.find((cells) => cells <= SKETCH_CELLS_MAX && sketchPays(cells, count, options)) ?? 0;
+  return choices.find((cells) => cells <= SKETCH_CELLS_MAX && isSketchWorthwhile(cells, count, options)) ?? 0;
 }
 
-export function sketchPays(cells: number, count: number, { entryBytes }: LadderOptions): boolean {
+export function isSketchWorthwhile(cells: number, count: number, { entryBytes }: StrategyOptions): boolean {
   return cells * CELL_BYTES <= entryBytes * count;
 }

@@ -19,7 +19,7 @@ import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
 import type { Summary, WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
-import { checkDiskRoom } from "../../core/rows/disk-space.ts";
+import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 
 /** Index rows of one slice: about two milliseconds. */
@@ -47,7 +47,7 @@ export type CheckResult =
     };
 
 /** The result of decoding a sketch. It takes precedence over what the received entries imply. */
-export interface SketchShows {
+export interface SketchResult {
   /** Only we hold these, and they have seen them. */
   readonly drops: Context;
   /** Only they hold these. Undefined if the peer sent their entries instead. */
@@ -74,7 +74,7 @@ export class Verification {
   readonly #stopListening: () => void;
 
   /** `full`: the peer has sent everything that it holds. */
-  constructor(store: Store, theirs: Context, summary: Summary, received: NamedByPeer, full: boolean, shown?: SketchShows) {
+  constructor(store: Store, theirs: Context, summary: Summary, received: ReceivedDots, full: boolean, shown?: SketchResult) {
     this.#store = store;
     this.#theirs = theirs;
     this.#summary = summary;
@@ -96,7 +96,7 @@ export class Verification {
     });
   }
 
-  get dotsToWalk(): number {
+  get dotsToScan(): number {
     return this.#segments.reduce((sum, { from, to }) => sum + to - from + 1, 0);
   }
 
@@ -156,7 +156,7 @@ export class Verification {
  * Tracks the dots that the peer sent during one repair, and which of them this node has replaced or deleted. The peer still holds those, so
  * verification has to add them to the digest.
  */
-export class NamedByPeer {
+export class ReceivedDots {
   /** The dots of all values that the peer has sent. */
   readonly dots = new Context();
   readonly #store: Store;
@@ -190,7 +190,7 @@ export class NamedByPeer {
 
   /** Merges an entry from the peer. An entry has all values of its key, so it overrides what was recorded for that key earlier. */
   merge(entry: WireEntry, theirContext: Context, nowMs: number): MergeOutcome {
-    checkDiskRoom(this.#store.reader, entry);
+    checkDiskSpace(this.#store.reader, entry);
     this.#merging = true;
     try {
       const outcome = this.#store.merge(entry, theirContext, nowMs);
@@ -217,6 +217,6 @@ export class NamedByPeer {
 
   /** Like `superseded`, for keys that the peer did not send: dots replaced here by writes that are not in `theirs`. */
   supersededUnsent(theirs: Context): Dot[] {
-    return this.#store.recentRemovals.unheardBy(theirs, this.#keys);
+    return this.#store.recentRemovals.stillHeldBy(theirs, this.#keys);
   }
 }

@@ -6,7 +6,7 @@ import { isDueAtTick } from "../../core/data/ticks.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import { hasIdentityRoom } from "../../core/store/capacity.ts";
+import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
@@ -23,7 +23,7 @@ const WRITTEN_MAX = 5_000;
 
 const TICKS_MISSED_MAX = 2;
 
-export class Sweeping {
+export class Sweeper {
   readonly #store: Store;
   readonly #pusher: Pusher;
   readonly #options: SweepOptions;
@@ -67,13 +67,13 @@ export class Sweeping {
 
   get #limit(): number {
     const written = Math.min(this.#store.counter - this.#counter, WRITTEN_MAX);
-    return this.#pusher.isCrowded ? written : Math.max(this.#options.sweepMax, written);
+    return this.#pusher.isCongested ? written : Math.max(this.#options.sweepMax, written);
   }
 
   #slice(now: Now, limit: number): Output[] {
     // If a damaged record aborts this slice, sweeping resumes with the next tick.
     this.#isBehind = false;
-    if (!hasIdentityRoom(this.#store)) return [];
+    if (!hasIncarnationCapacity(this.#store)) return [];
     const changes = this.#store.sweep(now.wallMs, limit, now.wallMs);
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     this.#isBehind = 2 * changes.length >= limit;
@@ -86,7 +86,7 @@ export class Sweeping {
 }
 
 /** Builds the sketch (lib/cluster/repair/sketches.ts) after a large store was opened. Alternates with a running repair. */
-export class TableBuilding {
+export class SketchBuilder {
   readonly #sketches: Sketches;
   /** Set after a damaged row. Building pauses until the next tick, so that a scrub can fix the row. */
   #isPaused = false;

@@ -8,7 +8,7 @@ import { newIncarnation } from "../../core/data/dot.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
-import { RenounceGuard } from "../../core/store/guards.ts";
+import { RotationGuard } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Self } from "../membership/pinger.ts";
 
@@ -23,13 +23,13 @@ export class Identity implements Self {
   readonly name: string;
   readonly address: string;
   readonly instance: string;
-  readonly #store: Pick<Store, "renounceIncarnation">;
+  readonly #store: Pick<Store, "rotateIncarnation">;
   readonly #random: Random;
   /** Rate-limits id changes, because any process that can reach this node could claim its id. */
-  readonly #guard = new RenounceGuard();
+  readonly #guard = new RotationGuard();
   #id: string;
 
-  constructor(store: Pick<Store, "renounceIncarnation">, { name, address, id }: IdentityOptions, random: Random) {
+  constructor(store: Pick<Store, "rotateIncarnation">, { name, address, id }: IdentityOptions, random: Random) {
     this.name = name;
     this.address = address;
     this.#store = store;
@@ -48,7 +48,7 @@ export class Identity implements Self {
     this.#guard.setTime(now.monotonicMs);
     if (!this.#guard.allows()) return [];
     this.#id = newIncarnation(this.#random);
-    this.#store.renounceIncarnation();
+    this.#store.rotateIncarnation();
     return [{ type: "event", event: { kind: "id-renewed", peer: address, id: this.#id } }];
   }
 }

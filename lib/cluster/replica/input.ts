@@ -37,7 +37,7 @@ export type Input =
   /** The transport could not reach a peer. */
   | { readonly type: "unreachable"; readonly to: string; readonly why: string }
   /** A slow request or its response is still making progress. `isReceiving`: part of the response has arrived. */
-  | { readonly type: "moving"; readonly to: string; readonly exchange: number; readonly heard: boolean }
+  | { readonly type: "moving"; readonly to: string; readonly exchange: number; readonly isReceiving: boolean }
   /** The peer closed a connection, which may mean that its process has exited. */
   | { readonly type: "hung-up"; readonly to: string }
   /** A peer that only supports the base protocol answered a ping. It is up, but provides no summary. */

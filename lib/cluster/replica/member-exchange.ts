@@ -9,15 +9,15 @@ import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/o
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
-import type { KeptMember, Remembered, ToldCluster, ToldMember, ToldMembers } from "../../core/wire/member-gossip.ts";
+import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
-import { Hearsay } from "../membership/liveness-gossip.ts";
+import { LivenessGossip } from "../membership/liveness-gossip.ts";
 import type { Member } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
 import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
-import type { Outlook, PingerOptions, Self, Sighting } from "../membership/pinger.ts";
-import { Roll } from "../membership/member-list.ts";
-import { Refusals, type Refusal } from "../membership/refusals.ts";
+import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
+import { MemberList } from "../membership/member-list.ts";
+import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
@@ -34,11 +34,11 @@ export interface MemberExchangeOptions {
 }
 
 /** The result of processing a peer's ping or pong. */
-export interface Told {
+export interface GossipResult {
   /** Set to the reason if the peer is rejected as a node of another cluster. */
   readonly isForeign: string | undefined;
   /** Members that this node has not met. */
-  readonly sighted: readonly Sighting[];
+  readonly discovered: readonly DiscoveredNode[];
   readonly outputs: Output[];
 }
 
@@ -51,7 +51,7 @@ interface Deps {
 }
 
 interface PeerReport {
-  readonly cluster: ToldCluster | undefined;
+  readonly cluster: ClusterGossip | undefined;
   readonly hash: string | undefined;
   /** The ids of the members that the peer reports as unresponsive, concatenated. */
   readonly missed: string;
@@ -69,19 +69,19 @@ const REFUSAL_MS_MIN = 30_000;
 /** How long a node may be alone before it reports that. Nodes with `--peers` are often started by hand, one after the other. */
 const ALONE_MS = { join: 3_000, peers: 30_000 };
 
-export class MemberExchange implements Outlook {
+export class MemberExchange implements GossipView {
   readonly #deps: Deps;
   readonly #expectsOthers: boolean;
   readonly #gossipPeers: number | undefined;
   readonly #identity: ClusterIdentity;
-  readonly #memberList: Roll;
+  readonly #memberList: MemberList;
   /** The latest report from each peer, by id. */
   readonly #reports = new Map<string, PeerReport>();
-  readonly #liveness = new Hearsay();
+  readonly #liveness = new LivenessGossip();
   readonly #silentMsMax: number;
   /** Cached for the member list with this hash. */
   #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
-  readonly #refusals: Refusals;
+  readonly #refusals: RefusedNodes;
   readonly #joins: boolean;
   /** When the node reports that it is alone. Undefined once a peer has answered. */
   #aloneAtMs: number | undefined;
@@ -106,12 +106,12 @@ export class MemberExchange implements Outlook {
     this.#gossipPeers = gossipPeers;
     this.#joins = joins;
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
-    this.#refusals = new Refusals(Math.max(REFUSAL_MS_MIN, 3 * pings.pingEveryMs));
+    this.#refusals = new RefusedNodes(Math.max(REFUSAL_MS_MIN, 3 * pings.pingEveryMs));
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
     // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
     // they will contact it.
     const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
-    this.#memberList = new Roll(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
+    this.#memberList = new MemberList(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
     this.#restoreMembers(now);
   }
 
@@ -120,7 +120,7 @@ export class MemberExchange implements Outlook {
   }
 
   /** Nodes of other clusters that this node has met recently. */
-  get refused(): readonly Refusal[] {
+  get refused(): readonly RefusedNode[] {
     return this.#refusals.reported;
   }
 
@@ -140,7 +140,7 @@ export class MemberExchange implements Outlook {
     return this.#refusals.isForeign(id) && this.#deps.membership.findNode({ id, instance: "" })?.isUp !== true;
   }
 
-  get rows(): readonly ToldMember[] {
+  get rows(): readonly GossipMember[] {
     return this.#memberList.list();
   }
 
@@ -151,7 +151,7 @@ export class MemberExchange implements Outlook {
   /** The state to save for the next start: current peers, joined members and departed members. */
   get remembered(): Remembered {
     const { membership } = this.#deps;
-    const shouldSave = ({ id, belongs, hasJoined, addresses }: KeptMember) =>
+    const shouldSave = ({ id, belongs, hasJoined, addresses }: SavedMember) =>
       belongs !== "here" ||
       hasJoined ||
       membership.findNode({ id, instance: "" }) !== undefined ||
@@ -160,13 +160,13 @@ export class MemberExchange implements Outlook {
     return { cluster: this.#identity.kept, members: this.#memberList.kept.filter(shouldSave) };
   }
 
-  onPing(ping: Ping, now: Now): Told {
+  onPing(ping: Ping, now: Now): GossipResult {
     this.#currentPing = ping;
     return this.#receive(ping, ping.address, now);
   }
 
   /** `from`: the address that was pinged. */
-  onPong(from: string, pong: Ping, now: Now): Told {
+  onPong(from: string, pong: Ping, now: Now): GossipResult {
     const before = this.#deps.membership.find(from)?.id ?? "";
     const id = pong.extras?.id ?? "";
     const result = this.#receive(pong, from, now);
@@ -206,8 +206,8 @@ export class MemberExchange implements Outlook {
     return this.#liveness.isUp(id, this.#silentMsMax, monotonicMs);
   }
 
-  isHeardElsewhere({ id, lastHeardMs }: Member): boolean {
-    return this.#liveness.heardMs(id) > lastHeardMs;
+  isSeenElsewhere({ id, lastSeenMs: lastHeardMs }: Member): boolean {
+    return this.#liveness.lastSeenMs(id) > lastHeardMs;
   }
 
   /** The peers that receive pushes from this node. They forward the writes to the remaining members. */
@@ -231,7 +231,7 @@ export class MemberExchange implements Outlook {
     return this.#deps.membership.members().filter(({ id, isUp, ping }) => {
       if (!this.isPinged(id)) return false;
       // Gossip reports the member as unresponsive, so check it directly.
-      if (isUp && ping === undefined && this.#liveness.isMissed(id)) return true;
+      if (isUp && ping === undefined && this.#liveness.isSuspected(id)) return true;
       const report = isUp && ping === undefined ? this.#reports.get(id) : undefined;
       if (report?.hash === undefined || report.cluster === undefined) return false;
       const [here, there] = [this.#memberList.hash + ownIds + missed, report.hash + report.cluster.ids.join("") + report.missed];
@@ -253,7 +253,7 @@ export class MemberExchange implements Outlook {
 
   /** The member has stopped responding to this node. */
   onDown({ id }: Member, why: string, { monotonicMs }: Now): void {
-    if (id !== "" && this.isPinged(id)) this.#liveness.miss(id, why === "connection refused", monotonicMs);
+    if (id !== "" && this.isPinged(id)) this.#liveness.suspect(id, why === "connection refused", monotonicMs);
   }
 
   /** An operator declares that this member will not return. An address that never responded has no row, and is simply removed. */
@@ -300,7 +300,7 @@ export class MemberExchange implements Outlook {
   #pruneNonMembers(): void {
     const ids = new Set(this.#deps.membership.members().map(({ id }) => id));
     for (const map of [this.#reports, this.#pinged, this.#sent]) for (const id of map.keys()) if (!ids.has(id)) map.delete(id);
-    this.#liveness.keep(ids);
+    this.#liveness.retain(ids);
   }
 
   /** Undefined in a full mesh, where every member is a neighbour. */
@@ -311,10 +311,10 @@ export class MemberExchange implements Outlook {
   }
 
   get #missed(): string {
-    return this.#memberList.ids.filter((id) => this.#liveness.isMissed(id)).join("");
+    return this.#memberList.ids.filter((id) => this.#liveness.isSuspected(id)).join("");
   }
 
-  #clusterInfoFor(address: string, peer: Member | undefined, { id, instance }: NodeIds): ToldCluster {
+  #clusterInfoFor(address: string, peer: Member | undefined, { id, instance }: NodeIds): ClusterGossip {
     const { membership } = this.#deps;
     const { name, kept } = this.#identity;
     return {
@@ -333,9 +333,9 @@ export class MemberExchange implements Outlook {
   }
 
   /** `known`: the hash that the receiver last reported, if any. */
-  #memberInfoFor(receiver: string, known: string | undefined, now: Now): ToldMembers {
+  #memberInfoFor(receiver: string, known: string | undefined, now: Now): MemberGossip {
     const { hash, ids } = this.#memberList;
-    if (known === hash) return { hash, hearsay: this.#liveness.tell(ids, this.#deps.self.id, now.monotonicMs) };
+    if (known === hash) return { hash, liveness: this.#liveness.report(ids, this.#deps.self.id, now.monotonicMs) };
     // Two nodes that meet ping each other at the same time, so the list is sent only with every second message, which also covers a loss. A
     // receiver that does not know this node yet gets it with every message: the first to arrive marks this node as up, and the receiver
     // must be able to save it then.
@@ -366,9 +366,9 @@ export class MemberExchange implements Outlook {
     return this.#memberList.kept.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }
 
-  #receive(ping: Ping, address: string, now: Now): Told {
+  #receive(ping: Ping, address: string, now: Now): GossipResult {
     const { instance, extras, name } = ping;
-    if (instance === this.#deps.self.instance) return { isForeign: undefined, sighted: [], outputs: [] };
+    if (instance === this.#deps.self.instance) return { isForeign: undefined, discovered: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
     const refusal = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (refusal !== undefined) return refusal;
@@ -377,19 +377,19 @@ export class MemberExchange implements Outlook {
     const { version } = this.#memberList;
     this.#memberList.merge(list, now.wallMs);
     if (id !== "") this.#recordReport(id, cluster, members, now);
-    return { isForeign: undefined, sighted: this.#unmet(list, version), outputs: this.#removeGone(now) };
+    return { isForeign: undefined, discovered: this.#unmet(list, version), outputs: this.#removeGone(now) };
   }
 
-  #recordReport(id: string, cluster: ToldCluster | undefined, members: ToldMembers | undefined, { monotonicMs }: Now): void {
+  #recordReport(id: string, cluster: ClusterGossip | undefined, members: MemberGossip | undefined, { monotonicMs }: Now): void {
     const { hash, ids } = this.#memberList;
-    const hearsay = members?.hash === hash ? members.hearsay : undefined;
-    if (hearsay !== undefined) this.#liveness.take(ids, hearsay, monotonicMs);
-    this.#liveness.hear(id, monotonicMs);
+    const hearsay = members?.hash === hash ? members.liveness : undefined;
+    if (hearsay !== undefined) this.#liveness.merge(ids, hearsay, monotonicMs);
+    this.#liveness.markSeen(id, monotonicMs);
     this.#reports.set(id, { cluster, hash: members?.hash, missed: hearsay?.missed.map(({ at }) => ids[at]).join("") ?? "" });
   }
 
   /** Applies the identity rule. Returns undefined if the two nodes belong together. */
-  #admit(ping: Ping, theirs: ToldCluster, peer: string, now: Now): Told | undefined {
+  #admit(ping: Ping, theirs: ClusterGossip, peer: string, now: Now): GossipResult | undefined {
     const id = ping.extras?.id ?? "";
     const ours = this.#clusterInfoFor(peer, this.#memberOf(ping) ?? this.#deps.membership.find(peer), { id, instance: ping.instance });
     const verdict = judge(ours, theirs);
@@ -400,7 +400,7 @@ export class MemberExchange implements Outlook {
     }
     const why = reasonFor(verdict, ours, theirs);
     const isNews = this.#refusals.add(ping.instance, { id, peer, why, isForeign: verdict === "apart" }, now.monotonicMs);
-    return { isForeign: why, sighted: [], outputs: isNews ? [eventOf({ kind: "peer-foreign", peer, why })] : [] };
+    return { isForeign: why, discovered: [], outputs: isNews ? [eventOf({ kind: "peer-foreign", peer, why })] : [] };
   }
 
   #reportAlone({ monotonicMs }: Now): Output[] {
@@ -414,7 +414,7 @@ export class MemberExchange implements Outlook {
    * The members on a peer's list that this node does not know or has lost contact with. `ownVersion`: the version of this node's own row
    * before the list was merged.
    */
-  #unmet(list: readonly ToldMember[], ownVersion: number): Sighting[] {
+  #unmet(list: readonly GossipMember[], ownVersion: number): DiscoveredNode[] {
     const { membership, self } = this.#deps;
     return list.flatMap(({ id, instance, name, version, belongs, addresses }) => {
       const known = membership.findNode({ id, instance });
@@ -443,7 +443,7 @@ export class MemberExchange implements Outlook {
       const member = listed ?? addresses.map((address) => membership.learn(address, now.wallMs)).find((learned) => learned !== undefined);
       if (member === undefined) continue;
       if (member.id === "") Object.assign(member, { id, name });
-      member.lastHeardMs = now.monotonicMs;
+      member.lastSeenMs = now.monotonicMs;
       for (const address of addresses) membership.addRoute(member, address);
     }
   }
@@ -494,7 +494,7 @@ export class MemberExchange implements Outlook {
       member.hasJoined = row.hasJoined;
       // Another node now runs at a replaced member's address. If the address is configured, keep it in order to meet that node.
       if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
-      const isThere = member.isUp || now.monotonicMs - member.lastHeardMs < RECENT_CONTACT_MS;
+      const isThere = member.isUp || now.monotonicMs - member.lastSeenMs < RECENT_CONTACT_MS;
       if (isThere && !(row.belongs === "left" && row.instance === member.instance)) continue;
       membership.remove(member);
       outputs.push(eventOf({ kind: "peer-gone", peer: member.address, name: row.name, how: row.belongs }));

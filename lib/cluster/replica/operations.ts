@@ -14,11 +14,11 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { addsToKey, checkWrite, isIncrement, type PlannedWrite } from "../../core/store/local-write.ts";
 import { asMergeable } from "../../core/policy/policy.ts";
 import { mergesByParts, dotsSeenIn } from "../../core/policy/stored.ts";
-import { checkIdentityRoom, hasIdentityRoom, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
-import { allSeenDots, heldDots, isRepeat, saysMoreThanHeld, seenList } from "../../core/data/token.ts";
+import { checkIncarnationCapacity, hasIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
+import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Operation } from "./input.ts";
-import { damagedNow, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { damageFound } from "../repair/puller.ts";
 
@@ -66,7 +66,7 @@ export function checkOperations(store: Store, operations: readonly Operation[], 
 /** Throws if the operation is invalid. The caller must still run `checkWrite`. Returns undefined if the operation writes no value. */
 function checkOperation(store: Store, operation: Operation, at: number, nowMs: number): PlannedWrite | undefined {
   const { key, write, observed, condition, touch } = operation;
-  checkIdentityRoom(store);
+  checkIncarnationCapacity(store);
   if (condition !== undefined || touch !== undefined || (write !== undefined && isIncrement(write))) store.quarantine.checkKnown(key);
   else if (write === undefined && observed === undefined) store.quarantine.checkRemove(key);
   const isDemanded = condition !== undefined && !isRepeated(store, operation, nowMs);
@@ -88,7 +88,7 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 }
 
 /** Validates and applies a request with a single operation. Returns undefined if there was nothing to delete or touch. */
-export function carryOutAlone(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
+export function applySingleOperation(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
   let planned: PlannedWrite | undefined;
   try {
     const applied = tryFastPath(store, operation, nowMs);
@@ -100,7 +100,7 @@ export function carryOutAlone(store: Store, operation: Operation, nowMs: number)
     throw error;
   }
   try {
-    return carryOutOperation(store, operation, nowMs, planned?.before);
+    return applyOperation(store, operation, nowMs, planned?.before);
   } catch (error) {
     if (error instanceof DamagedRecordError) return error;
     throw error;
@@ -109,12 +109,12 @@ export function carryOutAlone(store: Store, operation: Operation, nowMs: number)
 
 /** The fast path for writes that need no validation. Returns undefined, without side effects, for any other operation. */
 function tryFastPath(store: Store, { key, write, condition, touch }: Operation, nowMs: number): Applied | undefined {
-  if (write === undefined || condition !== undefined || touch !== undefined || !hasIdentityRoom(store)) return undefined;
-  return store.putPlain(key, write, nowMs);
+  if (write === undefined || condition !== undefined || touch !== undefined || !hasIncarnationCapacity(store)) return undefined;
+  return store.putFast(key, write, nowMs);
 }
 
 /** Returns undefined if there was nothing to delete or to touch. */
-export function carryOutOperation(
+export function applyOperation(
   store: Store,
   { key, write, observed, touch }: Operation,
   nowMs: number,
@@ -122,7 +122,7 @@ export function carryOutOperation(
 ): Applied | undefined {
   if (touch !== undefined) return applyTouch(store, key, touch.expiresAtMs, nowMs);
   // The fast path avoids decoding. Here the values are already decoded, so it only helps for an empty key.
-  const applied = write !== undefined && heldBefore?.length === 0 ? store.putPlain(key, write, nowMs) : undefined;
+  const applied = write !== undefined && heldBefore?.length === 0 ? store.putFast(key, write, nowMs) : undefined;
   if (applied !== undefined) return applied;
   const change =
     write !== undefined
@@ -142,7 +142,7 @@ function seenAfter({ dot, after }: Change, observed: readonly Dot[] | undefined)
   const written = after.find((sibling) => sameDot(sibling.dot, dot));
   if (written === undefined || !mergesByParts(written)) return dot;
   if (observed === undefined) return dotsSeenIn([written]);
-  return saysMoreThanHeld(observed) ? seenList([dot], observed) : dot;
+  return hasMoreThanHeld(observed) ? seenList([dot], observed) : dot;
 }
 
 /**
@@ -189,9 +189,9 @@ export function isDamageFound(output: Output): boolean {
 }
 
 /** The error reply to a client. `before`: the number of operations that were already stored when a damaged record was found. */
-export function refuseClient(ticket: number, error: ConcordError, before = 0): Output[] {
+export function rejectClient(ticket: number, error: ConcordError, before = 0): Output[] {
   const replyWith = (cause: ConcordError): Output => ({ type: "answer-client", ticket, result: { ok: false, error: cause, copies: 0 } });
   if (!(error instanceof DamagedRecordError)) return [replyWith(error)];
   const stored = before === 0 ? "" : " (the earlier operations of the request are stored)";
-  return [damageFound(error), replyWith(damagedNow(error, stored))];
+  return [damageFound(error), replyWith(damagedReadError(error, stored))];
 }

@@ -5,7 +5,7 @@
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
-import { checkDiskRoom } from "../../core/rows/disk-space.ts";
+import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { faultOf, PeerFault } from "../../core/wire/fault.ts";
 import type { Push } from "../../core/wire/message.ts";
@@ -22,7 +22,7 @@ export interface PushDeps {
   readonly reports: MergeReports;
 }
 
-export function takePush({ store, ownDots, reports }: PushDeps, from: string, push: Push, nowMs: number): Output[] {
+export function receivePush({ store, ownDots, reports }: PushDeps, from: string, push: Push, nowMs: number): Output[] {
   const refused = ownDots.refuse(from, push.context);
   const outputs: Output[] = refused ?? [];
   const merged: MergeOutcome[] = [];
@@ -35,7 +35,7 @@ export function takePush({ store, ownDots, reports }: PushDeps, from: string, pu
       lacksShares ||= record === undefined;
       if (record === undefined) continue;
       const entry = record === sent.record ? sent : { ...sent, record };
-      checkDiskRoom(store.reader, entry);
+      checkDiskSpace(store.reader, entry);
       merged.push(store.merge(entry, push.context, nowMs));
     } catch (error) {
       if (!(error instanceof ConcordError)) throw error;
@@ -98,18 +98,18 @@ export class OwnDotsCheck {
 
   /** Returns undefined if the peer's context is plausible. */
   refuse(from: string, context: Context): Output[] | undefined {
-    const { incarnation, counter, renouncing } = this.#store;
+    const { incarnation, counter, rotations: renouncing } = this.#store;
     if (incarnation === undefined || context.highest(incarnation) <= counter) return undefined;
     if (!renouncing.allows()) {
       return [refusedOf(from, new PeerFault("context", "it claims to have seen writes that this node never made"))];
     }
-    this.#store.renounceIncarnation();
+    this.#store.rotateIncarnation();
     return [];
   }
 
   /** Adds an event for each incarnation rotation in this step. */
-  withRenounced(peer: string, outputs: Output[]): Output[] {
-    const rotations = this.#store.renouncing.takeCount();
+  withRotationEvents(peer: string, outputs: Output[]): Output[] {
+    const rotations = this.#store.rotations.takeCount();
     if (rotations === 0) return outputs;
     const events = Array.from({ length: rotations }, (): Output => ({ type: "event", event: { kind: "incarnation-renounced", peer } }));
     return [...events, ...outputs];

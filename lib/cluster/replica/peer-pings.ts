@@ -12,7 +12,7 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Member } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
-import { Pinger, type PingResult, type PingerOptions, type Sighting } from "../membership/pinger.ts";
+import { Pinger, type PingResult, type PingerOptions, type DiscoveredNode } from "../membership/pinger.ts";
 import type { Comparer } from "../repair/comparer.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
@@ -49,7 +49,8 @@ export class PeerPings {
   nameOf(from: string, { extras }: Message): string {
     const { membership } = this.#deps;
     const known = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
-    const member = known ?? membership.find(from) ?? membership.members().find(({ toldAddress }) => toldAddress === from);
+    const member =
+      known ?? membership.find(from) ?? membership.members().find(({ advertisedAddress: toldAddress }) => toldAddress === from);
     return member?.address ?? from;
   }
 
@@ -105,7 +106,7 @@ export class PeerPings {
     // Otherwise the difference would be attributed to a write in flight, and the repair would wait for the next ping.
     if (member !== undefined) member.differed = Math.max(1, member.differed);
     const outputs = this.#onPingResult({ ...this.#pinger.onPing(ping, mine, now), isFirst }, ping, now);
-    return [...before, ...outputs, ...gossip.sighted.flatMap((node) => this.onSighted(node, now))];
+    return [...before, ...outputs, ...gossip.discovered.flatMap((node) => this.onDiscovered(node, now))];
   }
 
   /** `from`: the address that was pinged. */
@@ -120,18 +121,18 @@ export class PeerPings {
     const result = this.#pinger.onPong(from, pong, this.#summary(), now);
     const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;
     const more = this.#onPingResult({ ...result, outputs }, pong, now);
-    return [...before, ...more, ...gossip.sighted.flatMap((node) => this.onSighted(node, now))];
+    return [...before, ...more, ...gossip.discovered.flatMap((node) => this.onDiscovered(node, now))];
   }
 
   onBasePong(from: string, now: Now): Output[] {
     return this.#withConsequences(this.#pinger.onBasePong(from, now), now);
   }
 
-  onSighted(discovered: Sighting, now: Now): Output[] {
+  onDiscovered(discovered: DiscoveredNode, now: Now): Output[] {
     const { address, instance, id, isTold } = discovered;
     // A report from another member may describe an earlier run of this node.
     const renewed = isTold === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
-    return [...renewed, ...this.#withConsequences(this.#pinger.onSighted(discovered, this.#summary, now), now)];
+    return [...renewed, ...this.#withConsequences(this.#pinger.onDiscovered(discovered, this.#summary, now), now)];
   }
 
   onHungUp(to: string, now: Now): Output[] {
@@ -145,10 +146,10 @@ export class PeerPings {
   }
 
   /** A slow message is not lost, and a peer that sends part of a response is up. */
-  onMoving({ to, exchange, heard }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
+  onProgress({ to, exchange, isReceiving: heard }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
     const { membership, puller, comparer, pusher } = this.#deps;
-    for (const each of [puller, comparer, pusher]) each.onMoving(exchange, now);
-    if (heard) membership.find(to)?.detector.moved(now.monotonicMs);
+    for (const each of [puller, comparer, pusher]) each.onProgress(exchange, now);
+    if (heard) membership.find(to)?.detector.onProgress(now.monotonicMs);
     return [];
   }
 

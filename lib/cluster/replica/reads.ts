@@ -22,7 +22,7 @@ import type { Member } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
-import { refuseClient } from "./operations.ts";
+import { rejectClient } from "./operations.ts";
 import type { Input } from "./input.ts";
 import { decodeSiblings } from "../../core/data/codec.ts";
 
@@ -93,7 +93,7 @@ export class Reads {
       return input.type === "holders" ? this.#queryHolders(input, now) : this.#read(input, now);
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;
-      return refuseClient(input.ticket, error);
+      return rejectClient(input.ticket, error);
     }
   }
 
@@ -142,7 +142,7 @@ export class Reads {
 
   /** Handles a peer's read request. Sends no response while the value is lost to disk damage, so that the peer tries another node. */
   answer({ exchange, key, held }: ReadRequest): Output[] {
-    if (this.#store.quarantine.isWaiting(key)) return [];
+    if (this.#store.quarantine.isQuarantined(key)) return [];
     const live = dotsOf(this.#store.read(key));
     const gone = held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot));
     const entry = this.#store.wireEntry(key, this.#withReasons(key, gone, live));

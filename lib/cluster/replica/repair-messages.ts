@@ -13,7 +13,7 @@ import type { Freeze } from "../repair/handoff.ts";
 import { refusedOf, type Puller, type PullerStep } from "../repair/puller.ts";
 import type { Sketches } from "../repair/sketches.ts";
 import type { AnswerOptions } from "../repair/answer.ts";
-import { RepairAnswers, isBetterAnsweredLater } from "../repair/responder.ts";
+import { RepairAnswers, shouldDeferResponse } from "../repair/responder.ts";
 import type { MergeReports, OwnDotsCheck } from "./peer-entries.ts";
 
 export type { AnswerOptions } from "../repair/answer.ts";
@@ -78,7 +78,7 @@ export class RepairMessages {
   #shouldDefer(from: string, request: RepairRequest, { monotonicMs }: Now): boolean {
     const { store, membership, puller } = this.#deps;
     if (request.bytesMax === 0) return false;
-    if (!isBetterAnsweredLater(store, request)) {
+    if (!shouldDeferResponse(store, request)) {
       this.#deferredSinceMs.delete(from);
       return false;
     }

@@ -26,14 +26,14 @@ import { Pusher, type PusherOptions } from "../repair/pusher.ts";
 import { Identity, type IdentityOptions } from "./identity.ts";
 import type { Input, Operation } from "./input.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
-import { isDamageFound, refuseClient, carryOutAlone, carryOutOperation, checkOperations, type Applied } from "./operations.ts";
+import { isDamageFound, rejectClient, applySingleOperation, applyOperation, checkOperations, type Applied } from "./operations.ts";
 import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
-import { MergeReports, takePush, OwnDotsCheck } from "./peer-entries.ts";
+import { MergeReports, receivePush, OwnDotsCheck } from "./peer-entries.ts";
 import { PeerPings } from "./peer-pings.ts";
 import { Reads } from "./reads.ts";
 import { RepairMessages, type AnswerOptions } from "./repair-messages.ts";
 import { Scrubber } from "./scrubber.ts";
-import { Sweeping, TableBuilding, type SweepOptions } from "./background-work.ts";
+import { Sweeper, SketchBuilder, type SweepOptions } from "./background-work.ts";
 import { TimeExchange } from "./time-exchange.ts";
 
 export interface ReplicaOptions
@@ -71,10 +71,10 @@ export class Replica {
   readonly #freeze: Freeze;
   readonly #leave: Leave;
   readonly #sketches: Sketches;
-  readonly #sketchBuilder: TableBuilding;
+  readonly #sketchBuilder: SketchBuilder;
   readonly #puller: Puller;
   readonly #pusher: Pusher;
-  readonly #sweeper: Sweeping;
+  readonly #sweeper: Sweeper;
   readonly #reads: Reads;
   readonly #comparer: Comparer;
   readonly #ownDots: OwnDotsCheck;
@@ -119,13 +119,13 @@ export class Replica {
     this.members = new MemberExchange({ self: this.self, membership: this.membership, random, isNew }, options, now);
     this.time = new TimeExchange(time, this.membership, instance);
     this.#sketches = new Sketches(store);
-    this.#sketchBuilder = new TableBuilding(this.#sketches);
+    this.#sketchBuilder = new SketchBuilder(this.#sketches);
     this.scrubber = new Scrubber(store, this.#sketches, now);
     this.#puller = new Puller(store, options, random, nextExchange, this.#sketches);
     this.#comparer = new Comparer(store, this.#sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.#pusher = new Pusher(store, this.members, options, nextExchange, placement);
-    this.#sweeper = new Sweeping(store, this.#pusher, options);
+    this.#sweeper = new Sweeper(store, this.#pusher, options);
     this.#reads = new Reads(store, this.membership, this.#pusher, options, nextExchange, placement);
     this.#freeze = new Freeze(random);
     this.#repairs = this.#createRepairMessages();
@@ -200,12 +200,12 @@ export class Replica {
 
   step(input: Input, now: Now): Output[] {
     this.store.removals.setTime(now.monotonicMs);
-    this.store.renouncing.setTime(now.monotonicMs);
+    this.store.rotations.setTime(now.monotonicMs);
     if (input.type === "continue") this.#isContinuePending = false;
     const peer = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : (this.#puller.activePeer ?? "");
     const outputs = this.#catchDamage(now, () => this.#dispatch(input, peer, now));
     const withMembers = this.members.withMembers(
-      this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRenounced(peer, outputs))),
+      this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRotationEvents(peer, outputs))),
       now,
     );
     return this.time.withTime(this.#leave.withHandoff(withMembers), now);
@@ -233,13 +233,13 @@ export class Replica {
       case "message":
         return this.#onMessage(input.message, { name: peer, address: input.from }, now);
       case "sighted":
-        return this.#peers.onSighted(input, now);
+        return this.#peers.onDiscovered(input, now);
       case "unreachable":
         return this.#peers.onUnreachable(input.to, input.why, now);
       case "hung-up":
         return this.#peers.onHungUp(input.to, now);
       case "moving":
-        return this.#peers.onMoving(input, now);
+        return this.#peers.onProgress(input, now);
       case "base-pong":
         return this.#peers.onBasePong(input.from, now);
       case "repair":
@@ -265,7 +265,7 @@ export class Replica {
   }
 
   /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */
-  endTurn(now: Now): Output[] {
+  endBatch(now: Now): Output[] {
     return this.#peers.addressed(this.#catchDamage(now, () => this.#pusher.flush(now)));
   }
 
@@ -322,7 +322,7 @@ export class Replica {
 
   #onWrite({ ticket, operations, copies, local = false }: Extract<Input, { type: "write" }>, now: Now): Output[] {
     const validated = this.#validate(operations, copies, now);
-    if (validated instanceof ConcordError) return refuseClient(ticket, validated);
+    if (validated instanceof ConcordError) return rejectClient(ticket, validated);
     const dots: (Applied["dots"] | undefined)[] = [];
     const changes: Applied[] = [];
     const outputs: Output[] = [];
@@ -330,9 +330,9 @@ export class Replica {
       for (const operation of operations) {
         const applied =
           operations.length === 1
-            ? carryOutAlone(this.store, operation, now.wallMs)
-            : carryOutOperation(this.store, operation, now.wallMs, validated[dots.length]);
-        if (applied instanceof ConcordError) return refuseClient(ticket, applied);
+            ? applySingleOperation(this.store, operation, now.wallMs)
+            : applyOperation(this.store, operation, now.wallMs, validated[dots.length]);
+        if (applied instanceof ConcordError) return rejectClient(ticket, applied);
         dots.push(applied?.dots);
         if (applied === undefined) continue;
         if (!local) this.#pusher.add(applied.key, applied.gone, copies > 1 ? ticket : undefined, outputs);
@@ -340,25 +340,25 @@ export class Replica {
       }
     } catch (error) {
       if (!(error instanceof DamagedRecordError)) throw error;
-      return [...outputs, ...refuseClient(ticket, error, dots.length)];
+      return [...outputs, ...rejectClient(ticket, error, dots.length)];
     }
-    const reply = this.#pusher.answerOrWait(ticket, dots, copies, now);
+    const reply = this.#pusher.replyOrWait(ticket, dots, copies, now);
     return reply === undefined ? outputs : [...outputs, reply];
   }
 
   /** In a large cluster the writer pushes only to its neighbours, and each receiver forwards what was new to it. */
   #onPush(from: string, push: MessageOf<"push">, now: Now): Output[] {
     if (this.#leave.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
-    const outputs = takePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
+    const outputs = receivePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
     if (!this.members.isSparse) return outputs;
     const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
-    for (const { key, gone } of push.entries) if (news.has(key)) this.#pusher.passOn(from, key, gone, outputs);
+    for (const { key, gone } of push.entries) if (news.has(key)) this.#pusher.forward(from, key, gone, outputs);
     return outputs;
   }
 
   #onMessage(message: Message, from: Sender, now: Now): Output[] {
     if (this.members.blocks(message)) return [];
-    this.time.hear(from.address, message, now);
+    this.time.onMessage(from.address, message, now);
     const handle = this.#handlers[message.kind] as (message: Message, from: Sender, now: Now) => Output[];
     return handle(message, from, now);
   }
@@ -375,5 +375,5 @@ export class Replica {
 }
 
 function rejectWhileLeaving(ticket: number): Output[] {
-  return refuseClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; use another node"));
+  return rejectClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; use another node"));
 }

@@ -26,15 +26,15 @@ export class TimeExchange {
    * Call before the message is handled, because handling clears the pending ping. Only a pong gives a sample, because its age is bounded by
    * the round trip. Pongs from this node itself are ignored.
    */
-  hear(from: string, message: Message, now: Now): void {
+  onMessage(from: string, message: Message, now: Now): void {
     const { extras } = message;
     // If only the peer can open connections, its data arrives before any pong.
-    if (message.kind !== "ping" && message.kind !== "pong") this.#time?.take();
+    if (message.kind !== "ping" && message.kind !== "pong") this.#time?.onPeerValues();
     if (message.kind !== "pong" || extras?.time === undefined || message.instance === this.#instance) return;
     const ping = this.#membership.find(from)?.ping;
     if (ping?.exchange !== message.exchange) return;
     const { instance } = message;
-    this.#time?.hear(extras.id ?? instance, instance, extras.time, ping.sentMs, now.monotonicMs);
+    this.#time?.onReport(extras.id ?? instance, instance, extras.time, ping.sentMs, now.monotonicMs);
   }
 
   onTick(now: Now): void {
@@ -51,7 +51,7 @@ export class TimeExchange {
    * enabled removal and shown that `now` was ahead.
    */
   forRemoving(now: Now): Now {
-    const wallMs = Math.floor(this.#time?.tell(now.monotonicMs).ms ?? now.wallMs);
+    const wallMs = Math.floor(this.#time?.report(now.monotonicMs).ms ?? now.wallMs);
     return wallMs < now.wallMs ? { ...now, wallMs } : now;
   }
 
@@ -68,6 +68,6 @@ export class TimeExchange {
   /** Adds the time to outgoing pings and pongs. */
   withTime(outputs: Output[], now: Now): Output[] {
     const time = this.#time;
-    return time === undefined ? outputs : withPingExtras(outputs, () => ({ time: time.tell(now.monotonicMs) }));
+    return time === undefined ? outputs : withPingExtras(outputs, () => ({ time: time.report(now.monotonicMs) }));
   }
 }

@@ -143,7 +143,7 @@ export class ByteReader {
   }
 
   /** Skips `length` bytes and returns their offset. */
-  passOver(length: number): number {
+  skip(length: number): number {
     this.#need(length);
     this.#at += length;
     return this.#at - length;

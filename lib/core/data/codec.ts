@@ -146,8 +146,8 @@ export function singleSibling(record: Uint8Array): SingleSibling | undefined {
   const reader = new ByteReader(record);
   if (reader.varint(SIBLINGS_MAX) !== 1) return undefined;
   const head = readHead(reader);
-  const digestAt = reader.passOver(DIGEST_BYTES);
-  const valueAt = reader.passOver(reader.varint(reader.left));
+  const digestAt = reader.skip(DIGEST_BYTES);
+  const valueAt = reader.skip(reader.varint(reader.left));
   reader.end();
   return { head, digestAt, valueAt };
 }

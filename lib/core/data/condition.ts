@@ -4,7 +4,7 @@
  * A condition is checked in the same step that applies the write, so it is atomic on this node. It is not atomic across nodes: two nodes
  * may both find it true before they exchange their writes. The key then holds both values.
  */
-import { endedIn } from "../policy/stored.ts";
+import { expiredDotsIn } from "../policy/stored.ts";
 import { ByteWriter, writeDot } from "./codec.ts";
 import { shortHash, type DigestKey } from "./digest.ts";
 import type { Dot } from "./dot.ts";
@@ -37,7 +37,7 @@ export function tagOf(digestKey: DigestKey, key: EntryKey, dots: readonly Dot[])
 
 /** The dots from which the tag of these values is computed. */
 export function dotsShown(unexpired: Siblings, nowMs: number): readonly Dot[] {
-  const ended = endedIn(unexpired, nowMs);
+  const ended = expiredDotsIn(unexpired, nowMs);
   return ended.length === 0 ? dotsOf(unexpired) : [...dotsOf(unexpired), ...ended];
 }
 

@@ -11,7 +11,7 @@ const BYTES_MAX = 512 * 1024;
 const VALUES_MAX = 16;
 
 /** `parse` must depend only on the bytes, and callers must not modify its result. */
-export function parsedLately<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
+export function cachedParser<T>(parse: (bytes: Uint8Array) => T): (bytes: Uint8Array) => T {
   /** Most recently used first. */
   const cache: { readonly bytes: Buffer; readonly parsed: T }[] = [];
   return (bytes) => {

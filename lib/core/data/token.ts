@@ -91,7 +91,7 @@ export function isRepeat([first, second, third]: readonly Dot[]): boolean {
 }
 
 /** Whether the list has more writes after the held ones. */
-export function saysMoreThanHeld(list: readonly Dot[]): boolean {
+export function hasMoreThanHeld(list: readonly Dot[]): boolean {
   return heldDots(list).length < list.length;
 }
 

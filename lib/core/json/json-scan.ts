@@ -3,7 +3,7 @@
  * fast as JSON.parse, which does not report offsets.
  */
 
-export interface JsonRefusal {
+export interface JsonError {
   readonly ok: false;
   /** A human-readable description, without the offset. */
   readonly problem: string;
@@ -32,17 +32,17 @@ export interface Scan {
   end: number;
   /** The key of the last pair, if it was reached. */
   key: string | undefined;
-  refusal: JsonRefusal;
+  error: JsonError;
 }
 
-const noError: JsonRefusal = { ok: false, problem: "", at: 0 };
+const noError: JsonError = { ok: false, problem: "", at: 0 };
 
 function startScan(text: string, depthMax: number): Scan {
-  return { text, depthMax, collected: "", collectFrom: 0, escaped: false, closed: false, end: 0, key: undefined, refusal: noError };
+  return { text, depthMax, collected: "", collectFrom: 0, escaped: false, closed: false, end: 0, key: undefined, error: noError };
 }
 
 function fail(scan: Scan, at: number, problem: string): -1 {
-  scan.refusal = { ok: false, problem, at };
+  scan.error = { ok: false, problem, at };
   return -1;
 }
 

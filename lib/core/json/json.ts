@@ -4,7 +4,7 @@
  * A client gets back exactly the value that it wrote. Parsing and serialising would round 2^53+1, turn 1.0 into 1, and drop one of two
  * duplicate properties. Some values could be parsed but not serialised, such as one nested 5,000 levels deep.
  */
-import { scanner, type JsonRefusal, type Scan } from "./json-scan.ts";
+import { scanner, type JsonError, type Scan } from "./json-scan.ts";
 
 const { brief, closeBrace, closeBracket, fail, normalString, openBrace, openBracket, quote } = scanner;
 const { scanEnd, scanFirst, scanNext, scanObject, scanString, scanValue, skipSpace, startScan } = scanner;
@@ -14,8 +14,8 @@ export const jsonDepthMax = 64;
 /** Pairs per request: ten typical batches. The body size limit is reached first unless the pairs are tiny. */
 export const jsonPairsMax = 100_000;
 
-export type { JsonRefusal } from "./json-scan.ts";
-export type JsonOutcome<T> = ({ readonly ok: true } & T) | JsonRefusal;
+export type { JsonError } from "./json-scan.ts";
+export type JsonOutcome<T> = ({ readonly ok: true } & T) | JsonError;
 
 export interface Pair {
   readonly key: string;
@@ -28,25 +28,25 @@ export function validateJson(text: string, { depthMax = jsonDepthMax } = {}): Js
   const scan = startScan(text, depthMax);
   const value = scanValue(scan, skipSpace(scan, 0), 0);
   const end = value < 0 ? -1 : scanEnd(scan, value);
-  return end < 0 ? scan.refusal : { ok: true, text: scan.collected + text.slice(scan.collectFrom, end) };
+  return end < 0 ? scan.error : { ok: true, text: scan.collected + text.slice(scan.collectFrom, end) };
 }
 
 /** Called for each property other than key and value, with the pair's zero-based index, the name, and the minified value. */
-export type HearMember = (pair: number, name: string, text: string) => void;
+export type MemberListener = (pair: number, name: string, text: string) => void;
 
 interface PairsOptions {
   readonly pairsMax?: number;
-  readonly onMember?: HearMember | undefined;
+  readonly onMember?: MemberListener | undefined;
 }
 
 /** Parses `{"key": …, "value": …}`. A lookup needs no value. Other properties are validated and passed to `onMember`, if given. */
 export function parsePair(
   text: string,
-  { valueNeeded = true, onMember }: { readonly valueNeeded?: boolean; readonly onMember?: HearMember } = {},
+  { valueNeeded = true, onMember }: { readonly valueNeeded?: boolean; readonly onMember?: MemberListener } = {},
 ): JsonOutcome<Pair> {
   const scan = startScan(text, jsonDepthMax);
   const pair = scanPair(scan, skipSpace(scan, 0), valueNeeded, 0, onMember);
-  return pair === undefined || scanEnd(scan, scan.end) < 0 ? scan.refusal : { ok: true, ...pair };
+  return pair === undefined || scanEnd(scan, scan.end) < 0 ? scan.error : { ok: true, ...pair };
 }
 
 /** Parses one pair, one pair per line, or an array of pairs. Keys may repeat. An error names the zero-based index of its pair. */
@@ -62,12 +62,12 @@ export function parsePairs(
   while (!scan.closed) {
     if (pairs.length >= pairsMax) return { ok: false, problem: `more than ${pairsMax} pairs`, at };
     const pair = scanPair(scan, at, true, pairs.length, onMember);
-    if (pair === undefined) return isArray || pairs.length > 0 ? ofPair(scan.refusal, pairs.length, scan.key) : scan.refusal;
+    if (pair === undefined) return isArray || pairs.length > 0 ? ofPair(scan.error, pairs.length, scan.key) : scan.error;
     pairs.push(pair);
     at = isArray ? scanNext(scan, scan.end, closeBracket) : nextLine(scan);
-    if (at < 0) return scan.refusal;
+    if (at < 0) return scan.error;
   }
-  return scanEnd(scan, at) < 0 ? scan.refusal : { ok: true, pairs };
+  return scanEnd(scan, at) < 0 ? scan.error : { ok: true, pairs };
 }
 
 /** Advances to the pair on the next line. If there is none, the text must end. */
@@ -78,7 +78,7 @@ function nextLine(scan: Scan): number {
   return next;
 }
 
-function ofPair(refusal: JsonRefusal, index: number, key: string | undefined): JsonRefusal {
+function ofPair(refusal: JsonError, index: number, key: string | undefined): JsonError {
   return { ...refusal, problem: inPair(refusal.problem, index, key) };
 }
 
@@ -104,7 +104,7 @@ interface Found {
   stray: string | undefined;
   /** The index of the pair in the request. */
   readonly index: number;
-  readonly onMember: HearMember | undefined;
+  readonly onMember: MemberListener | undefined;
 }
 
 function scanField(scan: Scan, start: number, name: string, found: Found): number {
@@ -122,7 +122,7 @@ function scanField(scan: Scan, start: number, name: string, found: Found): numbe
 }
 
 /** Reads one object as a pair. Syntax errors take precedence over a wrong shape. */
-function scanPair(scan: Scan, start: number, valueNeeded: boolean, index: number, onMember: HearMember | undefined): Pair | undefined {
+function scanPair(scan: Scan, start: number, valueNeeded: boolean, index: number, onMember: MemberListener | undefined): Pair | undefined {
   const found: Found = { key: undefined, valueText: undefined, stray: undefined, index, onMember };
   const isObject = scan.text.charCodeAt(start) === openBrace;
   scan.end = isObject ? scanObject(scan, start, 0, scanField, found) : scanValue(scan, start, 0);

@@ -76,6 +76,6 @@ export function notUtf8(what: string, bytes: Uint8Array): string {
 }
 
 /** Strips the byte order mark (BOM) that some editors put at the start of a file. */
-export function withoutMark(bytes: Uint8Array): Uint8Array {
+export function withoutBom(bytes: Uint8Array): Uint8Array {
   return bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes;
 }

@@ -35,11 +35,11 @@ export interface Parts {
   readonly seen: ReadonlyMap<Incarnation, number>;
   readonly parts: readonly Part[];
   /** Recently removed parts, newest first. */
-  readonly taken: readonly Taken[];
+  readonly removed: readonly RemovedPart[];
 }
 
 /** The JSON format for the parts of one write: an object's properties or an array's elements. */
-export interface PartsForm {
+export interface PartsFormat {
   /** Returns undefined if the JSON text has a different type. */
   read(json: string): readonly Named[] | undefined;
   write(parts: readonly Named[]): string;
@@ -153,7 +153,7 @@ export interface PartsWrite {
   /** The states that the replica currently holds. */
   readonly held: readonly Parts[];
   /** A writer can only remove, or write back unchanged, the parts that it had seen. */
-  readonly sight: WriterSeen;
+  readonly writerSeen: WriterSeen;
   readonly value: readonly Named[];
   /** Expiry times by property name; 0 means never. These properties count as written even if their value is unchanged. */
   readonly expiries?: ReadonlyMap<string, number> | undefined;
@@ -166,9 +166,9 @@ export interface PartsWrite {
  * Parts that the writer sent back unchanged do not count as written: they stay as they are, or stay removed. Parts that the writer had not
  * seen are kept.
  */
-export function writeParts({ held, sight, value, expiries, dot, stamp }: PartsWrite): Parts {
+export function writeParts({ held, writerSeen: sight, value, expiries, dot, stamp }: PartsWrite): Parts {
   const joined = unexpiredParts(joinParts(held), stamp.ms);
-  const taken = joinTaken(held.map((state) => state.taken));
+  const taken = joinRemoved(held.map((state) => state.removed));
   const counted = countedIn(joined);
   const wasSeen = (part: Part): boolean => hasSeen(sight, part.dot);
   const asRead = latestParts(joined.filter(wasSeen));
@@ -201,7 +201,7 @@ export function writeParts({ held, sight, value, expiries, dot, stamp }: PartsWr
     .filter((part) => !stays(part))
     .map((part) => removalOf(dot, part, counted.has(part.name) ? asRead.get(part.name) : part));
   const seen = highest([{ seen: heldSeen }, sight]).set(dot.incarnation, dot.counter);
-  return { seen, parts: [...joined.filter(stays), ...own], taken: [...left, ...taken].slice(0, TAKEN_MAX) };
+  return { seen, parts: [...joined.filter(stays), ...own], removed: [...left, ...taken].slice(0, REMOVED_MAX) };
 }
 
 export interface PartsIncrement {
@@ -224,18 +224,18 @@ export function incrementParts({ held, increments, dot, stamp }: PartsIncrement)
     return { name, value: textOfDecimal(before.reduce(addDecimals, by)), dot, stamp, isShare: true };
   });
   const left = replaced.map((part) => removalOf(dot, part, shown.get(part.name)));
-  const taken = joinTaken(held.map((state) => state.taken));
+  const taken = joinRemoved(held.map((state) => state.removed));
   const seen = highest(held).set(dot.incarnation, dot.counter);
-  return { seen, parts: [...joined.filter((part) => !isReplaced(part)), ...own], taken: [...left, ...taken].slice(0, TAKEN_MAX) };
+  return { seen, parts: [...joined.filter((part) => !isReplaced(part)), ...own], removed: [...left, ...taken].slice(0, REMOVED_MAX) };
 }
 
 /** `shown`: the part as a reader saw it. */
-function removalOf(by: Dot, { dot, ...part }: Part, shown: Named = part): Taken {
+function removalOf(by: Dot, { dot, ...part }: Part, shown: Named = part): RemovedPart {
   return { dot, by, hash: hashOfPart(shown) };
 }
 
 /** Whether the part existed when the writer read the value, and another write has removed it since. */
-function wasRemovedSinceRead(part: Named, taken: readonly Taken[], sight: WriterSeen): boolean {
+function wasRemovedSinceRead(part: Named, taken: readonly RemovedPart[], sight: WriterSeen): boolean {
   if (taken.length === 0) return false;
   const hash = hashOfPart(part);
   return taken.some((one) => one.hash === hash && hasSeen(sight, one.dot) && !mayHaveSeen(sight, one.by));
@@ -275,7 +275,7 @@ function placedAt(dot: Dot, { ms, tick }: Stamp): Omit<Part, "name" | "value"> {
 }
 
 /** Groups the parts by write: `{"seen":{"<incarnation>":7},"by":[["<incarnation>",7,<ms>,<tick>,{…}],…]}`. */
-export function encodeParts({ seen, parts, taken }: Parts, form: PartsForm): string {
+export function encodeParts({ seen, parts, removed: taken }: Parts, form: PartsFormat): string {
   const writes = new Map<string, Part[]>();
   let last: Part | undefined;
   let together: Part[] = [];
@@ -289,7 +289,7 @@ export function encodeParts({ seen, parts, taken }: Parts, form: PartsForm): str
     together.push(part);
     last = part;
   }
-  const by = [...[...writes].map(([write, its]) => `[${write},${form.write(its)}]`), ...encodeTaken(taken, form.write([]))];
+  const by = [...[...writes].map(([write, its]) => `[${write},${form.write(its)}]`), ...encodeRemoved(taken, form.write([]))];
   const sight = [...seen].map(([incarnation, counter]) => `"${formatIncarnation(incarnation)}":${counter}`).sort();
   return `{"seen":{${sight.join(",")}},"by":[${by.join(",")}]}`;
 }
@@ -304,7 +304,7 @@ function nameOfWrite(part: Part): string {
 }
 
 /** Returns undefined if the text is not output of encodeParts. */
-export function decodeParts(text: string, form: PartsForm): Parts | undefined {
+export function decodeParts(text: string, form: PartsFormat): Parts | undefined {
   const checked = validateJson(text);
   if (!checked.ok) return undefined;
   const [seenText, byText, ...others] = propertiesOf(checked.text) ?? [];
@@ -316,7 +316,7 @@ export function decodeParts(text: string, form: PartsForm): Parts | undefined {
     seen.set(dot.incarnation, dot.counter);
   }
   const parts: Part[] = [];
-  const taken: Taken[] = [];
+  const taken: RemovedPart[] = [];
   let by: Dot | undefined;
   for (const one of elementsOf(byText.value) ?? []) {
     const write = readWrite(one, form);
@@ -329,10 +329,10 @@ export function decodeParts(text: string, form: PartsForm): Parts | undefined {
     if (stamp.ms === 0) by = dot;
     else if (by !== undefined) taken.push({ dot, by, hash: stamp.ms });
   }
-  return { seen, parts, taken };
+  return { seen, parts, removed: taken };
 }
 
-function readWrite(text: string, form: PartsForm): { named: readonly Named[]; dot: Dot; stamp: Stamp } | undefined {
+function readWrite(text: string, form: PartsFormat): { named: readonly Named[]; dot: Dot; stamp: Stamp } | undefined {
   const [name = "", counter = "", ms = "", tick = "", value = "", ...others] = elementsOf(text) ?? [];
   const dot = readDot(name, counter);
   const named = form.read(value);
@@ -391,7 +391,7 @@ export function highest(states: readonly Pick<WriterSeen, "seen">[]): Map<Incarn
  * They are stored among the writes as writes without parts, which version 0.1.0 skips. The removing write comes first, followed by the
  * original write of each part, with a hash in place of the timestamp.
  */
-export interface Taken {
+export interface RemovedPart {
   /** The write that added the part. */
   readonly dot: Dot;
   /** The write that removed it. */
@@ -401,11 +401,11 @@ export interface Taken {
 }
 
 /** At most about 1.5 KB of text. */
-const TAKEN_MAX = 32;
+const REMOVED_MAX = 32;
 
 /** Concatenates the lists without duplicates. */
-function joinTaken(lists: readonly (readonly Taken[])[]): Taken[] {
-  const joined: Taken[] = [];
+function joinRemoved(lists: readonly (readonly RemovedPart[])[]): RemovedPart[] {
+  const joined: RemovedPart[] = [];
   for (const one of lists.flat()) if (!joined.some((other) => other.hash === one.hash && sameDot(other.dot, one.dot))) joined.push(one);
   return joined;
 }
@@ -426,10 +426,10 @@ function hashOfPart({ name, value }: Property): number {
 }
 
 /** Encodes removals as elements of `by`. `none` is the text for a write without parts. */
-function encodeTaken(taken: readonly Taken[], none: string): string[] {
+function encodeRemoved(taken: readonly RemovedPart[], none: string): string[] {
   const texts: string[] = [];
   let last: Dot | undefined;
-  for (const { dot, by, hash } of taken.slice(0, TAKEN_MAX)) {
+  for (const { dot, by, hash } of taken.slice(0, REMOVED_MAX)) {
     if (last === undefined || !sameDot(last, by)) texts.push(elementOf(by, 0, none));
     texts.push(elementOf(dot, hash, none));
     last = by;

@@ -15,9 +15,9 @@
 import { isExpired, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { validateJson } from "../json/json.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
-import { FORMS, isStored, policyOf, textOf, type PolicyWrite, type Stored } from "./stored.ts";
+import { FORMATS, isStored, policyOf, textOf, type PolicyWrite, type Stored } from "./stored.ts";
 
-export { increment, incrementFields, incrementFieldsProblem, incrementProblem } from "./stored.ts";
+export { increment, incrementFields, incrementFieldsError, incrementError as incrementError } from "./stored.ts";
 export type { Expiries, Increments, PolicyWrite, Stored } from "./stored.ts";
 
 /** What a key shows. */
@@ -37,10 +37,10 @@ export function show(policy: PolicyName, siblings: Siblings, nowMs: number): Sho
   const live = siblings.length === 1 ? siblings : siblings.filter((sibling) => !isExpired(sibling, nowMs));
   // The stored format of the values takes precedence over the configured policy.
   const rule = live.map(policyOf).find((found) => found !== undefined) ?? policy;
-  const merged = live.length > 1 || isStored(latest) ? FORMS[rule]?.show(live, nowMs) : undefined;
+  const merged = live.length > 1 || isStored(latest) ? FORMATS[rule]?.show(live, nowMs) : undefined;
   if (merged !== undefined) return { latest, contentType: "", value: Buffer.from(merged, "utf8"), rule };
   // Values of different formats cannot be merged, so the latest one is shown.
-  const alone = isStored(latest) ? FORMS[policyOf(latest)!]?.show([latest], nowMs) : undefined;
+  const alone = isStored(latest) ? FORMATS[policyOf(latest)!]?.show([latest], nowMs) : undefined;
   if (alone !== undefined) return { latest, contentType: "", value: Buffer.from(alone, "utf8"), rule: "latest" };
   const extreme = rule === "max" || rule === "min" ? extremeOf(rule, live) : undefined;
   const { contentType, value } = extreme ?? latest;
@@ -48,32 +48,32 @@ export function show(policy: PolicyName, siblings: Siblings, nowMs: number): Sho
 }
 
 /** Whether a write under this policy is merged with everything that the key holds. */
-export function takesUpAll(policy: PolicyName): boolean {
-  return FORMS[policy] !== undefined;
+export function mergesValues(policy: PolicyName): boolean {
+  return FORMATS[policy] !== undefined;
 }
 
 /** Whether the policy can merge this value. */
 export function canMerge(policy: PolicyName, sibling: Sibling): boolean {
-  return policyOf(sibling) === policy || FORMS[policy]?.show([sibling], 0) !== undefined;
+  return policyOf(sibling) === policy || FORMATS[policy]?.show([sibling], 0) !== undefined;
 }
 
 /** What is stored when a client writes a value. */
 export function stored(policy: PolicyName, write: PolicyWrite): Stored {
-  return FORMS[policy]?.write(write) ?? write;
+  return FORMATS[policy]?.write(write) ?? write;
 }
 
 /** Converts a value to the stored format of this policy. */
 export function asMergeable(policy: PolicyName, sibling: Sibling): Stored {
-  return policyOf(sibling) === undefined ? (FORMS[policy]?.convert(sibling) ?? sibling) : sibling;
+  return policyOf(sibling) === undefined ? (FORMATS[policy]?.convert(sibling) ?? sibling) : sibling;
 }
 
 /** Returns an error message if a client may not write this value under this policy. */
-export function policyProblem(policy: PolicyName, { contentType, value }: Stored): string | undefined {
+export function policyError(policy: PolicyName, { contentType, value }: Stored): string | undefined {
   if (contentType.startsWith(CONTENT_TYPE_PREFIX)) return `the media types ${CONTENT_TYPE_PREFIX}* are reserved for internal use`;
-  const needs = policy === "max" || policy === "min" ? "a number" : FORMS[policy]?.needs;
+  const needs = policy === "max" || policy === "min" ? "a number" : FORMATS[policy]?.needs;
   if (needs === undefined) return undefined;
   const checked = contentType === "" ? validateJson(textOf({ value })) : undefined;
-  const isRight = checked?.ok === true && (FORMS[policy]?.takes(checked.text) ?? isNumber(checked.text));
+  const isRight = checked?.ok === true && (FORMATS[policy]?.takes(checked.text) ?? isNumber(checked.text));
   return isRight ? undefined : `the merge policy of this key is ${policy}, so its value must be ${needs}`;
 }
 

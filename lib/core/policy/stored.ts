@@ -6,7 +6,7 @@
  */
 import { includesDot, type Dot } from "../data/dot.ts";
 import { dotsOf, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
-import { parsedLately } from "../data/parse-cache.ts";
+import { cachedParser } from "../data/parse-cache.ts";
 import type { Stamp } from "../data/time.ts";
 import {
   addToCounter,
@@ -23,7 +23,7 @@ import {
 } from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
-import { heldDots, saysMoreThanHeld, seenList } from "../data/token.ts";
+import { heldDots, hasMoreThanHeld, seenList } from "../data/token.ts";
 import {
   decodeParts,
   encodeParts,
@@ -36,7 +36,7 @@ import {
   writeParts,
   readDot,
   type Parts,
-  type PartsForm,
+  type PartsFormat,
   type WriterSeen,
 } from "./parts.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "./slices.ts";
@@ -65,7 +65,7 @@ export type Increments = ReadonlyMap<string, string>;
 export type Expiries = ReadonlyMap<string, number>;
 
 /** The stored format of one merge policy. */
-export interface StoredForm {
+export interface StoredFormat {
   readonly contentType: string;
   /** Describes a valid value, for error messages. */
   readonly needs: string;
@@ -94,7 +94,7 @@ const UNION = storedParts("union", "a JSON array", {
 export const COUNTER_TYPE = CONTENT_TYPE_PREFIX + "counter";
 
 /** A number that sums concurrent increments (counter.ts). */
-const COUNTER: StoredForm = {
+const COUNTER: StoredFormat = {
   contentType: COUNTER_TYPE,
   needs: "a whole number",
   takes: (json) => integerOf(json) !== undefined,
@@ -129,7 +129,7 @@ export function increment(held: Siblings, dot: Dot, by: number | string): Stored
 }
 
 /** Returns an error message if the increment is invalid. An integer increment requires an integer value. */
-export function incrementProblem(held: Siblings, by: number | string): string | undefined {
+export function incrementError(held: Siblings, by: number | string): string | undefined {
   const counter = counterOf(held);
   const total = counter && totalOf(counter);
   const isWhole = typeof by === "number";
@@ -149,7 +149,7 @@ export function incrementFields({ held, dot, stamp }: Pick<PolicyWrite, "held" |
   return FIELDS.store(incrementParts({ held: held.flatMap((sibling) => FIELDS.read(sibling) ?? []), increments, dot, stamp }));
 }
 
-export function incrementFieldsProblem(held: Siblings, by: Increments, nowMs: number): string | undefined {
+export function incrementFieldsError(held: Siblings, by: Increments, nowMs: number): string | undefined {
   const states = held.map((sibling) => FIELDS.read(sibling));
   if (states.includes(undefined)) return "the key does not hold an object";
   const shown = latestParts(unexpiredParts(joinParts(states as Parts[]), nowMs));
@@ -174,7 +174,7 @@ export function expiriesIn(siblings: Siblings, nowMs: number): Expiries {
 }
 
 /** The dots of properties that have expired. Their expiry changes the visible value without any write. */
-export function endedIn(siblings: Siblings, nowMs: number): readonly Dot[] {
+export function expiredDotsIn(siblings: Siblings, nowMs: number): readonly Dot[] {
   if (!siblings.some(mayExpireInPart)) return [];
   const parts = siblings.flatMap((sibling) => (mayExpireInPart(sibling) ? (FIELDS.read(sibling)?.parts ?? []) : []));
   return parts.filter(({ expiresAtMs = Infinity }) => expiresAtMs <= nowMs).map(({ dot }) => dot);
@@ -222,7 +222,7 @@ export function plainNumberIn(value: Stored): Decimal | undefined {
   return value.contentType.startsWith("text/plain") ? decimalOf(textOf(value)) : undefined;
 }
 
-interface StoredPartsForm extends StoredForm {
+interface StoredPartsFormat extends StoredFormat {
   read(sibling: Sibling): Parts | undefined;
   store(parts: Parts): Stored;
 }
@@ -233,16 +233,16 @@ interface Decoded {
   shown: string | undefined;
 }
 
-function storedParts(name: string, needs: string, form: PartsForm): StoredPartsForm {
+function storedParts(name: string, needs: string, form: PartsFormat): StoredPartsFormat {
   const contentType = CONTENT_TYPE_PREFIX + name;
-  const decode = parsedLately((value): Decoded => ({ state: decodeParts(textOf({ value }), form), shown: undefined }));
+  const decode = cachedParser((value): Decoded => ({ state: decodeParts(textOf({ value }), form), shown: undefined }));
 
   /** An ordinary value is read as parts that all come from one write. */
   const read = (sibling: Sibling): Parts | undefined => {
     if (sibling.contentType === contentType) return decode(sibling.value).state;
     const named = sibling.contentType === "" ? form.read(textOf(sibling)) : undefined;
     const { dot, stamp } = sibling;
-    return named && { seen: new Map([[dot.incarnation, dot.counter]]), parts: named.map((part) => ({ ...part, dot, stamp })), taken: [] };
+    return named && { seen: new Map([[dot.incarnation, dot.counter]]), parts: named.map((part) => ({ ...part, dot, stamp })), removed: [] };
   };
 
   const store = (parts: Parts): Stored => ({ contentType, value: bytesOf(encodeParts(parts, form)) });
@@ -272,7 +272,7 @@ function storedParts(name: string, needs: string, form: PartsForm): StoredPartsF
       const expiries = write.expiries && new Map([...write.expiries].map(([property, atMs]) => [propertyNamed(property), atMs]));
       const held = write.held.flatMap((sibling) => read(sibling) ?? []);
       const sight = write.read === undefined ? { seen: highest(held), isWhole: true } : seenByWriter(write.read, write.held, read);
-      return store(writeParts({ held, sight, value: form.read(textOf(write))!, expiries, dot, stamp }));
+      return store(writeParts({ held, writerSeen: sight, value: form.read(textOf(write))!, expiries, dot, stamp }));
     },
   };
 }
@@ -280,7 +280,7 @@ function storedParts(name: string, needs: string, form: PartsForm): StoredPartsF
 /** What the writer had seen: the dots in its token, plus the version vectors of those values that are still held. */
 function seenByWriter(dots: readonly Dot[], held: Siblings, read: (sibling: Sibling) => Parts | undefined): WriterSeen {
   const named = { seen: new Map(dots.toSorted((a, b) => a.counter - b.counter).map(({ incarnation, counter }) => [incarnation, counter])) };
-  if (saysMoreThanHeld(dots)) return { ...named, isWhole: true };
+  if (hasMoreThanHeld(dots)) return { ...named, isWhole: true };
   const here = held.filter((sibling) => includesDot(dots, sibling.dot));
   return { seen: highest([named, ...here.flatMap((sibling) => read(sibling) ?? [])]), isWhole: here.length === heldDots(dots).length };
 }
@@ -290,7 +290,7 @@ function bytesOf(text: string): Uint8Array {
 }
 
 /** The stored formats by policy. */
-export const FORMS: { readonly [name in PolicyName]?: StoredForm } = { fields: FIELDS, union: UNION, counter: COUNTER };
+export const FORMATS: { readonly [name in PolicyName]?: StoredFormat } = { fields: FIELDS, union: UNION, counter: COUNTER };
 
 const STORED_NAMES = ["fields", "union", "counter"] as const satisfies readonly PolicyName[];
 
@@ -299,7 +299,7 @@ export function isStored(sibling: Pick<Sibling, "contentType">): boolean {
 }
 
 /** A map, because it is used several times in each read and write. */
-const NAME_BY_TYPE: ReadonlyMap<string, PolicyName> = new Map(STORED_NAMES.map((name) => [FORMS[name]!.contentType, name]));
+const NAME_BY_TYPE: ReadonlyMap<string, PolicyName> = new Map(STORED_NAMES.map((name) => [FORMATS[name]!.contentType, name]));
 
 export function policyOf({ contentType }: Pick<Sibling, "contentType">): PolicyName | undefined {
   return contentType === "" ? undefined : NAME_BY_TYPE.get(contentType);

@@ -14,7 +14,7 @@ export class DamagedRecordError extends ConcordError {
 }
 
 /** The error that clients get until the record has been quarantined. */
-export function damagedNow({ key }: DamagedRecordError, more = ""): ConcordError {
+export function damagedReadError({ key }: DamagedRecordError, more = ""): ConcordError {
   const isEntry = key.startsWith(ENTRY);
   const what = isEntry
     ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}`

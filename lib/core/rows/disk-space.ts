@@ -12,13 +12,13 @@ export interface Bounded {
   hasSpace(valueBytes: number): boolean;
 }
 
-export function hasDiskRoom(storage: StorageReader | (StorageReader & Bounded), valueBytes: number): boolean {
+export function hasDiskSpace(storage: StorageReader | (StorageReader & Bounded), valueBytes: number): boolean {
   return "hasSpace" in storage ? storage.hasSpace(valueBytes) : true;
 }
 
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
-export function checkDiskRoom(storage: StorageReader, { record }: WireEntry): void {
-  if (record.length === 0 || hasDiskRoom(storage, record.length)) return;
+export function checkDiskSpace(storage: StorageReader, { record }: WireEntry): void {
+  if (record.length === 0 || hasDiskSpace(storage, record.length)) return;
   throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
 }
 

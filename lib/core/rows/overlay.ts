@@ -10,7 +10,7 @@ import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
 import { INDEX_KEY_BYTES, indexAt, putIndexKey, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
-import { hasDiskRoom } from "./disk-space.ts";
+import { hasDiskSpace } from "./disk-space.ts";
 import type { StorageBatch, StorageKey, StoragePage, StorageReader } from "../ports.ts";
 import { ROW_HEAD_BYTES, type RowValue } from "./row-pack.ts";
 import { RowTable } from "./row-table.ts";
@@ -35,7 +35,7 @@ export class Overlay implements StorageReader {
 
   /** Whether this many bytes fit on disk in addition to the pending changes. */
   hasSpace(valueBytes: number): boolean {
-    return hasDiskRoom(this.#below, this.#pending.bytes + valueBytes);
+    return hasDiskSpace(this.#below, this.#pending.bytes + valueBytes);
   }
 
   get(key: StorageKey): Uint8Array | undefined {
@@ -155,7 +155,7 @@ class Layer {
   setFrom(key: StorageKey, source: Memory, length: number): void {
     this.bytes += key.length + length;
     const { rows } = this.#table;
-    const row = this.#table.makeRoom(key, length);
+    const row = this.#table.allocate(key, length);
     rows.memory.put(rows.valueAt(row), source, 0, length);
     if (this.#largeRows > 0) this.#large.delete(key);
   }

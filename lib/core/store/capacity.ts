@@ -13,7 +13,7 @@ export const SIBLINGS_WRITE_MAX = 100;
 export const ENTRY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Throws `too-large` if the new value and the existing ones are too large to merge. */
-export function checkMergingRoom(held: Siblings, value: Uint8Array, alongside: readonly Uint8Array[]): void {
+export function checkPolicyWriteCapacity(held: Siblings, value: Uint8Array, alongside: readonly Uint8Array[]): void {
   const values = [...held.map((sibling) => sibling.value), ...alongside];
   const bytes = values.reduce((sum, { length }) => sum + length, value.length);
   if (bytes <= ENTRY_BYTES_MAX) return;
@@ -25,7 +25,7 @@ export function checkMergingRoom(held: Siblings, value: Uint8Array, alongside: r
 export const MERGED_BYTES_MAX = 12 * 1024 * 1024;
 
 /** Throws `too-large` if the value does not fit beside the kept siblings. `alongside`: other values from the same request. */
-export function checkRoom(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): void {
+export function checkWriteCapacity(kept: Siblings, value: Uint8Array, alongside: readonly Uint8Array[] = []): void {
   if (kept.length === 0 && alongside.length === 0 && value.length <= ENTRY_BYTES_MAX) return;
   const values = [...kept.map((sibling) => sibling.value), ...alongside];
   if (values.length >= SIBLINGS_WRITE_MAX) {
@@ -41,7 +41,7 @@ export function checkRoom(kept: Siblings, value: Uint8Array, alongside: readonly
 }
 
 /** Throws `overloaded` if the merged entry would be too large, or the context would have too many gaps. */
-export function checkMergeRoom(merged: Siblings, gone: number, context: Context): void {
+export function checkMergeCapacity(merged: Siblings, gone: number, context: Context): void {
   if (merged.length > SIBLINGS_MAX) throw new ConcordError("overloaded", `the key holds over ${SIBLINGS_MAX} siblings`);
   const bytes = merged.reduce((sum, { value }) => sum + value.length, 0);
   if (bytes > MERGED_BYTES_MAX) {
@@ -61,19 +61,19 @@ export interface Writer {
 }
 
 /** Whether the context can hold the incarnation that the next write will use. */
-export function hasIdentityRoom({ context, incarnation, counter }: Writer): boolean {
+export function hasIncarnationCapacity({ context, incarnation, counter }: Writer): boolean {
   return context.incarnationCount < INCARNATIONS_MAX || (incarnation !== undefined && context.highest(incarnation) <= counter);
 }
 
 /** Throws `overloaded` if the next write needs a new incarnation and the context is full. */
-export function checkIdentityRoom(writer: Writer): void {
-  if (hasIdentityRoom(writer)) return;
+export function checkIncarnationCapacity(writer: Writer): void {
+  if (hasIncarnationCapacity(writer)) return;
   const message = `this node needs a new identity to write, but the limit of ${INCARNATIONS_MAX} identities is reached; write to another node`;
   throw new ConcordError("overloaded", message);
 }
 
 /** Throws PeerFault if the union of the peer's context and the local one would be too large. */
-export function checkJoinRoom(context: Context, newDots: Context): void {
+export function checkJoinCapacity(context: Context, newDots: Context): void {
   const { incarnationCount: identities, exceptionCount: gaps } = newDots;
   if (fits(context.incarnationCount + identities, context.exceptionCount + gaps)) return;
   // The new dots may fill gaps and shrink the context, so compute the actual union.

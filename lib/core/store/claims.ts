@@ -16,8 +16,8 @@ import { ConcordError } from "../errors.ts";
 import { PeerFault } from "../wire/fault.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { WireEntry } from "../wire/message.ts";
-import type { RemovalGuard, RenounceGuard } from "./guards.ts";
-import { checkMergeRoom } from "./capacity.ts";
+import type { RemovalGuard, RotationGuard } from "./guards.ts";
+import { checkMergeCapacity } from "./capacity.ts";
 
 /** The part of the store that validation needs. */
 export interface ClaimStore {
@@ -29,9 +29,9 @@ export interface ClaimStore {
   /** Number of stored values. */
   readonly count: number;
   readonly removals: RemovalGuard;
-  readonly renouncing: RenounceGuard;
+  readonly rotations: RotationGuard;
   /** Rotates the incarnation. Called when a peer shows dots that this node never issued. */
-  renounceIncarnation(): void;
+  rotateIncarnation(): void;
 }
 
 /**
@@ -49,11 +49,11 @@ export function checkEntry(
   store: ClaimStore,
   why: "told" | "asked",
 ): Siblings {
-  checkMergeRoom(merged, entry.gone.length, store.context);
+  checkMergeCapacity(merged, entry.gone.length, store.context);
   checkIncarnations(entry, theirs, store.context);
   checkSameContents(before, theirs);
   if (store.incarnation !== undefined && hasUnissuedDot(entry, theirs, store.incarnation, store.counter)) {
-    if (store.renouncing.allows()) store.renounceIncarnation();
+    if (store.rotations.allows()) store.rotateIncarnation();
     throw new PeerFault("dot", "an entry contains a write that this node never made");
   }
   checkContent(store.options.digestKey, entry.key, before, merged);

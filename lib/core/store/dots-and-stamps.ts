@@ -79,7 +79,7 @@ export class Stamps {
   }
 
   /** Advances the clock past the siblings of a merged key. Returns the number of new ones ignored for being too far in the future. */
-  hear(before: Siblings, after: Siblings, nowMs: number): number {
+  followSiblings(before: Siblings, after: Siblings, nowMs: number): number {
     let farAhead = 0;
     for (const sibling of after) {
       if (isFarAhead(sibling.stamp, nowMs) && !before.includes(sibling)) farAhead++;

@@ -28,7 +28,7 @@ export interface Evidence {
   /** Number of dots that the peer neither holds nor counts as removed. Undefined for version 0.1.0, which does not count. */
   readonly unaccounted: number | undefined;
   /** Deleted writes that the peer has seen and this node has not. */
-  readonly goneNews: number;
+  readonly newDeletions: number;
 }
 
 /** One day: long enough for an operator to notice, and for two outages not to add up. */
@@ -55,7 +55,7 @@ export class RemovalGuard {
   }
 
   /** Whether `removals` of the `held` values may be removed. The decision is all or nothing. */
-  allows(removals: number, held: number, { unaccounted, goneNews }: Evidence): boolean {
+  allows(removals: number, held: number, { unaccounted, newDeletions: goneNews }: Evidence): boolean {
     if (removals === 0) return true;
     if (unaccounted === undefined) return goneNews >= removals || this.allowsWithoutProof(removals, held);
     if (unaccounted === 0) return true;
@@ -93,10 +93,10 @@ export class RemovalGuard {
 }
 
 /** Burst size for incarnation rotations. */
-export const RENOUNCE_MAX = 16;
+export const ROTATIONS_MAX = 16;
 
 /** Refill interval. At one rotation per hour, it takes seven years to reach the limit on incarnations. */
-export const RENOUNCE_EVERY_MS = 3_600_000;
+export const ROTATION_EVERY_MS = 3_600_000;
 
 /**
  * A token bucket that limits how often this node rotates its incarnation because a peer shows dots that it never issued.
@@ -104,7 +104,7 @@ export const RENOUNCE_EVERY_MS = 3_600_000;
  * All nodes remember every incarnation forever. Without this limit, a faulty peer could fill their contexts by making such a claim after
  * each write.
  */
-export class RenounceGuard {
+export class RotationGuard {
   #nowMs = 0;
   /** When the bucket will be full again. */
   #fullMs = -Infinity;
@@ -117,8 +117,8 @@ export class RenounceGuard {
 
   /** Whether a rotation is allowed now. An allowed rotation is counted. */
   allows(): boolean {
-    const fullMs = Math.max(this.#fullMs, this.#nowMs) + RENOUNCE_EVERY_MS;
-    if (fullMs - this.#nowMs > RENOUNCE_MAX * RENOUNCE_EVERY_MS) return false;
+    const fullMs = Math.max(this.#fullMs, this.#nowMs) + ROTATION_EVERY_MS;
+    if (fullMs - this.#nowMs > ROTATIONS_MAX * ROTATION_EVERY_MS) return false;
     this.#fullMs = fullMs;
     this.#count++;
     return true;

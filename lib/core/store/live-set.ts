@@ -8,7 +8,7 @@ import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
 import { entryAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { NewKeys } from "./new-keys.ts";
-import type { EncodedValue, StoredValue } from "./plain-write.ts";
+import type { EncodedValue, StoredValue } from "./fast-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
@@ -84,7 +84,7 @@ export class LiveSet {
   }
 
   /** Fast path of `replace` for a local write (plain-write.ts). */
-  replacePlain(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
+  replaceFast(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
     this.#overlay.setFrom(entryAt(key), written.memory, written.length);
     if (old !== undefined) {
       this.#setStoredLive(key, old, false);

@@ -15,18 +15,18 @@ import {
   canMerge,
   increment,
   incrementFields,
-  incrementFieldsProblem,
-  incrementProblem,
-  policyProblem,
+  incrementFieldsError,
+  incrementError,
+  policyError,
   stored,
-  takesUpAll,
+  mergesValues,
   type Stored,
 } from "../policy/policy.ts";
 import { NAME_BYTES_MAX, storedName } from "../data/codec.ts";
 import { ttlFrom, ttlOf, winningTtl } from "../data/ttl-version.ts";
 import { fractionIn, isStored, plainNumberIn, policyHeld } from "../policy/stored.ts";
 import type { Policies, PolicyName } from "../policy/names.ts";
-import { checkMergingRoom, checkRoom } from "./capacity.ts";
+import { checkPolicyWriteCapacity, checkWriteCapacity } from "./capacity.ts";
 import { allSeenDots } from "../data/token.ts";
 import type { Stamp } from "../data/time.ts";
 
@@ -118,10 +118,10 @@ export function checkWrite(planned: PlannedWrite, alongside: readonly Uint8Array
   const { before, input, nowMs } = planned;
   const held = unexpired(before, nowMs);
   const { increment: by, increments } = input;
-  const problem = by === undefined ? increments && incrementFieldsProblem(held, increments, nowMs) : incrementProblem(held, by);
+  const problem = by === undefined ? increments && incrementFieldsError(held, increments, nowMs) : incrementError(held, by);
   if (problem !== undefined) throw new ConcordError("invalid", problem);
-  if (mergingPolicy(planned) !== undefined) checkMergingRoom(held, input.value, alongside);
-  else checkRoom(input.observed === undefined ? NO_SIBLINGS : remove(before, input.observed), input.value, alongside);
+  if (mergingPolicy(planned) !== undefined) checkPolicyWriteCapacity(held, input.value, alongside);
+  else checkWriteCapacity(input.observed === undefined ? NO_SIBLINGS : remove(before, input.observed), input.value, alongside);
 }
 
 /** Whether the write is an increment, which can only be validated against the current value. */
@@ -142,9 +142,9 @@ function mergingPolicy({ policies, key, before, input, nowMs }: PlannedWrite): P
   const configured = policies.of(key);
   const held = unexpired(before, nowMs);
   // A counter, or a value that merges by parts, keeps its policy regardless of this node's configuration.
-  const policy = takesUpAll(configured) ? configured : (input.parts ?? policyHeld(held));
+  const policy = mergesValues(configured) ? configured : (input.parts ?? policyHeld(held));
   if (policy === "counter" && fractionIn(input) !== undefined) return policy;
-  return policy === undefined || policyProblem(policy, input) !== undefined ? undefined : policy;
+  return policy === undefined || policyError(policy, input) !== undefined ? undefined : policy;
 }
 
 /** Returns the same array if nothing has expired, which is the common case. */

@@ -73,19 +73,19 @@ export class Quarantine {
   }
 
   /** Whether the key is in quarantine and has no value. */
-  isWaiting(key: EntryKey): boolean {
+  isQuarantined(key: EntryKey): boolean {
     return this.#size > 0 && valueAt(this.#overlay, markAt(key)) !== undefined && this.#overlay.get(entryAt(key)) === undefined;
   }
 
   /** Throws `damaged` if the key is in quarantine. For operations that depend on the current value. */
   checkKnown(key: EntryKey): void {
-    if (!this.isWaiting(key)) return;
+    if (!this.isQuarantined(key)) return;
     throw new ConcordError("damaged", `${damageMessage(key)}; use another node, or write it again without a condition`);
   }
 
   /** Throws `damaged` for a delete if the lost dots are unknown. */
   checkRemove(key: EntryKey): void {
-    if (!this.isWaiting(key) || this.lostDots(key).length > 0) return;
+    if (!this.isQuarantined(key) || this.lostDots(key).length > 0) return;
     throw new ConcordError("damaged", `${damageMessage(key)}; it is unknown which value to delete: write the key again, then delete it`);
   }
 

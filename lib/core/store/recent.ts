@@ -64,7 +64,7 @@ export class RecentDeletions {
   }
 
   /** Whether the list contains every deletion among these dots. */
-  namesAll(dots: Context): boolean {
+  listsAll(dots: Context): boolean {
     return !dots.overlaps(this.#forgotten);
   }
 }

@@ -13,7 +13,7 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { Ring } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
-import type { StoredValue } from "./plain-write.ts";
+import type { StoredValue } from "./fast-write.ts";
 
 /** At most about 6 MB. If more values are replaced while a peer is offline, that peer must repair itself first. */
 export const RECENT_REMOVALS_MAX = 16_384;
@@ -89,7 +89,7 @@ export class RecentRemovals {
   }
 
   /** The removed dots that a peer with this context still holds, because it has not seen their removal. Skips the keys in `except`. */
-  unheardBy(theirs: Context, except: ReadonlySet<EntryKey>): Dot[] {
+  stillHeldBy(theirs: Context, except: ReadonlySet<EntryKey>): Dot[] {
     const stillHeld: Dot[] = [];
     for (const item of this.#removals) {
       const by = typeof item === "number" ? [this.#packed.byOf(item)] : item.by;

@@ -17,11 +17,11 @@ import { checkEntry } from "./claims.ts";
 import { contextRecord, hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
-import { takesUpAll } from "../policy/policy.ts";
-import { isMergingType, isPlain, PlainChange, PlainRecords, type StoredValue } from "./plain-write.ts";
+import { mergesValues } from "../policy/policy.ts";
+import { isMergingType, qualifiesForFastPath, FastChange, FastRecordEncoder, type StoredValue } from "./fast-write.ts";
 import { Quarantine } from "./quarantine.ts";
-import { RemovalGuard, RenounceGuard } from "./guards.ts";
-import { checkJoinRoom } from "./capacity.ts";
+import { RemovalGuard, RotationGuard } from "./guards.ts";
+import { checkJoinCapacity } from "./capacity.ts";
 import { contentHash, contentHashIn, type Digest, type DigestKey } from "../data/digest.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
@@ -52,12 +52,12 @@ export class Store {
   readonly recentRemovals: RecentRemovals;
   readonly touches: TouchState;
   readonly removals = new RemovalGuard();
-  readonly renouncing = new RenounceGuard();
+  readonly rotations = new RotationGuard();
   readonly #overlay: Overlay;
   readonly #live: LiveSet;
   readonly #stamps: Stamps;
   readonly #dots: DotSource;
-  readonly #plainRecords: PlainRecords;
+  readonly #plainRecords: FastRecordEncoder;
   #changed = false;
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
@@ -74,7 +74,7 @@ export class Store {
     this.context = context;
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
-    this.#plainRecords = new PlainRecords(options.name);
+    this.#plainRecords = new FastRecordEncoder(options.name);
     this.tally = new Tally(options.digestKey, meta);
     this.durable = this.#written = this.tally.totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context);
@@ -157,8 +157,8 @@ export class Store {
   }
 
   /** Fast path of `put` (plain-write.ts). Returns undefined, and changes nothing, if the write or the key does not qualify. */
-  putPlain(key: EntryKey, input: LocalWrite, nowMs: number): PlainChange | undefined {
-    if (!isPlain(input) || takesUpAll(this.policies.of(key))) return undefined;
+  putFast(key: EntryKey, input: LocalWrite, nowMs: number): FastChange | undefined {
+    if (!qualifiesForFastPath(input) || mergesValues(this.policies.of(key))) return undefined;
     const record = this.#live.recordOf(key);
     let old: StoredValue | undefined;
     if (record !== undefined) {
@@ -168,8 +168,8 @@ export class Store {
     }
     const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
     const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
-    const change = new PlainChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
-    this.#live.replacePlain(key, old, this.#plainRecords.encode(dot, this.#stamps.latest, input, digest));
+    const change = new FastChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
+    this.#live.replaceFast(key, old, this.#plainRecords.encode(dot, this.#stamps.latest, input, digest));
     this.quarantine.onChange(key, true);
     return change;
   }
@@ -204,7 +204,7 @@ export class Store {
     const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);
     const after = checkEntry(entry, before, theirs, merged, this, why);
     const touches = touchesIn(entry.key, before, after, this);
-    const farAhead = this.#stamps.hear(before, after, nowMs);
+    const farAhead = this.#stamps.followSiblings(before, after, nowMs);
     for (const sibling of theirs) this.#see(sibling.dot);
     for (const dot of entry.gone) if (this.#see(dot)) this.recentDeletions.add(dot, entry.key);
     if (sameSiblings(before, after)) return { key: entry.key, before, after: before, theirs, farAhead, arrived: undefined };
@@ -230,7 +230,7 @@ export class Store {
   joinContext(theirs: Context, deletionsNamed = false): void {
     const news = theirs.minus(this.context);
     if (news.isEmpty) return;
-    checkJoinRoom(this.context, news);
+    checkJoinCapacity(this.context, news);
     if (!deletionsNamed) this.recentDeletions.forget(news);
     this.context.join(news);
     this.tally.gone += news.dotCount();
@@ -268,7 +268,7 @@ export class Store {
   }
 
   /** Makes the next write use a new incarnation, because the current one may no longer be unique. */
-  renounceIncarnation(): void {
+  rotateIncarnation(): void {
     this.#dots.renounce();
   }
 
@@ -280,7 +280,7 @@ export class Store {
 
   /** Applies a scrub's corrections. Lost dots are removed from the context; quarantine.ts explains why. */
   applyFix(fix: ScrubFix): void {
-    if (fix.lost.length > 0) this.renounceIncarnation();
+    if (fix.lost.length > 0) this.rotateIncarnation();
     for (const incarnation of this.quarantine.applyFix(fix)) this.#changedIncarnations.add(incarnation);
     this.tally.adopt(fix.tally);
     for (const { dot, key } of fix.lost) this.#live.lose(dot, key);

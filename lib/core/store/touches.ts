@@ -20,7 +20,7 @@ import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, deletedAt, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { canMerge, show, takesUpAll } from "../policy/policy.ts";
+import { canMerge, show, mergesValues } from "../policy/policy.ts";
 import { mergesByParts, policyHeld, policyOf } from "../policy/stored.ts";
 import { winningTtl } from "../data/ttl-version.ts";
 import type { Policies } from "../policy/names.ts";
@@ -172,8 +172,8 @@ function addsParts(key: EntryKey, others: Siblings, outlived: Siblings, policies
   const configured = policies.of(key);
   // A write can request merging by parts on a key that has no such policy.
   const withParts = [...others, ...outlived].find(mergesByParts);
-  const policy = takesUpAll(configured) || withParts === undefined ? configured : policyOf(withParts)!;
-  if (!takesUpAll(policy)) return false;
+  const policy = mergesValues(configured) || withParts === undefined ? configured : policyOf(withParts)!;
+  if (!mergesValues(policy)) return false;
   const [without, together] = [show(policy, others, 0), show(policy, [...others, ...outlived], 0)];
   return Buffer.compare(without!.value, together!.value) !== 0;
 }

@@ -8,11 +8,11 @@
  * Nodes that agree within a second converge by slewing, and cluster time slews towards the majority of system clocks. The rate is at most
  * 1%, which also bounds the error of a time to live. This file reads no clock itself; all readings are passed in.
  */
-import { HeardTimes, SLEW_SHARE } from "./peer-times.ts";
+import { PeerTimes, SLEW_SHARE } from "./peer-times.ts";
 import type { BootReading, Now } from "../ports.ts";
 import { timeAtStart } from "./time-at-start.ts";
-import { agreeing, AGREE_MS, judgeTime, middleOf, TRUST, type Trust, type Vote } from "./time-votes.ts";
-import type { KeptTime, ToldTime } from "./time-report.ts";
+import { agreeing, AGREE_MS, judgeTime, medianOf, TRUST, type Trust, type Vote } from "./time-votes.ts";
+import type { SavedTime, TimeReport } from "./time-report.ts";
 
 /** If the system clock moves by more than this against the monotonic clock, it was set or the machine was suspended. */
 const STEP_MS = 500;
@@ -30,7 +30,7 @@ export interface ClusterTimeOptions {
   /** The machine's own clocks. */
   readonly now: Now;
   readonly boot: () => BootReading;
-  readonly kept: KeptTime | undefined;
+  readonly kept: SavedTime | undefined;
   /** The latest durable timestamp, or 0. Without `kept`, it is a lower bound for the time. */
   readonly stampMs: number;
   /** The store is empty, so a wrong guess cannot remove anything. */
@@ -43,7 +43,7 @@ export class ClusterTime {
   /** Peers have sent values, whose expiry refers to the peers' time. */
   #hasPeerValues = false;
   readonly #startedMs: number;
-  readonly #peers = new HeardTimes();
+  readonly #peers = new PeerTimes();
   #boot: BootReading;
   /** Offsets from the monotonic clock: of cluster time, of the system clock, and of this node's initial guess. */
   #shiftMs: number;
@@ -90,7 +90,7 @@ export class ClusterTime {
   }
 
   /** The time report for peers. */
-  tell(monotonicMs: number): ToldTime {
+  report(monotonicMs: number): TimeReport {
     return {
       ms: monotonicMs + this.#shiftMs,
       clockMs: monotonicMs + this.#clockShiftMs,
@@ -102,12 +102,12 @@ export class ClusterTime {
   }
 
   /** Records a peer's time report. `instance`: the peer's process. `sentMs`: when the ping that it answers was sent. */
-  hear(peer: string, instance: string, told: ToldTime, sentMs: number, monotonicMs: number): void {
-    if (this.#peers.hear(peer, instance, told, sentMs, monotonicMs)) this.#vote(monotonicMs);
+  onReport(peer: string, instance: string, told: TimeReport, sentMs: number, monotonicMs: number): void {
+    if (this.#peers.record(peer, instance, told, sentMs, monotonicMs)) this.#vote(monotonicMs);
   }
 
   /** Call when values arrive from a peer, whose time may differ from this node's. */
-  take(): void {
+  onPeerValues(): void {
     this.#hasPeerValues = true;
   }
 
@@ -131,7 +131,7 @@ export class ClusterTime {
   }
 
   /** Whether this machine's clock agrees with most clocks. If so, any offset is an error of cluster time, which slewing corrects. */
-  get isClockOfMost(): boolean {
+  get isClockInMajority(): boolean {
     return this.#isInMajority;
   }
 
@@ -153,12 +153,12 @@ export class ClusterTime {
   }
 
   /** The state to save for the next start; undefined if the saved state is still accurate. */
-  takeKept(monotonicMs: number): KeptTime | undefined {
+  takeKept(monotonicMs: number): SavedTime | undefined {
     const kept = this.#kept;
     const isFresh = kept !== undefined && monotonicMs - kept.atMs < KEEP_EVERY_MS && kept.trust === this.#trust;
     if (isFresh && Math.abs(kept.shiftMs - this.#shiftMs) < KEEP_ERROR_MS) return undefined;
     this.#kept = { shiftMs: this.#shiftMs, atMs: monotonicMs, trust: this.#trust };
-    return { told: this.tell(monotonicMs), boot: this.#readBoot() };
+    return { told: this.report(monotonicMs), boot: this.#readBoot() };
   }
 
   /** Handles a jump of the system clock against the monotonic clock. */
@@ -233,7 +233,7 @@ export class ClusterTime {
     const near = votes.filter(({ aheadMs, trust }) => Math.abs(aheadMs) <= AGREE_MS && trust === TRUST.sure);
     const towards = isMajority ? shared : [{ aheadMs: 0 }, ...near];
     const mostMs = SLEW_SHARE * Math.max(0, monotonicMs - this.#tickedMs);
-    const wantedMs = middleOf(towards) / 10;
+    const wantedMs = medianOf(towards) / 10;
     this.#shiftMs += Math.max(-mostMs, Math.min(mostMs, wantedMs));
   }
 }

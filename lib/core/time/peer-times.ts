@@ -1,6 +1,6 @@
 /** The latest time report of each peer. Reports are stored relative to the monotonic clock, so they advance as time passes. */
 import { AGREE_MS, type Vote } from "./time-votes.ts";
-import type { ToldTime } from "./time-report.ts";
+import type { TimeReport } from "./time-report.ts";
 
 /** The maximum slew rate of cluster time, as a fraction of real time. */
 export const SLEW_SHARE = 0.01;
@@ -14,7 +14,7 @@ const ERROR_MS_MAX = 15_000;
 interface Sample {
   /** The peer's process. */
   readonly instance: string;
-  readonly report: ToldTime;
+  readonly report: TimeReport;
   readonly errorMs: number;
   /** The peer's time has agreed with this node's at some point during that process's lifetime. */
   hasAgreed: boolean;
@@ -22,12 +22,12 @@ interface Sample {
   atMs: number;
 }
 
-export interface HeardVote extends Vote {
+export interface PeerVote extends Vote {
   /** The peer's system clock minus this node's cluster time. */
   readonly clockAheadMs: number;
 }
 
-export class HeardTimes {
+export class PeerTimes {
   readonly #samples = new Map<string, Sample>();
 
   get size(): number {
@@ -35,7 +35,7 @@ export class HeardTimes {
   }
 
   /** Returns false if the report is too imprecise. `sentMs`: when the ping that it answers was sent. */
-  hear(peer: string, instance: string, report: ToldTime, sentMs: number, monotonicMs: number): boolean {
+  record(peer: string, instance: string, report: TimeReport, sentMs: number, monotonicMs: number): boolean {
     const before = this.#samples.get(peer);
     const isSame = before?.instance === instance;
     const errorMs = report.errorMs + (monotonicMs - sentMs) / 2 + 1;
@@ -59,7 +59,7 @@ export class HeardTimes {
     for (const sample of this.#samples.values()) sample.hasAgreed ||= Math.abs(sample.report.ms - sample.atMs - shiftMs) <= AGREE_MS;
   }
 
-  votes(shiftMs: number, monotonicMs: number): HeardVote[] {
+  votes(shiftMs: number, monotonicMs: number): PeerVote[] {
     return [...this.#samples.values()].map((sample) => {
       const { report, atMs, hasAgreed } = sample;
       const ahead = (ms: number): number => ms - atMs - shiftMs;

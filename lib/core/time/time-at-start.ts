@@ -2,7 +2,7 @@
 import type { BootReading } from "../ports.ts";
 import { STAMP_AHEAD_MAX_MS } from "../data/time.ts";
 import { TRUST, type Trust } from "./time-votes.ts";
-import type { KeptTime } from "./time-report.ts";
+import type { SavedTime } from "./time-report.ts";
 
 export interface TimeAtStart {
   readonly ms: number;
@@ -15,7 +15,7 @@ export interface TimeAtStart {
 const COUNT_ERROR_MS = 500;
 
 /** `stampMs`: the latest durable timestamp, or 0. It is used for folders from versions that did not save the time. */
-export function timeAtStart(clockMs: number, boot: BootReading, kept: KeptTime | undefined, stampMs: number): TimeAtStart {
+export function timeAtStart(clockMs: number, boot: BootReading, kept: SavedTime | undefined, stampMs: number): TimeAtStart {
   if (kept === undefined) return guessed(clockMs + STAMP_AHEAD_MAX_MS < stampMs ? stampMs : clockMs);
   const { told } = kept;
   const passedMs = passedSince(kept.boot, boot);

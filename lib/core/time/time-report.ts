@@ -3,7 +3,7 @@ import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import type { BootReading } from "../ports.ts";
 import { TRUST, type Trust } from "./time-votes.ts";
 
-export interface ToldTime {
+export interface TimeReport {
   /** The sender's cluster time. */
   readonly ms: number;
   /** The sender's system clock. */
@@ -16,13 +16,13 @@ export interface ToldTime {
   readonly trust: Trust;
 }
 
-export function writeTime(writer: ByteWriter, { ms, clockMs, guessMs, errorMs, ageMs, trust }: ToldTime): void {
+export function writeTime(writer: ByteWriter, { ms, clockMs, guessMs, errorMs, ageMs, trust }: TimeReport): void {
   for (const time of [ms, clockMs, guessMs, errorMs, ageMs]) writer.uint48(wholeMs(time));
   writer.uint8(trust);
 }
 
 /** Throws `malformed`. */
-export function readTime(reader: ByteReader): ToldTime {
+export function readTime(reader: ByteReader): TimeReport {
   const [ms, clockMs, guessMs] = [reader.uint48(), reader.uint48(), reader.uint48()];
   const [errorMs, ageMs] = [reader.uint48(), reader.uint48()];
   const trust = reader.uint8();
@@ -30,21 +30,21 @@ export function readTime(reader: ByteReader): ToldTime {
   return { ms, clockMs, guessMs, errorMs, ageMs, trust: trust as Trust };
 }
 
-export interface KeptTime {
-  readonly told: ToldTime;
+export interface SavedTime {
+  readonly told: TimeReport;
   /** Read at the same moment. A process that restarts without a reboot computes the elapsed time from it. */
   readonly boot: BootReading;
 }
 
 /** One human-readable line. */
-export function encodeKept(kept: KeptTime): string {
+export function encodeKept(kept: SavedTime): string {
   return `${JSON.stringify(kept)}\n`;
 }
 
 /** Undefined for invalid text. The node then behaves as on its first start. */
-export function decodeKept(text: string): KeptTime | undefined {
+export function decodeKept(text: string): SavedTime | undefined {
   try {
-    const { told, boot } = JSON.parse(text) as KeptTime;
+    const { told, boot } = JSON.parse(text) as SavedTime;
     const numbers = [told.ms, told.clockMs, told.guessMs, told.errorMs, told.ageMs, told.trust, boot.uptimeMs, boot.countedMs];
     const isValid = numbers.every((number) => Number.isFinite(number)) && Object.values(TRUST).includes(told.trust);
     return isValid ? { told, boot } : undefined;

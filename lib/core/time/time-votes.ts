@@ -81,7 +81,7 @@ export function agreeing<V extends Pick<Vote, "aheadMs" | "errorMs">>(votes: rea
 }
 
 /** The median. */
-export function middleOf(votes: readonly Pick<Vote, "aheadMs">[]): number {
+export function medianOf(votes: readonly Pick<Vote, "aheadMs">[]): number {
   const sorted = votes.map(({ aheadMs }) => aheadMs).sort((a, b) => a - b);
   const half = (sorted.length - 1) / 2;
   return (sorted[Math.floor(half)]! + sorted[Math.ceil(half)]!) / 2;
@@ -109,5 +109,5 @@ function verdictOf(winners: readonly Vote[], trust: Trust, ours: Vote): Verdict 
   const errorMs = Math.min(...winners.map((vote) => vote.errorMs));
   // A report that took seconds to arrive agrees with a wide range, and must not shift a more precise time.
   const exact = winners.filter((vote) => vote.errorMs <= errorMs + AGREE_MS);
-  return { aheadMs: middleOf(exact), errorMs, ageMs: Math.max(...winners.map(({ ageMs }) => ageMs)), trust, isOurs };
+  return { aheadMs: medianOf(exact), errorMs, ageMs: Math.max(...winners.map(({ ageMs }) => ageMs)), trust, isOurs };
 }

@@ -8,8 +8,8 @@
  * 0.1.0 rejects version 3, so the transport omits extras until a peer has shown that it can read them.
  */
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
-import { readTime, writeTime, type ToldTime } from "../time/time-report.ts";
-import { readCluster, readMembers, writeCluster, writeMembers, type ToldCluster, type ToldMembers } from "./member-gossip.ts";
+import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
+import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -17,15 +17,15 @@ export interface Extras {
   /** In a ping: the sender considered the receiver down or did not know it. Any difference is thus missing data, not a push in flight. */
   readonly hasJustMet?: boolean | undefined;
   /** In a ping: the sender's time report. */
-  readonly time?: ToldTime | undefined;
+  readonly time?: TimeReport | undefined;
   /** In a ping: the highest message number that the sender can read (message.ts). The default is 7, as in 0.1.0. */
   readonly reads?: number | undefined;
   /** In a pong: the sender accepts counters as deltas in pushes (lib/core/policy/counter-delta.ts). */
   readonly takesDeltas?: boolean | undefined;
   /** In a ping: the sender's cluster identity. */
-  readonly cluster?: ToldCluster | undefined;
+  readonly cluster?: ClusterGossip | undefined;
   /** In a ping: the sender's member list, or its hash. */
-  readonly members?: ToldMembers | undefined;
+  readonly members?: MemberGossip | undefined;
   /** In the last page of a repair: the number of dots that the sender has seen and that are no longer live (lib/core/data/tally.ts). */
   readonly gone?: number | undefined;
   /** In a ping and in the last page of a repair: the sender has frozen its data under this mark (lib/cluster/repair/handoff.ts). */

@@ -95,7 +95,7 @@ export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
 }
 
 /** Runs the first step now, and each later step as a separate task. `defer`: setImmediate. */
-export async function inTurns<T>(steps: Steps<T>, defer: (task: () => void) => void): Promise<T> {
+export async function runDeferred<T>(steps: Steps<T>, defer: (task: () => void) => void): Promise<T> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

@@ -10,10 +10,10 @@ import { formatIncarnation, incarnationIn } from "../data/dot.ts";
  * A member's state. `here`: a current member, up or down. `replaced`: another node has taken its place, as happens when a node without a
  * data folder restarts. `forgotten`: declared permanently gone. `left`: it left gracefully.
  */
-export type Belongs = "here" | "replaced" | "forgotten" | "left";
+export type MembershipState = "here" | "replaced" | "forgotten" | "left";
 
 /** One row of the member list. */
-export interface ToldMember {
+export interface GossipMember {
   /** The persistent id. */
   readonly id: string;
   readonly name: string;
@@ -21,7 +21,7 @@ export interface ToldMember {
   readonly instance: string;
   /** The higher version wins. Only the member itself increments it: at each start, and to refute a false report that it is gone. */
   readonly version: number;
-  readonly belongs: Belongs;
+  readonly belongs: MembershipState;
   /**
    * It joined explicitly, so it stays on the list however long it is down. Other members come from configured address lists, which can
    * change.
@@ -31,23 +31,23 @@ export interface ToldMember {
   readonly addresses: readonly string[];
 }
 
-export interface ToldMembers {
+export interface MemberGossip {
   /** A hash of the current members. */
   readonly hash: string;
-  readonly list?: readonly ToldMember[] | undefined;
+  readonly list?: readonly GossipMember[] | undefined;
   /** Liveness gossip, sent only to a receiver with the same list. */
-  readonly hearsay?: ToldHearsay | undefined;
+  readonly liveness?: LivenessReport | undefined;
 }
 
 /** Liveness gossip (lib/cluster/membership/liveness-gossip.ts). Members are identified by their index when sorted by id. */
-export interface ToldHearsay {
+export interface LivenessReport {
   /** For each member, the seconds since any node last received a message from it. */
   readonly ages: Uint8Array;
   /** Members that do not reply to some node, and for how many seconds. `isSure`: the member's machine reported that the process is gone. */
   readonly missed: readonly { readonly at: number; readonly isSure: boolean; readonly age: number }[];
 }
 
-export interface ToldCluster {
+export interface ClusterGossip {
   /** The cluster's id, or several after clusters were merged. Empty until the node has founded or joined one. */
   readonly ids: readonly string[];
   /** From `--cluster`; "" without it. */
@@ -69,12 +69,12 @@ export interface ToldCluster {
 }
 
 /** A row as it is saved. */
-export interface KeptMember extends ToldMember {
+export interface SavedMember extends GossipMember {
   /** When this node learned that the member is gone, by this machine's clock; 0 for a current member. */
   readonly goneMs: number;
 }
 
-export interface KeptCluster {
+export interface SavedCluster {
   readonly ids: readonly string[];
   readonly isAlone: boolean;
   /** The last `--cluster` that the folder ran under, or "". Undefined in a folder of 0.2.0, which did not record it. */
@@ -83,8 +83,8 @@ export interface KeptCluster {
 
 /** The membership state that is saved for the next start. */
 export interface Remembered {
-  readonly cluster: KeptCluster;
-  readonly members: readonly KeptMember[];
+  readonly cluster: SavedCluster;
+  readonly members: readonly SavedMember[];
 }
 
 /** More than a node communicates with. */
@@ -97,9 +97,9 @@ export const CLUSTER_IDS_MAX = 16;
 
 const ADDRESS_BYTES_MAX = 1_024;
 /** In order of precedence: if two rows have the same version, the state that is later in this list wins. */
-export const BELONGS: readonly Belongs[] = ["here", "replaced", "forgotten", "left"];
+export const BELONGS: readonly MembershipState[] = ["here", "replaced", "forgotten", "left"];
 
-export function writeMembers(writer: ByteWriter, { hash, list, hearsay }: ToldMembers): void {
+export function writeMembers(writer: ByteWriter, { hash, list, liveness: hearsay }: MemberGossip): void {
   writer.fixedChars(hash);
   writer.varint(list?.length ?? 0);
   for (const { id, name, instance, version, belongs, hasJoined, addresses } of list ?? []) {
@@ -121,14 +121,14 @@ export function writeMembers(writer: ByteWriter, { hash, list, hearsay }: ToldMe
 }
 
 /** Throws `malformed`. */
-export function readMembers(reader: ByteReader): ToldMembers {
+export function readMembers(reader: ByteReader): MemberGossip {
   const hash = reader.fixedChars(8);
   const count = reader.varint(LIST_MAX);
   const list = Array.from({ length: count }, () => readMember(reader));
-  return { hash, ...(count > 0 && { list }), ...(reader.left > 0 && { hearsay: readLiveness(reader) }) };
+  return { hash, ...(count > 0 && { list }), ...(reader.left > 0 && { liveness: readLiveness(reader) }) };
 }
 
-function readLiveness(reader: ByteReader): ToldHearsay {
+function readLiveness(reader: ByteReader): LivenessReport {
   const ages = Uint8Array.from(reader.bytes(MEMBERS_MAX));
   const missed = Array.from({ length: reader.varint(MEMBERS_MAX) }, () => {
     const packed = reader.varint(2 * MEMBERS_MAX);
@@ -137,7 +137,7 @@ function readLiveness(reader: ByteReader): ToldHearsay {
   return { ages, missed };
 }
 
-function readMember(reader: ByteReader): ToldMember {
+function readMember(reader: ByteReader): GossipMember {
   const [id, instance, name] = [reader.fixedChars(8), reader.fixedChars(8), reader.text(NAME_BYTES_MAX)];
   const version = reader.varint(Number.MAX_SAFE_INTEGER);
   const state = reader.uint8();
@@ -150,7 +150,7 @@ function readMember(reader: ByteReader): ToldMember {
 type Flags = [boolean, boolean, boolean, boolean, boolean, boolean, boolean];
 const FLAGS = ["isWaiting", "isAlone", "isNew", "listsYou", "knowsYou", "knowsYourAddress", "isJoining"] as const;
 
-export function writeCluster(writer: ByteWriter, cluster: ToldCluster): void {
+export function writeCluster(writer: ByteWriter, cluster: ClusterGossip): void {
   writer.varint(cluster.ids.length);
   for (const id of cluster.ids) writer.fixedChars(id);
   writer.text(cluster.name);
@@ -158,7 +158,7 @@ export function writeCluster(writer: ByteWriter, cluster: ToldCluster): void {
 }
 
 /** Throws `malformed`. */
-export function readCluster(reader: ByteReader): ToldCluster {
+export function readCluster(reader: ByteReader): ClusterGossip {
   const ids = Array.from({ length: reader.varint(CLUSTER_IDS_MAX) }, () => reader.fixedChars(8));
   const name = reader.text(NAME_BYTES_MAX);
   const bits = reader.uint8();
@@ -178,7 +178,7 @@ export function encodeRemembered({ cluster, members }: Remembered): string {
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members } = JSON.parse(text) as Remembered;
-    const rows = members.slice(0, LIST_MAX).map((row): KeptMember => {
+    const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs } = row;
       const isValid = typeof name === "string" && Number.isSafeInteger(version) && BELONGS.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");

@@ -78,7 +78,7 @@ export interface RepairRequest extends WithExtras {
   /** A sketch of the initiator's data. Requests the entries that differ from it. */
   readonly sketch?: Uint8Array | undefined;
   /** The exchange that this request continues, if any. Its page may already be in transit (pages.ts). Used by the transport; not sent. */
-  readonly goesOnFrom?: number | undefined;
+  readonly continuesFrom?: number | undefined;
   /** Requests a single page, because the link is slow. Not sent. */
   readonly onePage?: boolean;
 }

@@ -31,7 +31,7 @@ const RANGES_MAX = 131_072;
 const LAST_ENTRIES = 8;
 
 /** Whether more pages may be streamed after this response. */
-export function mayGoOn({ wanted, sketch, bytesMax, seen }: RepairRequest, answer: RepairAnswer): boolean {
+export function canStream({ wanted, sketch, bytesMax, seen }: RepairRequest, answer: RepairAnswer): boolean {
   const isPlain = wanted === undefined && sketch === undefined && bytesMax > 0;
   return isPlain && isPage(answer) && rangesOf(seen) + rangesOf(answer.context.gained) <= RANGES_MAX;
 }
@@ -195,7 +195,7 @@ export const PART_HEAD_BYTES = 4;
 export interface PartHead {
   readonly isPage: boolean;
   /** Another part follows, even if this one is a full frame. */
-  readonly goesOn: boolean;
+  readonly continues: boolean;
   /** The size of the part's body. */
   readonly bytes: number;
 }
@@ -222,5 +222,5 @@ export function readPartHead(head: Buffer): PartHead {
   const value = head.readUInt32LE();
   const bytes = (value % CONTINUES) >>> 1;
   if (bytes > FRAME_BYTES_MAX) throw malformed(`a part of ${bytes} bytes, over the limit of ${FRAME_BYTES_MAX}`);
-  return { isPage: value % 2 === 1, goesOn: value >= CONTINUES, bytes };
+  return { isPage: value % 2 === 1, continues: value >= CONTINUES, bytes };
 }

@@ -12,4 +12,4 @@ export interface Transport {
 /** How long a reverse poll stays open. Servers and proxies time out requests after ten seconds or more. */
 export const WAIT_MS = 8_000;
 
-export const VISIT = { prefer: `wait=${WAIT_MS / 1_000}` } as const;
+export const POLL_HEADERS = { prefer: `wait=${WAIT_MS / 1_000}` } as const;

@@ -7,10 +7,10 @@
 import { randomBytes, type KeyObject } from "node:crypto";
 import { ConcordError } from "../../core/errors.ts";
 import type { ClusterKeys } from "./cluster-key.ts";
-import { answerMac, digestOf, NAME_BYTES, requestMac, sameMac, writeAuthorization, type RequestLine } from "./signature.ts";
+import { responseMac, digestOf, NAME_BYTES, requestMac, sameMac, writeAuthorization, type RequestLine } from "./signature.ts";
 import type { Challenge } from "./verifier.ts";
 
-export interface SealedAnswer {
+export interface SignedResponse {
   readonly status: number;
   /** The response has a Retry-After header. */
   readonly isBusy?: boolean;
@@ -20,9 +20,9 @@ export interface SealedAnswer {
 }
 
 /** Sends a request with the given Authorization header. Rejects if there is no response. */
-export type Carry = (line: RequestLine, body: string | Uint8Array | undefined, authorization: string) => Promise<SealedAnswer>;
+export type SendSigned = (line: RequestLine, body: string | Uint8Array | undefined, authorization: string) => Promise<SignedResponse>;
 
-export class Conversation {
+export class SigningSession {
   readonly #keys: () => ClusterKeys;
   readonly #nowMs: () => number;
   readonly #session = randomBytes(NAME_BYTES).toString("base64url");
@@ -37,19 +37,19 @@ export class Conversation {
   }
 
   /** Rejects with `peer-failed` if the response is not signed with the same key as the request. */
-  async exchange(line: RequestLine, body: string | Uint8Array | undefined, send: Carry): Promise<SealedAnswer> {
+  async exchange(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
     if (this.#base === "") await this.#exchangeOnce({ ...line, method: "POST", path: "/peer" }, undefined, send);
     const response = await this.#exchangeOnce(line, body, send);
     return response.status === 401 ? this.#exchangeOnce(line, body, send) : response;
   }
 
-  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: Carry): Promise<SealedAnswer> {
+  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
     const key = this.#keys()[0] as KeyObject;
     const timeMs = Math.max(0, Math.round(this.#nowMs() + this.#aheadMs));
     const claim = { base: this.#base, timeMs, session: this.#session, count: this.#count++, digest: digestOf(body ?? "") };
     const mac = requestMac(key, claim, line);
     const response = await send(line, body, writeAuthorization(claim, mac));
-    const expected = answerMac(key, mac, response.status, response.body);
+    const expected = responseMac(key, mac, response.status, response.body);
     if (!sameMac(expected, response.seal)) throw new ConcordError("peer-failed", signatureProblem(response));
     if (response.status === 401) this.#applyChallenge(response.body);
     return response;
@@ -73,7 +73,7 @@ function readChallenge(body: Uint8Array): Challenge {
   throw new ConcordError("peer-failed", "it rejected the signature without sending a valid challenge");
 }
 
-function signatureProblem({ status, seal }: SealedAnswer): string {
+function signatureProblem({ status, seal }: SignedResponse): string {
   if (seal !== "") return "its response was signed with a different cluster key, or was modified in transit";
   if (status === 401) return "it does not know this node's cluster key";
   return `it answered ${status}, not signed with the cluster key: it belongs to another cluster, or runs without the key`;

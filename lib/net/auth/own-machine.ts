@@ -23,7 +23,7 @@ export function isFromLoopback({ socket }: Pick<IncomingMessage, "socket">): boo
 }
 
 /** Undefined for a local request. */
-export function whyElsewhere(
+export function whyNotLocal(
   incoming: Pick<IncomingMessage, "socket" | "headers" | "httpVersion">,
   { names, addresses = ownAddresses }: OwnMachineOptions,
 ): Elsewhere | undefined {
@@ -33,11 +33,11 @@ export function whyElsewhere(
   if (isLocal) return undefined;
   // Check the Host header against DNS rebinding by a page in a local browser.
   const { host } = incoming.headers;
-  return host === undefined || leadsHere(host, new Set([...names, hostname().toLowerCase()])) ? undefined : "strange-name";
+  return host === undefined || isOwnHost(host, new Set([...names, hostname().toLowerCase()])) ? undefined : "strange-name";
 }
 
 /** `host` is the value of the Host header, with or without a port. */
-export function leadsHere(host: string, names: ReadonlySet<string>): boolean {
+export function isOwnHost(host: string, names: ReadonlySet<string>): boolean {
   const name = host.replace(/:\d*$/, "").toLowerCase();
   return name === "localhost" || names.has(name) || /^[\w.-]+\.localhost$/.test(name) || isIP(name.replace(/^\[(.*)\]$/, "$1")) !== 0;
 }

@@ -9,7 +9,7 @@ export class ReplayWindow {
   readonly #seen = new Uint32Array(WINDOW / 32);
 
   /** Records a counter. Returns false if it was already used or is older than the window. */
-  take(count: number): boolean {
+  accept(count: number): boolean {
     if (count > this.#highest) {
       // The bits of the skipped counters still describe the previous window.
       for (let i = Math.max(this.#highest + 1, count - WINDOW + 1); i < count; i++) this.#clear(i);

@@ -42,7 +42,7 @@ export function linesOf(text: string): { readonly number: number; readonly text:
 }
 
 /** Returns a warning if other users of this machine can read the file. */
-export function publicityOf(path: string, what: string): string | undefined {
+export function permissionWarning(path: string, what: string): string | undefined {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined || !othersHaveAccess(stats, 0o044)) return undefined;
   return `other users of this machine can read ${what} ${path}: run chmod 600 ${path}, unless it is a secret mounted into a container`;

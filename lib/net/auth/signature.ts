@@ -49,7 +49,7 @@ export function requestMac(key: KeyObject, { base, timeMs, session, count, diges
   return createHmac("sha256", key).update(text).digest("base64url");
 }
 
-export function answerMac(key: KeyObject, mac: string, status: number, body: string | Uint8Array): string {
+export function responseMac(key: KeyObject, mac: string, status: number, body: string | Uint8Array): string {
   return createHmac("sha256", key)
     .update(`concord answer 1\n${mac}\n${status}\n${digestOf(body)}`)
     .digest("base64url");

@@ -9,7 +9,7 @@
 import { randomBytes, type KeyObject } from "node:crypto";
 import type { ClusterKeys } from "./cluster-key.ts";
 import { ReplayWindow } from "./replay-window.ts";
-import { answerMac, NAME_BYTES, readAuthorization, requestMac, sameMac, type RequestLine } from "./signature.ts";
+import { responseMac, NAME_BYTES, readAuthorization, requestMac, sameMac, type RequestLine } from "./signature.ts";
 
 /** Longer than a request normally waits for a connection and a response. An older request just has to be signed again. */
 const WINDOW_MS = 30_000;
@@ -64,7 +64,7 @@ export class Verifier {
     const sender = this.#senderOf(claim.session, nowMs);
     if (sender === undefined) return { kind: "full", seal };
     sender.lastMs = nowMs;
-    return sender.window.take(claim.count) ? { kind: "peer", digest: claim.digest, seal } : this.#challenge(seal, nowMs);
+    return sender.window.accept(claim.count) ? { kind: "peer", digest: claim.digest, seal } : this.#challenge(seal, nowMs);
   }
 
   #challenge(seal: Seal, nowMs: number): Verdict {
@@ -90,5 +90,5 @@ export class Verifier {
 }
 
 function sealOf(key: KeyObject, mac: string): Seal {
-  return (status, body) => answerMac(key, mac, status, body);
+  return (status, body) => responseMac(key, mac, status, body);
 }

@@ -1,9 +1,9 @@
 /** Connects a Hono app to Node's HTTP/1.1 and HTTP/2 servers through @hono/node-server. */
 import type { IncomingMessage } from "node:http";
 import { getRequestListener, RequestError } from "@hono/node-server";
-import type { Answer } from "../../api/http/exchange/answer.ts";
+import type { HttpResponse } from "../../api/http/exchange/http-response.ts";
 import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorResponseForPath } from "../../api/http/exchange/problem.ts";
+import { errorResponseForPath } from "../../api/http/exchange/api-error.ts";
 import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
 
 /**
@@ -34,7 +34,7 @@ export function handleRequest(app: FetchApp, env: Bindings): void {
 }
 
 /** The adapter throws RequestError when it cannot build a URL from the request line and the Host header. */
-function describeError(error: unknown, { url = "/" }: IncomingMessage): Answer {
+function describeError(error: unknown, { url = "/" }: IncomingMessage): HttpResponse {
   const path = pathOf(url);
   if (!(error instanceof RequestError)) return errorResponseForPath(path, 500, "internal error", {});
   const target = checkUrl(url);

@@ -42,7 +42,7 @@ export interface Deadlines {
   /** Closes the connection after the current response, or at once if there is none. */
   closeWhenIdle(socket: Socket): void;
   /** The response in progress on this socket. */
-  answering(socket: Socket): ServerResponse | undefined;
+  currentResponse(socket: Socket): ServerResponse | undefined;
   /** Open sockets. */
   readonly connections: number;
   stop(): void;
@@ -121,7 +121,7 @@ export function createDeadlines(server: Server, limitMs: number, closeIdleFrom =
       if (state?.outgoing === undefined || state.outgoing.writableFinished) socket.destroy();
       else closeAfterResponse(state);
     },
-    answering: (socket) => sockets.get(socket)?.outgoing,
+    currentResponse: (socket) => sockets.get(socket)?.outgoing,
     get connections() {
       return sockets.size;
     },

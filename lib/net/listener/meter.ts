@@ -75,7 +75,7 @@ export class Meter {
   /** Connections closed without a response because there were too many. */
   droppedConnections = 0;
   /** Client requests about keys. */
-  readonly asked = { reads: 0, writes: 0 };
+  readonly keyRequests = { reads: 0, writes: 0 };
 
   get other(): RouteMeter {
     return this.routes[0]!;
@@ -97,10 +97,10 @@ export class Meter {
     return this.#rejections;
   }
 
-  get ofClients(): ClientRequests {
+  get clientRequests(): ClientRequests {
     const buckets = this.other.buckets.map(() => 0);
     for (const route of this.routes) if (route.isClientRoute) route.buckets.forEach((count, at) => (buckets[at]! += count));
-    return { ...this.asked, refused: [...this.#rejections.values()].reduce((sum, count) => sum + count, 0), buckets };
+    return { ...this.keyRequests, refused: [...this.#rejections.values()].reduce((sum, count) => sum + count, 0), buckets };
   }
 
   /** Records a finished request. Status 0 means that the client disconnected first. */

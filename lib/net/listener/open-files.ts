@@ -12,9 +12,9 @@ export interface OpenFiles {
   /** The requested connection limit, reduced to fit the open-file limit. */
   readonly connectionsMax: number;
   /** Reports a connection that was dropped at that limit. */
-  turnedAway(): void;
+  onDropped(): void;
   /** Reports a failed open or accept. */
-  refused(error: NodeJS.ErrnoException): void;
+  onError(error: NodeJS.ErrnoException): void;
   stop(): void;
 }
 
@@ -61,11 +61,11 @@ export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
   const timer = setInterval(check, CHECK_EVERY_MS).unref();
   return {
     connectionsMax,
-    turnedAway() {
+    onDropped() {
       if (connectionsMax === connectionsWanted) return;
       warnRarely(`dropping connections: the limit of ${openFilesMax} open files allows only ${connectionsMax} connections; ${RAISE_LIMIT}`);
     },
-    refused,
+    onError: refused,
     stop: () => clearInterval(timer),
   };
 }

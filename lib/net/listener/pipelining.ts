@@ -13,7 +13,7 @@ import type { Socket } from "node:net";
 
 /** A response that knows its request's slot in the connection's pipeline. */
 export interface Pipelined {
-  place?: Place | undefined;
+  place?: PipelineSlot | undefined;
 }
 
 /** Whether a request reads or writes, according to the route table. */
@@ -32,7 +32,7 @@ export interface Pipelines {
 const WAITING_MAX = 1_000;
 
 /** One request's state in the pipeline. */
-export class Place {
+export class PipelineSlot {
   readonly effect: Effect;
   isSubmitted = false;
   isFinished = false;
@@ -48,7 +48,7 @@ export class Place {
     this.pipeline?.advance();
   }
 
-  answer(): void {
+  finish(): void {
     if (this.isFinished) return;
     this.isFinished = true;
     this.pipeline?.leave(this);
@@ -56,16 +56,16 @@ export class Place {
 }
 
 /** Wrap the call that submits a request's last write in this, so that later writes on the connection can start. */
-export function handedOver<T>({ place }: Pipelined, work: T): T {
+export function markSubmitted<T>({ place }: Pipelined, work: T): T {
   place?.submit();
   return work;
 }
 
 export function createPipelines(): Pipelines {
-  const newest = new WeakMap<Socket, Place>();
+  const newest = new WeakMap<Socket, PipelineSlot>();
   return {
     enter(socket, outgoing, effect, begin) {
-      const place = new Place(effect);
+      const place = new PipelineSlot(effect);
       outgoing.place = place;
       const ahead = newest.get(socket);
       newest.set(socket, place);
@@ -78,7 +78,7 @@ export function createPipelines(): Pipelines {
 }
 
 interface Waiting {
-  readonly place: Place;
+  readonly place: PipelineSlot;
   readonly begin: () => void;
 }
 
@@ -92,11 +92,11 @@ class Pipeline {
   #readers = 0;
   #writers = 0;
   /** The writer that started last. All earlier ones have submitted their writes. */
-  #lastWriter: Place | undefined;
+  #lastWriter: PipelineSlot | undefined;
   #isAdvancing = false;
   #isPaused = false;
 
-  constructor(first: Place, socket: Socket) {
+  constructor(first: PipelineSlot, socket: Socket) {
     this.#socket = socket;
     if (!first.isFinished) this.#count(first);
     socket.once("close", () => this.#abortQueued());
@@ -109,7 +109,7 @@ class Pipeline {
     }
   }
 
-  enter(place: Place, outgoing: ServerResponse, begin: () => void): void {
+  enter(place: PipelineSlot, outgoing: ServerResponse, begin: () => void): void {
     while (this.#unsent[0]?.writableFinished === true) this.#unsent.shift();
     this.#unsent.push(outgoing);
     this.#waiting.push({ place, begin });
@@ -120,7 +120,7 @@ class Pipeline {
     this.#socket.pause();
   }
 
-  leave({ effect }: Place): void {
+  leave({ effect }: PipelineSlot): void {
     if (effect.writes) this.#writers--;
     else this.#readers--;
     this.advance();
@@ -142,7 +142,7 @@ class Pipeline {
     this.#socket.resume();
   }
 
-  #count(place: Place): void {
+  #count(place: PipelineSlot): void {
     if (!place.effect.writes) return void this.#readers++;
     this.#writers++;
     this.#lastWriter = place;

@@ -12,16 +12,16 @@ import { once } from "node:events";
 import { createServer as createHttpServer, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
 import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from "node:tls";
-import { CLOSE, HttpError, RETRY } from "../../api/http/exchange/answer.ts";
+import { CLOSE, HttpError, RETRY } from "../../api/http/exchange/http-response.ts";
 import { arrivalMsMax, BODY_BYTES_MAX } from "../../api/http/exchange/body.ts";
 import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorResponseForPath } from "../../api/http/exchange/problem.ts";
+import { errorResponseForPath } from "../../api/http/exchange/api-error.ts";
 import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
 import { createDeadlines, timeOut } from "./deadlines.ts";
-import { CALL_CODES, isGrpcCall, refuseCall, type TakeCall } from "./http2/calls.ts";
+import { GRPC_CODES, isGrpcCall, rejectGrpcCall, type GrpcHandler } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
 import { createHttp2 } from "./http2/server.ts";
 import { Meter, MeteredResponse } from "./meter.ts";
@@ -55,13 +55,13 @@ export interface HttpServer {
   /** Starts serving this app; called once. `warn` receives the listener's own log lines. */
   serve(app: FetchApp, warn?: (text: string) => void): void;
   /** The callback sees each connection's first bytes before HTTP/1.1 does, and returns true to claim it. Absent when embedded. */
-  offerOthers?(take: (first: Buffer, socket: Socket) => boolean): void;
+  setOtherProtocolHandler?(take: (first: Buffer, socket: Socket) => boolean): void;
   /** Sets the handler for gRPC calls. Absent when embedded. */
-  offerCalls?(take: TakeCall): void;
+  setGrpcHandler?(take: GrpcHandler): void;
   /** Applies to new connections. Peer connections are closed when idle, because the new CA may not trust them. */
   renew(tls: TlsTexts): void;
   /** Aborts the responses in progress for the matching requests. */
-  cut(matches: (incoming: IncomingMessage) => boolean): void;
+  abortResponses(matches: (incoming: IncomingMessage) => boolean): void;
   /** Stops accepting connections, lets requests finish, and aborts the rest at the deadline. */
   close(deadlineMs: number): Promise<void>;
 }
@@ -138,7 +138,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   const { http1, http2, deadlines, detector } = servers;
   const listener = createListener(tls, connectionsMax, servers, () => {
     meter.droppedConnections++;
-    openFiles.turnedAway();
+    openFiles.onDropped();
   });
   const stopTimers = (): void => {
     http1.close();
@@ -153,7 +153,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
     throw listenError(error as NodeJS.ErrnoException, hostname, port);
   }
   // From here on an error concerns one connection that could not be accepted.
-  listener.on("error", (error) => openFiles.refused(error));
+  listener.on("error", (error) => openFiles.onError(error));
 
   const bound = (listener.address() as AddressInfo).port;
   return {
@@ -167,8 +167,8 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       warn = onWarning;
       handlers.setApp(app);
     },
-    offerOthers: (take) => void (handlers.handleOther = take),
-    offerCalls: (take) => handlers.setGrpcHandler(take),
+    setOtherProtocolHandler: (take) => void (handlers.handleOther = take),
+    setGrpcHandler: (take) => handlers.setGrpcHandler(take),
     renew(renewed) {
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");
       (listener as TlsServer).setSecureContext(secureContextOf(renewed));
@@ -176,7 +176,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.closeWhenIdle(socket));
       for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
-    cut(matches) {
+    abortResponses(matches) {
       deadlines.each((socket, outgoing) => outgoing !== undefined && matches(outgoing.req) && socket.destroy());
       http2.cut(({ headers }) => matches({ headers } as IncomingMessage));
     },
@@ -186,20 +186,20 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
 
 /** The handler of each protocol. Until the node has opened its data, HTTP requests and gRPC calls wait here. */
 function createHandlers() {
-  const waitingCalls: Parameters<TakeCall>[] = [];
+  const waitingCalls: Parameters<GrpcHandler>[] = [];
   let onApp: (app: FetchApp) => void;
   const handlers = {
     app: createStartupApp(new Promise((resolve) => (onApp = resolve))),
     handleOther: (_first: Buffer, _socket: Socket): boolean => false,
-    handleGrpc(...call: Parameters<TakeCall>): void {
+    handleGrpc(...call: Parameters<GrpcHandler>): void {
       if (waitingCalls.length < WAITING_MAX) waitingCalls.push(call);
-      else refuseCall(call[1], CALL_CODES.unavailable, "the data is being opened; try again");
+      else rejectGrpcCall(call[1], GRPC_CODES.unavailable, "the data is being opened; try again");
     },
     setApp(app: FetchApp): void {
       handlers.app = app;
       onApp(app);
     },
-    setGrpcHandler(take: TakeCall): void {
+    setGrpcHandler(take: GrpcHandler): void {
       handlers.handleGrpc = take;
       for (const call of waitingCalls.splice(0)) take(...call);
     },
@@ -229,7 +229,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   });
   const deadlines = createDeadlines(http1, HANDLER_TIMEOUT_MS, servedMax);
   http1.on("clientError", (error: Error, socket: Socket) => {
-    const status = respondToParserError(error, socket, deadlines.answering(socket));
+    const status = respondToParserError(error, socket, deadlines.currentResponse(socket));
     if (status !== undefined) meter.count(undefined, status, 0);
   });
   // Node starts to enforce headersTimeout and to track idle connections on this event.
@@ -239,7 +239,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     headersBytesMax: HEADERS_BYTES_MAX,
     requestsMax: SERVED_MAX,
     handlerMsMax: HANDLER_TIMEOUT_MS,
-    isCrowded: () => served() >= servedMax,
+    isFull: () => served() >= servedMax,
     isOverLimit,
     refuse: rejectHttp2,
     onRequest(incoming, outgoing, isOverloaded) {
@@ -269,7 +269,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
 }
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
-  if (isGrpcCall(incoming)) return refuseCall(outgoing, status === 431 ? CALL_CODES.tooLarge : CALL_CODES.deadlineExceeded, message);
+  if (isGrpcCall(incoming)) return rejectGrpcCall(outgoing, status === 431 ? GRPC_CODES.tooLarge : GRPC_CODES.deadlineExceeded, message);
   const { headers, body } = errorResponseForPath(incoming.url, status, message, RETRY);
   outgoing.writeHead(status, headers).end(body as string);
 }

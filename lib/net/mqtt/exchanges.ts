@@ -5,11 +5,11 @@
  * rejected, and so is a response that is not signed for its request. The broker can read the messages but cannot alter them.
  */
 import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { Conversation, type SealedAnswer } from "../auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../auth/conversation.ts";
 import { digestOf } from "../auth/signature.ts";
 import { Verifier, type Seal } from "../auth/verifier.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { piecesOf, Puzzle, type Head } from "./pieces.ts";
+import { piecesOf, Reassembler, type Head } from "./pieces.ts";
 
 export interface ExchangesDeps {
   /** Publishes to the inbox of the node with this instance id. */
@@ -21,12 +21,12 @@ export interface ExchangesDeps {
   /** A request fails if no part of its response arrives for this long. */
   readonly timeoutMs: number;
   /** Handles an authenticated request. */
-  readonly answer: (from: string, body: Uint8Array) => Promise<Said>;
+  readonly handleRequest: (from: string, body: Uint8Array) => Promise<ExchangeResponse>;
   /** Called for a request that is not signed with the cluster key. */
   readonly onRefused: (from: string, problem: string) => void;
 }
 
-export interface Said {
+export interface ExchangeResponse {
   readonly status: number;
   readonly body: Uint8Array;
 }
@@ -35,7 +35,7 @@ interface PendingRequest {
   readonly at: string;
   readonly timer: NodeJS.Timeout;
   readonly onProgress: () => void;
-  resolve(answer: SealedAnswer): void;
+  resolve(answer: SignedResponse): void;
 }
 
 /** No response arrived in time. */
@@ -52,9 +52,9 @@ const ROUTE = { method: "POST", path: "/peer" } as const;
 export class Exchanges {
   readonly #deps: ExchangesDeps;
   readonly #pending = new Map<number, PendingRequest>();
-  readonly #conversations = new Map<string, Conversation>();
+  readonly #conversations = new Map<string, SigningSession>();
   readonly #verifier: Verifier | undefined;
-  readonly #reassembler = new Puzzle();
+  readonly #reassembler = new Reassembler();
   /** Starts at a random value, so that a response from before a restart cannot match a new request. */
   #nextNumber = Math.floor(Math.random() * 2 ** 40);
 
@@ -67,7 +67,7 @@ export class Exchanges {
    * Rejects with ResponseTimeout, or with `peer-failed` if the response is not signed. `onProgress` is called for each part of a long
    * response.
    */
-  async ask(instance: string, body: Uint8Array, onProgress: () => void): Promise<Said> {
+  async request(instance: string, body: Uint8Array, onProgress: () => void): Promise<ExchangeResponse> {
     const conversation = this.#conversationWith(instance);
     if (conversation === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
     const line = { ...ROUTE, from: this.#deps.self().from };
@@ -77,7 +77,7 @@ export class Exchanges {
   }
 
   /** Handles a message in this node's inbox. */
-  async take(payload: Uint8Array): Promise<void> {
+  async receive(payload: Uint8Array): Promise<void> {
     const message = this.#reassembler.add(payload, performance.now());
     if (message === undefined) return;
     const { head } = message;
@@ -96,19 +96,19 @@ export class Exchanges {
     this.#pending.clear();
   }
 
-  #conversationWith(instance: string): Conversation | undefined {
+  #conversationWith(instance: string): SigningSession | undefined {
     const { keys } = this.#deps;
     if (keys === undefined) return undefined;
     let conversation = this.#conversations.get(instance);
     if (conversation === undefined) {
-      conversation = new Conversation(keys);
+      conversation = new SigningSession(keys);
       this.#conversations.set(instance, conversation);
       if (this.#conversations.size > CONVERSATIONS_MAX) this.#conversations.delete(this.#conversations.keys().next().value!);
     }
     return conversation;
   }
 
-  #roundTrip(at: string, body: Uint8Array | undefined, sign: string | undefined, onProgress: () => void): Promise<SealedAnswer> {
+  #roundTrip(at: string, body: Uint8Array | undefined, sign: string | undefined, onProgress: () => void): Promise<SignedResponse> {
     const number = this.#nextNumber++;
     return new Promise((resolve, reject) => {
       const end = (): void => {
@@ -119,7 +119,7 @@ export class Exchanges {
         end();
         reject(new ResponseTimeout("no response in time"));
       }, this.#deps.timeoutMs).unref();
-      const complete = (answer: SealedAnswer): void => {
+      const complete = (answer: SignedResponse): void => {
         end();
         resolve(answer);
       };
@@ -134,12 +134,12 @@ export class Exchanges {
 
   async #respond({ number, from, at, sign = "" }: Head, body: Uint8Array): Promise<void> {
     const admitted = this.#admit(from, sign, body);
-    const { status, body: response } = "status" in admitted ? admitted : await this.#deps.answer(from, body);
+    const { status, body: response } = "status" in admitted ? admitted : await this.#deps.handleRequest(from, body);
     this.#send(at, { kind: "answer", number, status, sign: admitted.seal?.(status, response) }, response);
   }
 
   /** A result without a status means that the request is accepted. */
-  #admit(from: string, sign: string, body: Uint8Array): { readonly seal?: Seal } | (Said & { readonly seal?: Seal }) {
+  #admit(from: string, sign: string, body: Uint8Array): { readonly seal?: Seal } | (ExchangeResponse & { readonly seal?: Seal }) {
     if (this.#verifier === undefined) return {};
     const verdict = this.#verifier.check(sign, { ...ROUTE, from });
     switch (verdict.kind) {
@@ -160,7 +160,7 @@ export class Exchanges {
 const NOT_SIGNED = "it is not signed with a key of this cluster: give the peer the same --cluster-key-file";
 
 /** The reason to report for a failed exchange; undefined for a timeout. */
-export function whyFailed(error: unknown): string | undefined {
+export function failureReason(error: unknown): string | undefined {
   if (error instanceof ResponseTimeout) return undefined;
   return error instanceof ConcordError ? error.message : String(error);
 }

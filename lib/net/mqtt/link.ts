@@ -22,13 +22,13 @@ import type { Transport } from "../../core/wire/transport.ts";
 import { readBrokerAddress, type BrokerAddress } from "./broker-address.ts";
 import { openConnection, type Connection } from "./connection.ts";
 import { startBroker, type EmbeddedBroker } from "./embedded-broker.ts";
-import { HeldValues } from "./bridge/held-values.ts";
-import { openHeard } from "./bridge/received-file.ts";
-import { Speaker } from "./bridge/bridge.ts";
-import { WaitingKeys } from "./bridge/pending-keys.ts";
+import { LocalValues } from "./bridge/local-values.ts";
+import { openReceivedVersions } from "./bridge/received-file.ts";
+import { Bridge } from "./bridge/bridge.ts";
+import { PendingKeys } from "./bridge/pending-keys.ts";
 import { loadClient, type ConnectMqtt } from "./packages.ts";
 import { createBrokerPeers, type ServedNode } from "./peers.ts";
-import { addressOf, type Guest } from "./presence.ts";
+import { addressOf, type BrokerNode } from "./presence.ts";
 
 export { isAtBroker } from "./presence.ts";
 
@@ -71,7 +71,7 @@ export interface BrokerLink extends Transport {
   /** A push or a publish is in progress. */
   readonly isBusy: boolean;
   /** The other nodes have had time to announce themselves, or the broker is down. */
-  readonly hasLookedAround: boolean;
+  readonly isDiscoveryDone: boolean;
   view(): BrokerView;
   /** Call once, after the node has been created. */
   begin(): void;
@@ -100,8 +100,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   let loggedMs = -Infinity;
   let helloMs = 0;
   let timer: NodeJS.Timeout | undefined;
-  let bridge: Speaker | undefined;
-  const waiting = new WaitingKeys(deps.folder, nowMs());
+  let bridge: Bridge | undefined;
+  const waiting = new PendingKeys(deps.folder, nowMs());
   let own: Connection;
   let subscriber: Connection | undefined;
   let publisher: Connection | undefined;
@@ -116,7 +116,12 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     loggedMs = performance.now();
     log.write("warn", `${from}: rejected a message: ${problem}`);
   };
-  const identity = (): Guest => ({ id: formatIncarnation(self.id), instance: formatIncarnation(self.instance), name: self.name, sinceMs });
+  const identity = (): BrokerNode => ({
+    id: formatIncarnation(self.id),
+    instance: formatIncarnation(self.instance),
+    name: self.name,
+    sinceMs,
+  });
   const discover = (ticks: number, upSinceMs: number): void => {
     if (state !== "up" || sinceMs !== upSinceMs) return;
     if (ticks === 0) isDiscovered = true;
@@ -131,11 +136,11 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   const isActiveBridge = (): boolean | undefined => {
     if (state !== "up" || !isDiscovered) return undefined;
     const me = identity();
-    return peers.guests().every((other) => me.sinceMs < other.sinceMs || (me.sinceMs === other.sinceMs && me.id < other.id));
+    return peers.presentNodes().every((other) => me.sinceMs < other.sinceMs || (me.sinceMs === other.sinceMs && me.id < other.id));
   };
   const announce = (): void => {
     helloMs = performance.now();
-    peers.sayHello();
+    peers.announce();
   };
   const tick = (): void => {
     if (state === "up" && performance.now() - helloMs >= pingEveryMs - TICK_MS / 2) announce();
@@ -148,8 +153,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       ...{ ...shared, isPersistent: false, clientId: () => `concord-${identity().instance}` },
       ...{
         topics: () => peers.topics(),
-        getWill: () => peers.lastWords(),
-        onMessage: (topic, payload) => void peers.take(topic, payload),
+        getWill: () => peers.will(),
+        onMessage: (topic, payload) => void peers.receive(topic, payload),
       },
       onUp() {
         change("up");
@@ -171,7 +176,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       // An in-memory node gets a new id at each start, so its persistent session would never be resumed.
       ...{ ...shared, isPersistent: deps.folder !== undefined, clientId: () => `concord-${identity().id}-kv` },
       ...{ topics: () => ({ [topic]: 1 }), prefersVersion5: true, onUp: () => undefined },
-      onMessage: (_, payload, isRetained) => bridge?.take(payload, isRetained),
+      onMessage: (_, payload, isRetained) => bridge?.receive(payload, isRetained),
       onDown: onBridgeDown,
     });
   // Separate and in MQTT 3.1.1: in MQTT 5, mosquitto 2.0.11 answers an oversized message with an invalid PUBACK, which ends the connection.
@@ -183,9 +188,9 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
 
   return {
     get isBusy() {
-      return peers.pushesUnderWay > 0 || bridge?.isBusy === true;
+      return peers.pushesInFlight > 0 || bridge?.isBusy === true;
     },
-    get hasLookedAround() {
+    get isDiscoveryDone() {
       return isDiscovered || state === "down";
     },
     send: (to, message) => peers.send(to, message),
@@ -204,12 +209,14 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       own = openOwn();
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
-      bridge = new Speaker({
-        ...{ kv: deps.kv(), held: new HeldValues(deps), waiting, isActiveBridge, nowMs },
-        received: openHeard(deps.folder, (problem) => log.write("warn", `cannot save the versions received on ${topic}: ${problem}`)),
+      bridge = new Bridge({
+        ...{ kv: deps.kv(), held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
+        received: openReceivedVersions(deps.folder, (problem) =>
+          log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),
+        ),
         canPublish: () => subscriber!.isUp && publisher!.isUp,
         publish: (text) => publisher!.publish(topic, text, 1),
-        onRefused: (problem) => onRefused(topic, problem),
+        onRejected: (problem) => onRefused(topic, problem),
       });
       subscriber = openSubscriber();
       publisher = openPublisher();
@@ -217,7 +224,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
     async close() {
       clearInterval(timer);
       bridge?.close();
-      const { topic: willTopic, payload } = peers.lastWords();
+      const { topic: willTopic, payload } = peers.will();
       if (own.isUp) await own.publish(willTopic, payload, 0).catch(() => undefined);
       peers.close();
       await Promise.all([own.close(), subscriber?.close(), publisher?.close()]);

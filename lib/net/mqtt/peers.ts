@@ -8,12 +8,12 @@
  */
 import { FrameBudget } from "../../api/http/peer/frame-budget.ts";
 import { incarnationIn } from "../../core/data/dot.ts";
-import { decodeSteps, encodeSteps, inTurns } from "../../core/wire/frame.ts";
+import { decodeSteps, encodeSteps, runDeferred } from "../../core/wire/frame.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { Connection } from "./connection.ts";
-import { Exchanges, whyFailed, type ExchangesDeps, type Said } from "./exchanges.ts";
-import { isAtBroker, Presence, type Guest, type PresenceDeps } from "./presence.ts";
+import { Exchanges, failureReason, type ExchangesDeps, type ExchangeResponse } from "./exchanges.ts";
+import { isAtBroker, Presence, type BrokerNode, type PresenceDeps } from "./presence.ts";
 
 /** The part of the node that this transport uses. */
 export interface ServedNode {
@@ -37,16 +37,16 @@ export interface BrokerPeersDeps extends Pick<ExchangesDeps, "keys" | "timeoutMs
 
 export interface BrokerPeers extends Transport {
   /** Pushes that are not acknowledged yet. */
-  readonly pushesUnderWay: number;
+  readonly pushesInFlight: number;
   /** The topics to subscribe to. */
   topics(): Readonly<Record<string, 0>>;
   /** The message that announces this node's departure. */
-  lastWords(): { readonly topic: string; readonly payload: string };
-  take(topic: string, payload: Uint8Array): Promise<void>;
-  sayHello(): void;
+  will(): { readonly topic: string; readonly payload: string };
+  receive(topic: string, payload: Uint8Array): Promise<void>;
+  announce(): void;
   /** Call when the connection breaks. */
   onDown(why: string): void;
-  guests(): readonly Guest[];
+  presentNodes(): readonly BrokerNode[];
   close(): void;
 }
 
@@ -74,21 +74,21 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
   const presence: Presence = new Presence({
     ...deps,
     publish: (hello) => publish(nodesTopic, hello),
-    onHere({ id, instance, name }, address) {
+    onPresent({ id, instance, name }, address) {
       known.add(address);
       node().sighted({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
     },
     onLeft: (address) => node().unreachable(address, "it has left the broker"),
   });
 
-  const answer = async (from: string, frame: Uint8Array): Promise<Said> => {
+  const answer = async (from: string, frame: Uint8Array): Promise<ExchangeResponse> => {
     if (!isAtBroker(from)) return { status: 400, body: Buffer.from("the sender must have an mqtt: address") };
     const { stopped, backlog } = node();
     if (stopped !== undefined || backlog.isFull) return { status: 503, body: NO_BODY };
     let release: (() => void) | undefined;
     try {
       release = budget.enter(frame);
-      const decoded = await inTurns(decodeSteps(frame), defer);
+      const decoded = await runDeferred(decodeSteps(frame), defer);
       if (!decoded.ok) return { status: 400, body: Buffer.from(decoded.problem) };
       const message = withSenderAddress(from, decoded.message);
       if (rowOf(message.kind).answer === undefined) return { status: 400, body: Buffer.from(`a ${message.kind} is not a request`) };
@@ -111,23 +111,23 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     ...deps,
     self: () => ({ from: deps.address(), at: deps.self().instance }),
     publish: (instance, payload) => publish(inboxOf(instance), payload),
-    answer,
+    handleRequest: answer,
   });
 
   const exchange = async (to: string, message: Message): Promise<void> => {
     const instance = presence.instanceOf(to);
     if (instance === undefined) return node().unreachable(to, connection().isUp ? "it has left the broker" : "the broker is down");
-    const response = await exchanges.ask(instance, await encoded(message), () => node().moving(to, message.exchange, true));
+    const response = await exchanges.request(instance, await encoded(message), () => node().moving(to, message.exchange, true));
     if (response.status === 204 || response.status === 503) return;
     if (response.status !== 200)
       return node().unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
-    const decoded = await inTurns(decodeSteps(response.body), defer);
+    const decoded = await runDeferred(decodeSteps(response.body), defer);
     if (!decoded.ok) return node().unreachable(to, `its response is invalid: ${decoded.problem}`);
     if (decoded.message.kind === rowOf(message.kind).answer) node().receive(to, withSenderAddress(to, decoded.message));
   };
 
   return {
-    get pushesUnderWay() {
+    get pushesInFlight() {
       return pushesUnderWay;
     },
     send(to, message) {
@@ -137,24 +137,24 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       void Promise.resolve()
         .then(() => exchange(to, message))
         .catch((error: unknown) => {
-          const why = whyFailed(error);
+          const why = failureReason(error);
           if (why !== undefined && !isClosed) node().unreachable(to, why);
         })
         .finally(() => (pushesUnderWay -= pushes));
     },
     topics: () => ({ [nodesTopic]: 0, [inboxOf(deps.self().instance)]: 0 }),
-    lastWords: () => ({ topic: nodesTopic, payload: presence.lastWords() }),
-    async take(topic, payload) {
-      if (topic === nodesTopic) presence.take(payload, performance.now());
-      else await exchanges.take(payload);
+    will: () => ({ topic: nodesTopic, payload: presence.willPayload() }),
+    async receive(topic, payload) {
+      if (topic === nodesTopic) presence.receive(payload, performance.now());
+      else await exchanges.receive(payload);
     },
-    sayHello: () => presence.sayHello(),
+    announce: () => presence.announce(),
     onDown(why) {
       presence.forgetAll();
       for (const address of known) node().unreachable(address, `the broker is down: ${why}`);
       known.clear();
     },
-    guests: () => presence.guests(performance.now()),
+    presentNodes: () => presence.presentNodes(performance.now()),
     close() {
       isClosed = true;
       exchanges.close();
@@ -163,7 +163,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
 }
 
 function encoded(message: Message): Promise<Uint8Array> {
-  return inTurns(encodeSteps({ ...message, extras: message.extras ?? {} }), defer);
+  return runDeferred(encodeSteps({ ...message, extras: message.extras ?? {} }), defer);
 }
 
 /**

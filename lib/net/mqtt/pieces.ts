@@ -22,7 +22,7 @@ export interface Head {
   readonly sign?: string | undefined;
 }
 
-export interface Whole {
+export interface WholeMessage {
   readonly head: Head;
   readonly body: Uint8Array;
 }
@@ -55,12 +55,12 @@ interface PartialMessage {
 }
 
 /** Reassembles messages. Invalid and out-of-order pieces are dropped, because any client can publish to a topic. */
-export class Puzzle {
+export class Reassembler {
   readonly #parts = new Map<string, PartialMessage>();
   #bytes = 0;
 
   /** Returns the whole message after its last piece, and only the header before that. */
-  add(payload: Uint8Array, nowMs: number): Whole | Pick<Whole, "head"> | undefined {
+  add(payload: Uint8Array, nowMs: number): WholeMessage | Pick<WholeMessage, "head"> | undefined {
     const read = readPiece(payload);
     if (read === undefined) return undefined;
     const { head, body, piece, pieces } = read;
@@ -96,7 +96,7 @@ export class Puzzle {
   }
 }
 
-interface Piece extends Whole {
+interface Piece extends WholeMessage {
   readonly piece: number;
   readonly pieces: number;
 }

@@ -8,7 +8,7 @@ import { createHmac, type KeyObject } from "node:crypto";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { sameMac } from "../auth/signature.ts";
 
-export interface Guest {
+export interface BrokerNode {
   /** The persistent node id and the random id of this run, each as 16 hexadecimal digits. */
   readonly id: string;
   readonly instance: string;
@@ -18,12 +18,12 @@ export interface Guest {
 }
 
 export interface PresenceDeps {
-  readonly self: () => Guest;
+  readonly self: () => BrokerNode;
   readonly keys: (() => ClusterKeys) | undefined;
   /** A node that sends no hello for this long counts as gone. */
   readonly silenceMs: number;
   readonly publish: (hello: string) => void;
-  readonly onHere: (node: Guest, address: string) => void;
+  readonly onPresent: (node: BrokerNode, address: string) => void;
   readonly onLeft: (address: string) => void;
   readonly onRefused: (from: string, problem: string) => void;
 }
@@ -34,7 +34,7 @@ const NODES_MAX = 256;
 const NAME_LENGTH_MAX = 255;
 
 interface Announcement {
-  readonly node: Guest;
+  readonly node: BrokerNode;
   readonly lastSeenMs: number;
 }
 
@@ -46,18 +46,18 @@ export class Presence {
     this.#deps = deps;
   }
 
-  sayHello(): void {
+  announce(): void {
     this.#deps.publish(this.#text({}));
   }
 
   /** The departure message. The broker publishes it if the connection breaks, and the node publishes it at shutdown. */
-  lastWords(): string {
+  willPayload(): string {
     return this.#text({ leaves: true });
   }
 
   /** Handles a hello, which may be this node's own. */
-  take(payload: Uint8Array, nowMs: number): void {
-    const { self, keys, onHere, onLeft, onRefused } = this.#deps;
+  receive(payload: Uint8Array, nowMs: number): void {
+    const { self, keys, onPresent: onHere, onLeft, onRefused } = this.#deps;
     const hello = readHello(Buffer.from(payload).toString("utf8"));
     if (hello === undefined) return;
     const { node, leaves, text, mac } = hello;
@@ -76,7 +76,7 @@ export class Presence {
     if (known === undefined && this.#nodes.size >= NODES_MAX) this.#forgetSilent(nowMs);
     if (known === undefined && this.#nodes.size >= NODES_MAX) return;
     this.#nodes.set(address, { node, lastSeenMs: nowMs });
-    if (known?.node.instance !== node.instance) this.sayHello();
+    if (known?.node.instance !== node.instance) this.announce();
     onHere(node, address);
   }
 
@@ -86,7 +86,7 @@ export class Presence {
   }
 
   /** The nodes that have sent a hello recently. */
-  guests(nowMs: number): readonly Guest[] {
+  presentNodes(nowMs: number): readonly BrokerNode[] {
     return [...this.#nodes.values()].filter(({ lastSeenMs }) => nowMs - lastSeenMs <= this.#deps.silenceMs).map(({ node }) => node);
   }
 
@@ -108,7 +108,7 @@ export class Presence {
 }
 
 /** The address at which a node is reached through the broker. */
-export function addressOf({ name, id }: Pick<Guest, "name" | "id">): string {
+export function addressOf({ name, id }: Pick<BrokerNode, "name" | "id">): string {
   return `${BROKER_SCHEME}${name.replace(/[^\w.:-]/g, "_").slice(0, 60)}/${id}`;
 }
 
@@ -123,7 +123,7 @@ function macOf(key: KeyObject, text: string): string {
 }
 
 interface Hello {
-  readonly node: Guest;
+  readonly node: BrokerNode;
   readonly leaves: boolean;
   readonly text: string;
   readonly mac: string;

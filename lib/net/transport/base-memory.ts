@@ -23,9 +23,9 @@ const BATCH_MAX = 1_000;
 
 export interface BaseMemory {
   /** Records that the peer has accepted this value. */
-  gave(peer: string, key: string, valueText: string): void;
+  recordSent(peer: string, key: string, valueText: string): void;
   /** Merges the pairs from POST /replicate. Rejects with the errors of Kv.write. */
-  take(pairs: readonly Pair[]): Promise<void>;
+  merge(pairs: readonly Pair[]): Promise<void>;
 }
 
 export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): BaseMemory {
@@ -60,7 +60,7 @@ export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): Ba
   };
 
   return {
-    gave(peer, key, valueText) {
+    recordSent(peer, key, valueText) {
       let digests = sent.get(peer);
       if (digests === undefined) {
         digests = new Map<string, string>();
@@ -68,7 +68,7 @@ export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): Ba
       }
       remember(digests, key, digestOf(valueText));
     },
-    async take(pairs) {
+    async merge(pairs) {
       // Keep only the last pair of each key, because a batch cannot read its own writes.
       const last = [...new Map(pairs.map((pair) => [pair.key, pair])).values()];
       for (let from = 0; from < last.length; from += BATCH_MAX) await mergeBatch(last.slice(from, from + BATCH_MAX));

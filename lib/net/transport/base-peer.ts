@@ -12,14 +12,14 @@ import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Log } from "../../core/ports.ts";
 import type { BaseMemory } from "./base-memory.ts";
-import type { PeerAnswer, PeerRequest } from "./http.ts";
+import type { PeerResponse, PeerRequest } from "./http.ts";
 
 export interface BasePeersDeps {
   readonly kv: Pick<Kv, "get" | "list" | "watch" | "hash">;
-  readonly memory: Pick<BaseMemory, "gave">;
+  readonly memory: Pick<BaseMemory, "recordSent">;
   readonly log: Log;
   /** Rejects with `peer-failed`. */
-  request(to: string, request: PeerRequest): Promise<PeerAnswer>;
+  request(to: string, request: PeerRequest): Promise<PeerResponse>;
   /** Reports that the peer has replied to a ping. It sends no summary. */
   answered(from: string): void;
   /** Delivers the acknowledgement of a push. */
@@ -31,7 +31,7 @@ export interface BasePeers {
   /** True while a peer is being updated. */
   readonly isWorking: boolean;
   /** Translates a ping or a push into the base protocol. Other messages are dropped. */
-  speak(to: string, message: Message): void;
+  send(to: string, message: Message): void;
   /** Reports a dropped push. The peer is sent the whole store at the next ping. */
   forget(peer: string): void;
   close(): void;
@@ -127,7 +127,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
     get isWorking() {
       return [...peers.values()].some(({ working }) => working);
     },
-    speak(to, message) {
+    send(to, message) {
       if (closed) return;
       const peer = peerAt(to);
       if (message.kind === "ping") run(peer, ping(peer));
@@ -225,7 +225,7 @@ async function pushPairs(deps: BasePeersDeps, peer: BasePeer, pairs: readonly Pa
       const { status } = await deps.request(peer.address, { method: "POST", path: "/replicate", json });
       if (status >= 500) throw new ConcordError("peer-failed", `it answered ${status} to POST /replicate`);
       if (status >= 300) peer.refused++;
-      else deps.memory.gave(peer.address, key, text);
+      else deps.memory.recordSent(peer.address, key, text);
     }
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, worker));

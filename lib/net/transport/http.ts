@@ -12,18 +12,18 @@
  */
 import { Pool } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { Conversation, type SealedAnswer } from "../auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../auth/conversation.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { decodeSteps, inTurns } from "../../core/wire/frame.ts";
+import { decodeSteps, runDeferred } from "../../core/wire/frame.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import { PAGES_FOLLOW } from "../../core/wire/pages.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import { connectorOf } from "./connector.ts";
 import { requestOf, type Exchange } from "./frame-request.ts";
 import { reasonOf, wasStale } from "./http-reason.ts";
-import { pageOnItsWay, PageStream, readWhole, type BodyReadable, type Paging } from "./pages.ts";
-import { inPieces, Patience, type OnMoving } from "./idle-timeout.ts";
+import { nextStreamedPage, PageStream, readWhole, type BodyReadable, type Paging } from "./pages.ts";
+import { inChunks, IdleTimeout, type OnProgress } from "./idle-timeout.ts";
 
 export interface HttpTransportOptions {
   /** The base URL under which the peers know this node. */
@@ -45,7 +45,7 @@ export interface TransportListeners {
   /** The peer has closed an idle connection, as an exiting process does. */
   hungUp?(to: string): void;
   /** Passes on a message for a peer that only supports the base protocol. */
-  speakBase(to: string, message: Message): void;
+  sendToBasePeer(to: string, message: Message): void;
 }
 
 /** A plain HTTP request, relative to a peer's base URL. The caller interprets the response. */
@@ -57,7 +57,7 @@ export interface PeerRequest {
   readonly frame?: Pick<Exchange, "headers" | "body" | "waitMs"> | undefined;
 }
 
-export interface PeerAnswer {
+export interface PeerResponse {
   readonly status: number;
   /** The response has a Retry-After header. A busy peer does not count as unreachable. */
   readonly isBusy?: boolean;
@@ -66,11 +66,11 @@ export interface PeerAnswer {
 
 export interface HttpTransport extends Transport {
   /** The number of pushes waiting for a response. */
-  readonly pushesUnderWay: number;
+  readonly pushesInFlight: number;
   /** Call before sending the first message. */
   attach(listeners: TransportListeners): void;
   /** Rejects with `peer-failed`. */
-  request(to: string, request: PeerRequest): Promise<PeerAnswer>;
+  request(to: string, request: PeerRequest): Promise<PeerResponse>;
   /** Closes the connections to this address when their requests are done. The next message opens a new one. */
   disconnect(to: string): void;
   /** Aborts the requests in flight. */
@@ -97,7 +97,7 @@ interface Peer extends Paging {
   /** The path of the base URL, without a trailing slash. */
   readonly path: string;
   /** Signs the requests. Undefined without a cluster key. */
-  readonly conversation: Conversation | undefined;
+  readonly conversation: SigningSession | undefined;
   /** The certificates that the pool was opened with. */
   readonly tls: TlsTexts | undefined;
   inFlight: number;
@@ -134,11 +134,11 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     return peer;
   };
 
-  const exchange = async (peer: Peer, sent: Exchange, onMoving?: OnMoving): Promise<PeerAnswer & Paged> => {
+  const exchange = async (peer: Peer, sent: Exchange, onMoving?: OnProgress): Promise<PeerResponse & Paged> => {
     if (closed) throw new ConcordError("peer-failed", "this node is stopping");
     if (peer.inFlight >= IN_FLIGHT_MAX) throw new ConcordError("overloaded", `${IN_FLIGHT_MAX} requests to the peer are already waiting`);
     peer.inFlight++;
-    const timeout = new Patience(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
+    const timeout = new IdleTimeout(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
     try {
       if (peer.conversation === undefined) return await sendOnce(peer, sent, timeout);
       const line = { method: sent.method, path: sent.path, from: sent.headers["from"] ?? "" };
@@ -153,9 +153,9 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
 
   const deliver = async (to: string, message: Message): Promise<void> => {
     const peer = peerAt(to);
-    if (peer.isBase) return listeners?.speakBase(to, message);
+    if (peer.isBase) return listeners?.sendToBasePeer(to, message);
     if (message.kind === "repair-request" && peer.pages !== undefined) {
-      const page = await pageOnItsWay(peer, message);
+      const page = await nextStreamedPage(peer, message);
       if (page === "given up") return;
       if (page !== undefined) return listeners?.receive(to, page);
     }
@@ -172,7 +172,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       response = await attempt();
     }
     peer.isBase = BASE_STATUSES.has(response.status);
-    if (peer.isBase) return listeners?.speakBase(to, message);
+    if (peer.isBase) return listeners?.sendToBasePeer(to, message);
     if (response.status === 204 || (response.status === 503 && response.isBusy === true)) return;
     if (response.status !== 200) return listeners?.unreachable(to, `it answered ${response.status}${errorDetailOf(response.body)}`);
     if (response.rest !== undefined) {
@@ -181,7 +181,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       peer.pages = pages;
       return listeners?.receive(to, await pages.first(message.exchange));
     }
-    const decoded = await inTurns(decodeSteps(response.body), setImmediate);
+    const decoded = await runDeferred(decodeSteps(response.body), setImmediate);
     if (!decoded.ok) return listeners?.unreachable(to, `its answer cannot be read: ${decoded.problem}`);
     if (decoded.message.extras !== undefined) peer.readsExtras = true;
     if (decoded.message.kind === rowOf(message.kind).answer) return listeners?.receive(to, decoded.message);
@@ -202,7 +202,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   };
 
   return {
-    get pushesUnderWay() {
+    get pushesInFlight() {
       return pushesUnderWay;
     },
     attach(given) {
@@ -256,15 +256,15 @@ function openPeer(address: string, { timeoutMs, keys, tls: currentTls }: HttpTra
     keepAliveTimeout: KEEP_ALIVE_MS,
     keepAliveMaxTimeout: KEEP_ALIVE_MS,
   });
-  const conversation = keys === undefined ? undefined : new Conversation(keys);
+  const conversation = keys === undefined ? undefined : new SigningSession(keys);
   const path = url.pathname.replace(/\/$/, "");
   const peer: Peer = { pool, path, conversation, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 
-async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, timeout: Patience): Promise<SealedAnswer & Paged> {
+async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, timeout: IdleTimeout): Promise<SignedResponse & Paged> {
   const { signal } = timeout;
-  const response = await peer.pool.request({ method, path: peer.path + path, signal, ...inPieces(headers, body, timeout) });
+  const response = await peer.pool.request({ method, path: peer.path + path, signal, ...inChunks(headers, body, timeout) });
   const isBusy = response.headers["retry-after"] !== undefined;
   const seal = String(response.headers["authentication-info"] ?? "");
   const head = { status: response.statusCode, isBusy, seal };
@@ -281,7 +281,7 @@ async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, t
 /** Closes the oldest pool that has no request in flight. */
 function dropIdle(peers: Map<string, Peer>): void {
   for (const [address, { pool, inFlight, pages }] of peers) {
-    if (inFlight > 0 || pages?.isOver === false) continue;
+    if (inFlight > 0 || pages?.isFinished === false) continue;
     peers.delete(address);
     void pool.destroy();
     return;

@@ -9,7 +9,7 @@
 import { Readable } from "node:stream";
 
 /** Reports progress on a request. `received` is true if bytes of the response have arrived. */
-export type OnMoving = (received: boolean) => void;
+export type OnProgress = (received: boolean) => void;
 
 /** Several times shorter than any timeout that depends on these reports. */
 const REPORT_EVERY_MS = 500;
@@ -20,15 +20,15 @@ const PROGRESS_BYTES = 4 * 1024;
 /** Large bodies are sent in chunks of this size, so that their progress can be observed. */
 const CHUNK_BYTES = 32 * 1024;
 
-export class Patience {
+export class IdleTimeout {
   readonly #abort = new AbortController();
   readonly #timer: NodeJS.Timeout;
-  readonly #onMoving: OnMoving | undefined;
+  readonly #onMoving: OnProgress | undefined;
   #reportedMs = performance.now();
   /** Bytes since the timer last restarted. */
   #bytes = 0;
 
-  constructor(idleMs: number, onMoving?: OnMoving) {
+  constructor(idleMs: number, onMoving?: OnProgress) {
     this.#timer = setTimeout(() => this.#abort.abort(), idleMs).unref();
     this.#onMoving = onMoving;
   }
@@ -39,12 +39,12 @@ export class Patience {
   }
 
   /** Restarts the timer for a new wait. */
-  begin(): void {
+  restart(): void {
     this.#timer.refresh();
     this.#reportedMs = performance.now();
   }
 
-  moved(received: boolean, bytes: number): void {
+  onProgress(received: boolean, bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes < PROGRESS_BYTES) return;
     this.#bytes = 0;
@@ -66,15 +66,15 @@ interface Sent {
 }
 
 /** Streams a large body in chunks as the socket drains. A small body is returned unchanged. */
-export function inPieces(headers: Record<string, string>, body: string | Uint8Array | undefined, timeout: Patience): Sent {
+export function inChunks(headers: Record<string, string>, body: string | Uint8Array | undefined, timeout: IdleTimeout): Sent {
   if (body === undefined || typeof body === "string" || body.length <= 2 * CHUNK_BYTES) return { headers, body: body ?? null };
   const chunks = Readable.from(chunksOf(body, timeout), { objectMode: false, highWaterMark: 1 });
   return { headers: { ...headers, "content-length": String(body.length) }, body: chunks };
 }
 
-function* chunksOf(body: Uint8Array, timeout: Patience): Generator<Uint8Array> {
+function* chunksOf(body: Uint8Array, timeout: IdleTimeout): Generator<Uint8Array> {
   for (let from = 0; from < body.length; from += CHUNK_BYTES) {
-    if (from > 0) timeout.moved(false, CHUNK_BYTES);
+    if (from > 0) timeout.onProgress(false, CHUNK_BYTES);
     yield body.subarray(from, from + CHUNK_BYTES);
   }
 }

@@ -5,10 +5,10 @@
  */
 import type { Readable } from "node:stream";
 import { ConcordError } from "../../core/errors.ts";
-import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX, inTurns } from "../../core/wire/frame.ts";
+import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead, PageReader, type PartHead } from "../../core/wire/pages.ts";
-import { Patience } from "./idle-timeout.ts";
+import { IdleTimeout } from "./idle-timeout.ts";
 
 /** A response body from undici. */
 export interface BodyReadable extends Readable {
@@ -19,13 +19,13 @@ export interface BodyReadable extends Readable {
 const SHORT_BYTES = 16 * 1024;
 
 /** Reads a whole response. Rejects if it exceeds the frame limit. `length` is the Content-Length, which the HTTP parser enforces. */
-export async function readWhole(body: BodyReadable, length: unknown, timeout: Patience): Promise<Uint8Array> {
+export async function readWhole(body: BodyReadable, length: unknown, timeout: IdleTimeout): Promise<Uint8Array> {
   if (Number(length) <= SHORT_BYTES) return body.bytes();
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of body as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    timeout.moved(true, chunk.length);
+    timeout.onProgress(true, chunk.length);
     // Leaving the loop destroys the connection.
     if (bytes > FRAME_BYTES_MAX) throw new ConcordError("peer-failed", "its answer is too large");
     chunks.push(chunk);
@@ -38,7 +38,7 @@ export class PageStream {
   answered: number | undefined;
   readonly #body: Readable;
   readonly #chunks: AsyncIterator<Buffer>;
-  readonly #timeout: Patience;
+  readonly #timeout: IdleTimeout;
   /** The exchange that is waiting for a page. */
   #awaited = 0;
   #buffered: Buffer[] = [];
@@ -50,13 +50,13 @@ export class PageStream {
   constructor(body: Readable, timeoutMs: number, onMoving?: (exchange: number) => void) {
     this.#body = body;
     this.#chunks = (body as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
-    this.#timeout = new Patience(timeoutMs, () => onMoving?.(this.#awaited));
+    this.#timeout = new IdleTimeout(timeoutMs, () => onMoving?.(this.#awaited));
     this.#timeout.signal.addEventListener("abort", () => this.close());
     body.on("error", () => undefined);
   }
 
   /** True if no more pages will arrive. */
-  get isOver(): boolean {
+  get isFinished(): boolean {
     return this.#isFinished;
   }
 
@@ -87,9 +87,9 @@ export class PageStream {
 
   async #next(exchange: number): Promise<RepairAnswer | undefined> {
     this.#awaited = exchange;
-    this.#timeout.begin();
+    this.#timeout.restart();
     const answer = await this.#read(exchange);
-    this.#timeout.begin();
+    this.#timeout.restart();
     this.answered = exchange;
     return answer;
   }
@@ -97,15 +97,15 @@ export class PageStream {
   async #read(exchange: number): Promise<RepairAnswer | undefined> {
     const head = await this.#readBytes(PART_HEAD_BYTES);
     if (head === undefined) return undefined;
-    const { isPage, goesOn, bytes }: PartHead = readPartHead(head);
+    const { isPage, continues: goesOn, bytes }: PartHead = readPartHead(head);
     const part = await this.#readBytes(bytes);
     if (part === undefined) return undefined;
     const length = PART_HEAD_BYTES + bytes;
     if (isPage) {
-      const entries = await inTurns(decodeEntriesSteps(part), setImmediate);
+      const entries = await runDeferred(decodeEntriesSteps(part), setImmediate);
       return this.#reader && { ...this.#reader.answerOf(entries, exchange), part: { is: "page", bytes: length } };
     }
-    const decoded = await inTurns(decodeSteps(part), setImmediate);
+    const decoded = await runDeferred(decodeSteps(part), setImmediate);
     if (!decoded.ok || decoded.message.kind !== "repair-answer")
       throw new ConcordError("malformed", "a part of the stream is not a repair answer");
     const is = this.#reader === undefined ? "first" : goesOn ? "frame" : "last";
@@ -129,7 +129,7 @@ export class PageStream {
     while (this.#bufferedBytes < bytes) {
       const chunk = await this.#chunks.next();
       if (chunk.done === true) return undefined;
-      this.#timeout.moved(true, chunk.value.length);
+      this.#timeout.onProgress(true, chunk.value.length);
       this.#buffered.push(chunk.value);
       this.#bufferedBytes += chunk.value.length;
     }
@@ -150,9 +150,9 @@ export interface Paging {
  * Returns the requested page from the open stream. Returns undefined if the page needs a new request, or "given up" if another request has
  * replaced this one.
  */
-export async function pageOnItsWay(
+export async function nextStreamedPage(
   peer: Paging,
-  { exchange, goesOnFrom, bytesMax }: RepairRequest,
+  { exchange, continuesFrom: goesOnFrom, bytesMax }: RepairRequest,
 ): Promise<RepairAnswer | "given up" | undefined> {
   const { pages } = peer;
   // A comparison may run during a repair and must not close its stream.
@@ -161,6 +161,6 @@ export async function pageOnItsWay(
   const page = goesOn ? await pages.next(exchange) : undefined;
   if (peer.pages !== pages) return page ?? "given up";
   if (!goesOn) pages.close();
-  if (pages.isOver) peer.pages = undefined;
+  if (pages.isFinished) peer.pages = undefined;
   return page;
 }

@@ -2,26 +2,31 @@
  * Reverse polls (lib/cluster/node/reverse-poll.ts) over HTTP. A request is either a long-polling ping or the reply to a message that a poll
  * returned.
  */
-import { decodeSteps, encodeSteps, inTurns } from "../../core/wire/frame.ts";
+import { decodeSteps, encodeSteps, runDeferred } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
-import { VISIT, WAIT_MS } from "../../core/wire/transport.ts";
+import { POLL_HEADERS, WAIT_MS } from "../../core/wire/transport.ts";
 import type { HttpTransport } from "./http.ts";
 
 /** `waits` marks a long poll. The result is "failed" if there was no readable response. */
-export type HttpVisit = (to: string, message: Message, waits: boolean, onResult: (result: Message | undefined | "failed") => void) => void;
+export type HttpReversePoll = (
+  to: string,
+  message: Message,
+  waits: boolean,
+  onResult: (result: Message | undefined | "failed") => void,
+) => void;
 
 /** `address` is this node's address, as in its pings. */
-export function createHttpVisit(transport: Pick<HttpTransport, "request">, address: string): HttpVisit {
+export function createHttpReversePoll(transport: Pick<HttpTransport, "request">, address: string): HttpReversePoll {
   const send = async (to: string, message: Message, waits: boolean): Promise<Message | undefined | "failed"> => {
-    const frame = await inTurns(encodeSteps(message), setImmediate);
-    const headers = { "content-type": "application/octet-stream", from: address, ...(waits && VISIT) };
+    const frame = await runDeferred(encodeSteps(message), setImmediate);
+    const headers = { "content-type": "application/octet-stream", from: address, ...(waits && POLL_HEADERS) };
     const { status, body } = await transport.request(to, {
       method: "POST",
       path: "/peer",
       frame: { headers, body: frame, waitMs: waits ? WAIT_MS : undefined },
     });
     if (status === 204) return undefined;
-    const decoded = status === 200 ? await inTurns(decodeSteps(body), setImmediate) : undefined;
+    const decoded = status === 200 ? await runDeferred(decodeSteps(body), setImmediate) : undefined;
     return decoded?.ok === true ? decoded.message : "failed";
   };
   return (to, message, waits, onResult) => void send(to, message, waits).then(onResult, () => onResult("failed"));

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import type { BackupsView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
-import { backupOf, toldBackupOf, type BackupOptions } from "../../storage/backup/backup.ts";
+import { backupOf, backupWithErrorReport, type BackupOptions } from "../../storage/backup/backup.ts";
 import { fileError, nameOfDraft, writeWholeFile } from "../../storage/atomic-file.ts";
 
 /** The settings for scheduled backups. */
@@ -48,7 +48,7 @@ export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Ba
     stream() {
       if (streams >= STREAMS_MAX) throw new ConcordError("overloaded", `${STREAMS_MAX} backups are being taken already; try again`);
       streams++;
-      const chunks = toldBackupOf({ ...options, nowMs: clock.now().wallMs }, whyOf);
+      const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, whyOf);
       const end = (): void => void streams--;
       return new ReadableStream<Uint8Array>(
         {

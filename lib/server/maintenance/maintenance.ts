@@ -1,5 +1,5 @@
 /** Combines backups and compaction, and exposes them to the routes, the status and the metrics. */
-import type { Upkeep } from "../../api/http/operator.ts";
+import type { Maintenance } from "../../api/http/operator.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Family } from "../../runtime/metrics.ts";
@@ -8,7 +8,7 @@ import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
 import { createBackups, type BackupPlan } from "./backups.ts";
 import { createCompactions } from "./compactions.ts";
 
-export interface UpkeepDeps {
+export interface MaintenanceDeps {
   readonly name: string;
   readonly storage: CopiedStorage;
   readonly disk: DiskStorage | undefined;
@@ -19,7 +19,7 @@ export interface UpkeepDeps {
   readonly node: () => Node;
 }
 
-export interface NodeUpkeep extends Upkeep {
+export interface NodeMaintenance extends Maintenance {
   /** Fields for GET /status. */
   about(): Readonly<Record<string, unknown>>;
   /** Problems that need the operator's attention. */
@@ -32,7 +32,7 @@ export interface NodeUpkeep extends Upkeep {
 const HEAL_MS_MAX = 2_000;
 const POLL_EVERY_MS = 50;
 
-export function createUpkeep({ node, plan, disk, ...deps }: UpkeepDeps): NodeUpkeep {
+export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): NodeMaintenance {
   const heal = async (): Promise<void> => {
     const { scrubber } = node().replica;
     node().scrub("damage");

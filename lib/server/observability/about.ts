@@ -34,8 +34,8 @@ export function createAbout({ folder, requests, history, slowMs, others }: About
 }
 
 /** Sums the requests over HTTP and the Redis protocol. */
-export function requestsOf({ ofClients }: Pick<Meter, "ofClients">, { counts }: Pick<RedisServer, "counts">): ClientRequests {
-  const { reads, writes, refused, buckets } = ofClients;
+export function requestsOf({ clientRequests }: Pick<Meter, "clientRequests">, { counts }: Pick<RedisServer, "counts">): ClientRequests {
+  const { reads, writes, refused, buckets } = clientRequests;
   return { reads: reads + counts.read, writes: writes + counts.write, refused: refused + counts.refused, buckets };
 }
 

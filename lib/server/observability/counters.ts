@@ -7,7 +7,7 @@
 import type { FaultReason } from "../../core/wire/fault.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 
-export interface RepairTally {
+export interface RepairCount {
   readonly kind: RepairReceipt["kind"];
   readonly result: RepairReceipt["result"];
   count: number;
@@ -19,13 +19,13 @@ const LOG_EVERY_MS = 60_000;
 /** The maximum number of (reason, peer) pairs to track. Further pairs are counted but not logged. */
 const TRACKED_MAX = 1_000;
 
-export class Tallies {
-  readonly repairs: RepairTally[] = [];
+export class EventCounters {
+  readonly repairs: RepairCount[] = [];
   readonly refused = new Map<FaultReason, number>();
   /** Entries and bytes transferred by repairs. */
   readonly repaired = { entriesIn: 0, bytesIn: 0, entriesOut: 0, bytesOut: 0, dropped: 0 };
   stampsFarAhead = 0;
-  identitiesRenounced = 0;
+  incarnationsRotated = 0;
   pushesDropped = 0;
   expired = 0;
   readonly #lastLoggedMs = new Map<string, number>();
@@ -45,7 +45,7 @@ export class Tallies {
         return this.#shouldLog(`${event.reason} ${event.peer}`, monotonicMs);
       case "incarnation-renounced":
         this.#countRejection("context");
-        this.identitiesRenounced++;
+        this.incarnationsRotated++;
         return true;
       case "clock-far-ahead":
         this.stampsFarAhead += event.siblings;

@@ -1,7 +1,7 @@
 /** Counts denied requests. Logs at most one line per minute, because the sender controls how many there are. */
 import type { Log } from "../../core/ports.ts";
 
-export interface Refusals {
+export interface Denials {
   /** The total since startup. */
   readonly count: number;
   add(log: Log, from: string, problem: string): void;
@@ -9,7 +9,7 @@ export interface Refusals {
 
 const LOG_EVERY_MS = 60_000;
 
-export function createRefusals(nowMs: () => number = () => performance.now()): Refusals {
+export function createDenials(nowMs: () => number = () => performance.now()): Denials {
   let count = 0;
   let loggedCount = 0;
   let loggedMs = -Infinity;

@@ -3,7 +3,7 @@ import type { Gate } from "../../api/http/app.ts";
 import type { Meter } from "../../net/listener/meter.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Node } from "../../cluster/node/node.ts";
-import type { Tallies } from "./counters.ts";
+import type { EventCounters } from "./counters.ts";
 
 /** Undefined if the node is ready for clients. */
 export function whyNotReady(node: Pick<Node, "stopped">, gate: Pick<Gate, "isOpen">): string | undefined {
@@ -11,7 +11,7 @@ export function whyNotReady(node: Pick<Node, "stopped">, gate: Pick<Gate, "isOpe
   return gate.isOpen ? undefined : "the first round with the peers is not over";
 }
 
-export interface Refused {
+export interface RejectionCounts {
   /** Rejected requests, by reason. */
   readonly requests: Readonly<Record<string, number>>;
   /** Rejected peer messages, by reason. */
@@ -22,7 +22,7 @@ export interface Refused {
   readonly valuesFarAhead: number;
 }
 
-export function refusedOf(meter: Meter, tallies: Tallies, store: Store): Refused {
+export function refusedOf(meter: Meter, tallies: EventCounters, store: Store): RejectionCounts {
   return {
     requests: Object.fromEntries(meter.refused),
     peers: Object.fromEntries(tallies.refused),

@@ -5,7 +5,7 @@
  * The history is bounded and kept in memory only. Peers and repairs are recorded when they change. The request counters are sampled once a
  * minute.
  */
-import type { RefusedRequest } from "../../api/http/app.ts";
+import type { RejectedRequest } from "../../api/http/app.ts";
 import { LATENCY_BOUNDS_S, type ClientRequests } from "../../net/listener/meter.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -42,7 +42,7 @@ export interface History {
   onEvent(event: ReplicaEvent): void;
   /** Call about once a second. */
   onTick(): void;
-  onRefused(refusal: RefusedRequest): void;
+  onRefused(refusal: RejectedRequest): void;
   /** The 99th percentile of the latency in the current minute. Undefined without requests. */
   readonly slowMs: number | undefined;
   view(membership: Pick<Membership, "find">): object;
@@ -55,7 +55,7 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
   const repairs: (Cause & { readonly receipt: RepairReceipt; readonly endedMs: number })[] = [];
   /** The cause of each running repair, by peer. Recorded at the start, because a ping may mark the peer in sync before the repair ends. */
   const causes = new Map<string, Cause>();
-  const refusals: (RefusedRequest & { readonly fromMs: number })[] = [];
+  const refusals: (RejectedRequest & { readonly fromMs: number })[] = [];
   const minutes: Minute[] = [];
   let before: ClientRequests = { reads: 0, writes: 0, refused: 0, buckets: [] };
   let minuteMs = startedMs;

@@ -9,7 +9,7 @@ const NAMES_MAX = 10;
 const WRITERS_MAX = 64;
 const RANGES_MAX = 8;
 
-export function saidIn(message: Message): object {
+export function summarizeMessage(message: Message): object {
   switch (message.kind) {
     case "ping":
     case "pong":

@@ -6,27 +6,27 @@ import type { HttpServer } from "../../net/listener/server.ts";
 import { LATENCY_BOUNDS_S, type RouteMeter } from "../../net/listener/meter.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { BrokerLink } from "../../net/mqtt/link.ts";
-import type { GrpcDoor } from "../../api/grpc/handler.ts";
+import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Member } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
 import type { Family, Metrics, Sample } from "../../runtime/metrics.ts";
 import { createLoopLag, type LoopLag } from "./loop-lag.ts";
-import type { Tallies } from "./counters.ts";
+import type { EventCounters } from "./counters.ts";
 
 export interface MetricsDeps {
   readonly version: string;
   readonly server: Pick<HttpServer, "meter" | "connections">;
   readonly node: Node;
   readonly clock: Clock;
-  readonly tallies: Tallies;
+  readonly tallies: EventCounters;
   /** The data file. Undefined for an in-memory node. */
   readonly file: string | undefined;
   readonly isReady: () => boolean;
   /** Undefined without a certificate. */
   readonly certificateUntilMs: () => number | undefined;
-  readonly grpc: () => Pick<GrpcDoor, "counts">;
+  readonly grpc: () => Pick<GrpcEndpoint, "counts">;
   readonly redis: () => Pick<RedisServer, "connections" | "counts">;
   /** The metrics of backups and compaction. */
   readonly upkeep: readonly Family[];
@@ -230,7 +230,7 @@ function repairMetrics({ tallies }: MetricsDeps): Family[] {
     counter("concord_repair_removed_values_total", "Values removed by repairs because a peer had removed them.", () => repaired.dropped),
     counter("concord_push_keys_dropped_total", "Keys dropped from a full push queue and left to repair.", () => tallies.pushesDropped),
     counter("concord_far_ahead_values_total", "Values received with a timestamp too far in the future.", () => tallies.stampsFarAhead),
-    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => tallies.identitiesRenounced),
+    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => tallies.incarnationsRotated),
   ];
 }
 

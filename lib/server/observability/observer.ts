@@ -16,7 +16,7 @@ import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { MessageListener } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
-import { hashIn, namesOf, saidIn, seenIn } from "./message-summary.ts";
+import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
 import { showKeys } from "./shown-keys.ts";
 
 export interface Observer extends MessageListener, NodeEvents {
@@ -96,7 +96,7 @@ export function createObserver(deps: ObserverDeps): Observer {
   };
   const addMessage = (way: "sent" | "received", peer: object, message: Message, comparedWith?: string): void => {
     const same = comparedWith === undefined ? undefined : hashIn(message) === comparedWith;
-    add(message.kind, { way, ...peer, exchange: message.exchange, ...saidIn(message), same });
+    add(message.kind, { way, ...peer, exchange: message.exchange, ...summarizeMessage(message), same });
   };
   return {
     get isOn() {

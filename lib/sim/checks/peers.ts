@@ -1,6 +1,6 @@
 /** Membership checks: each node knows every other machine exactly once, meets it promptly, and has a unique id. */
 import type { Machine } from "../world/machine.ts";
-import { machineAt } from "../world/spelling.ts";
+import { machineAt } from "../world/address-aliases.ts";
 import type { World } from "../world/world.ts";
 
 /** Ticks come every second, and a node pings at its first one. */
@@ -61,7 +61,7 @@ export function checkPeers(world: World, machines: readonly Machine[]): void {
  * Whether two clusters formed that cannot know they were meant to be one: their nodes have never met, and no two of them list each other.
  * To them this looks like a wrong address, so they are right to reject each other.
  */
-export function haveFormedApart({ plan, clusterIds }: World, machines: readonly Machine[]): boolean {
+export function haveFormedSeparately({ plan, clusterIds }: World, machines: readonly Machine[]): boolean {
   // No excuse if a node generated a cluster id before it had met all its configured peers.
   if ([...clusterIds.values()].includes(false)) return false;
   const idsOf = ({ life, remembered }: Machine) => life?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];

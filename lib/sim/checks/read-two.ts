@@ -29,7 +29,7 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
       if (requested > 1) world.coverage.count(lacked ? "read-two-repaired" : "read-two");
     },
     (error: unknown) => {
-      world.say(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
+      world.log(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
       // A member was forgotten or left while the request was queued.
       const areTooFew = code === "invalid" && requested > 1 + life.node.replica.membership.members().length;

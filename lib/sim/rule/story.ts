@@ -15,7 +15,7 @@ const CRASHES: Readonly<Record<Disk, string>> = {
   old: "starts again with the copy of its disk",
 };
 
-export function tellStory(steps: readonly Step[], flaw: Flaw): Story {
+export function formatStory(steps: readonly Step[], flaw: Flaw): Story {
   const lines: string[] = [];
   /** Maps a step's index to its line number, starting at 1. */
   const lineOf = new Map<number, number>();

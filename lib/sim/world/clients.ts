@@ -10,7 +10,7 @@ import { formatOperation, type PlannedOperation, type PlannedPart } from "../pla
 import { readTwo } from "../checks/read-two.ts";
 import { read, seenIn, type Reading } from "../checks/reading.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
-import type { Submitted } from "../checks/view.ts";
+import type { Submitted } from "../checks/store-observer.ts";
 import { partsOf, type Seen } from "../checks/merging.ts";
 import type { World } from "./world.ts";
 
@@ -36,7 +36,7 @@ export class Clients {
   #perform(operation: PlannedOperation, machine: Machine): void {
     const { life } = machine;
     if (life === undefined || life.node.stopped !== undefined) return;
-    this.#world.say(() => `client ${formatOperation(operation).replace(/^\S+ /, "")}`);
+    this.#world.log(() => `client ${formatOperation(operation).replace(/^\S+ /, "")}`);
     const [first] = operation.parts;
     if (first?.kind === "read") return readTwo(this.#world, this.#machines, machine, first.key, operation.copies);
     const operations: KvOperation[] = [];
@@ -102,7 +102,7 @@ export class Clients {
   #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): void {
     const { ledger, disks } = this.#world;
     const records = submitted.flatMap((part) => part.records);
-    this.#world.say(() => `client #${operation.id} is acknowledged: durable on ${receipt.copies}`);
+    this.#world.log(() => `client #${operation.id} is acknowledged: durable on ${receipt.copies}`);
     submitted.forEach(({ records: own, demand, isTouch }, i) => {
       const { key, kind } = operation.parts[i]!;
       const dots = own.flatMap(({ dot, sibling }) => (sibling === undefined ? [dot] : seenIn([sibling])));
@@ -136,7 +136,7 @@ export class Clients {
   }
 
   #onError(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], wasMarked: boolean, error: unknown): void {
-    this.#world.say(() => `client #${operation.id} is rejected: ${String(error)}`);
+    this.#world.log(() => `client #${operation.id} is rejected: ${String(error)}`);
     const code = error instanceof ConcordError ? error.code : "unknown";
     if (code === "too-few-copies") return this.#world.coverage.count("too-few-copies");
     if (code === "storage-failed" || code === "disk-full" || code === "stopping") return this.#world.coverage.count("refused-storage");

@@ -26,7 +26,7 @@ export interface DiskDeps {
 
 /** Notified when a batch is submitted. The returned callbacks report whether it became durable or was lost. */
 export interface BatchListener {
-  handedOver(): BatchFate | undefined;
+  onSubmitted(): BatchFate | undefined;
 }
 
 export interface BatchFate {
@@ -178,7 +178,7 @@ export class Disk {
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;
           if (error !== undefined) return reject(error);
-          const pending = { batch, fate: listener.handedOver() };
+          const pending = { batch, fate: listener.onSubmitted() };
           this.#pending = pending;
           this.#deps.after(this.#deps.delayMs(), () => {
             if (generation !== this.#generation || this.#pending !== pending) return;

@@ -1,6 +1,6 @@
 /** Injects the planned faults, and ends them at the planned time. */
 import { Context } from "../../core/data/context.ts";
-import { haveFormedApart } from "../checks/peers.ts";
+import { haveFormedSeparately } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 import { formatFault, type PlannedFault } from "../plan.ts";
@@ -33,7 +33,7 @@ export class Faults {
 
   perform(fault: PlannedFault): void {
     const { events, coverage } = this.#world;
-    this.#world.say(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
+    this.#world.log(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
     // The network applies this fault from the start (network.ts).
     if (fault.kind === "one-side") return;
     if (!("node" in fault)) {
@@ -87,7 +87,7 @@ export class Faults {
         coverage.count(Math.abs(fault.offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
         return machine.clock.set(fault.offsetMs);
       case "sighted":
-        return machine.sight(this.#machines.get(fault.other));
+        return machine.discover(this.#machines.get(fault.other));
       case "forgotten":
         return machine.forget(this.#machines.get(fault.other));
       case "forged":
@@ -97,7 +97,7 @@ export class Faults {
 
   /** Ends all faults: links and disks work, and every node runs. Wrong clocks stay wrong. */
   heal(): void {
-    this.#world.say(() => "all faults end");
+    this.#world.log(() => "all faults end");
     this.#network.heal();
     this.#down.clear();
     this.#isHealed = true;
@@ -118,10 +118,10 @@ export class Faults {
   onForeignPeer(detail: string): void {
     const world = this.#world;
     if (this.#isSplit) return;
-    if (world.clusterName !== "" || !haveFormedApart(world, [...this.#machines.values()])) return world.fail("peer-foreign", detail);
+    if (world.clusterName !== "" || !haveFormedSeparately(world, [...this.#machines.values()])) return world.fail("peer-foreign", detail);
     this.#isSplit = true;
     world.events.at(Math.max(world.events.nowMs, world.plan.endMs) + 1, () => {
-      world.say(() => "the operator restarts all nodes with one cluster name");
+      world.log(() => "the operator restarts all nodes with one cluster name");
       world.clusterName = "sim";
       world.lastChangeMs = world.events.nowMs;
       for (const machine of this.#machines.values()) {
@@ -179,7 +179,7 @@ export class Faults {
       if (store?.incarnation === undefined || life === undefined) return;
       const { incarnation, counter } = store;
       this.#world.coverage.count("forged");
-      life.view.shun(incarnation);
+      life.view.expectRotation(incarnation);
       const seen = Context.of([{ incarnation, counter: counter + FORGED_AHEAD }]);
       life.node.receive("n0", { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 }, () => undefined);
     });

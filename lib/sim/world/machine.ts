@@ -12,31 +12,31 @@ import { openStore, type Opened } from "../../core/store/store-open.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
 import { Node, type NodeDeps } from "../../cluster/node/node.ts";
-import type { Visits } from "../../cluster/node/reverse-poll.ts";
+import type { ReversePolling } from "../../cluster/node/reverse-poll.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
 import { Replica } from "../../cluster/replica/replica.ts";
 import { MachineClock, type NodeClock } from "./clock.ts";
 import { Disk } from "./disk.ts";
-import { hear } from "./trace.ts";
+import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
-import { checkOpening } from "./opening.ts";
+import { checkOpening } from "../checks/opening.ts";
 import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
-import { Spelling } from "./spelling.ts";
-import { View } from "../checks/view.ts";
+import { AddressAliases } from "./address-aliases.ts";
+import { StoreObserver } from "../checks/store-observer.ts";
 import { SIM_POLICIES } from "../checks/merging.ts";
-import { createVisits, hearMessage, hearVisit, type Heard } from "../checks/reverse-poll.ts";
+import { createReversePolls, receiveMessage, receiveReversePoll, type PollCallback } from "./reverse-poll.ts";
 import { replicaLimits } from "./replica-limits.ts";
 import type { World } from "./world.ts";
 
 /** One process lifetime of a node, from opening its storage to a crash. */
-export interface Life {
+export interface RunningNode {
   readonly node: Node;
   readonly kv: NodeKv;
-  readonly view: View;
+  readonly view: StoreObserver;
   readonly clock: NodeClock;
   /** Reverse polling; only present in plans with one-way links. */
-  readonly visits: Visits | undefined;
+  readonly visits: ReversePolling | undefined;
 }
 
 export class Machine implements Receiver {
@@ -53,7 +53,7 @@ export class Machine implements Receiver {
   readonly #network: Network;
   readonly #planned: PlannedNode;
   readonly #prng: Prng;
-  #life: Life | undefined;
+  #life: RunningNode | undefined;
   #lives = 0;
   #pausedUntilMs = 0;
   #slowUntilMs = 0;
@@ -65,7 +65,7 @@ export class Machine implements Receiver {
   #onLeft: (() => void) | undefined;
   /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
   #hitWhileOpening = false;
-  readonly #spelling = new Spelling();
+  readonly #spelling = new AddressAliases();
 
   constructor(world: World, network: Network, planned: PlannedNode) {
     this.name = planned.name;
@@ -82,7 +82,7 @@ export class Machine implements Receiver {
   }
 
   /** The node that runs here, if one does. */
-  get life(): Life | undefined {
+  get life(): RunningNode | undefined {
     return this.#life;
   }
 
@@ -114,7 +114,7 @@ export class Machine implements Receiver {
     if (this.disk.damage.size > 0) this.disk.damaged = true;
     this.#hitWhileOpening = false;
     const random = this.#prng.fork(`life ${life}`);
-    const storage = this.disk.open({ handedOver: () => (life === this.#lives ? this.#life?.view.endTurn() : undefined) });
+    const storage = this.disk.open({ onSubmitted: () => (life === this.#lives ? this.#life?.view.endBatch() : undefined) });
     const options = {
       name: this.name,
       digestKey: DEFAULT_DIGEST_KEY,
@@ -123,7 +123,7 @@ export class Machine implements Receiver {
       policies: SIM_POLICIES,
     };
     this.#world.hasPromisesToRun = true;
-    this.#world.say(() => `${this.name} starts`);
+    this.#world.log(() => `${this.name} starts`);
     openStore(storage, options).then(
       (opened) => {
         if (life === this.#lives) this.#begin(opened, storage, random, fate);
@@ -145,7 +145,7 @@ export class Machine implements Receiver {
     this.#pausedUntilMs = 0;
     const kept = this.#prng.chance(0.5);
     if (this.disk.crash(kept)) this.#world.coverage.count(kept ? "crash-kept" : "crash-lost");
-    this.#world.say(() => `${this.name} crashes`);
+    this.#world.log(() => `${this.name} crashes`);
   }
 
   /** Changes the data directory of a node that is down. */
@@ -162,7 +162,7 @@ export class Machine implements Receiver {
     this.#fate = this.disk.rows().size === 0 ? "empty" : fate;
     this.#world.coverage.count(`restart-${fate}`);
     this.#world.lastLossMs = this.#world.events.nowMs;
-    this.#world.say(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
+    this.#world.log(() => `the folder of ${this.name} is ${fate === "copy" ? "the old copy" : fate} now`);
   }
 
   flipBits(records: number): number {
@@ -176,9 +176,9 @@ export class Machine implements Receiver {
   }
 
   /** Simulates discovery of another node through a broker. Skipped in plans with one-way links. */
-  sight(other: Machine | undefined): void {
+  discover(other: Machine | undefined): void {
     const seen = other?.life?.node.replica.self;
-    if (other === undefined || seen === undefined || this.#life === undefined || this.#network.hasShutLinks) return;
+    if (other === undefined || seen === undefined || this.#life === undefined || this.#network.hasOneWayLinks) return;
     this.#world.coverage.count("sighted");
     const { name, id, instance } = seen;
     this.whenAwake(() => this.#life?.node.sighted({ address: `${name}~broker`, name, id, instance }));
@@ -240,7 +240,7 @@ export class Machine implements Receiver {
 
   /** Runs the callback now, or in order when a paused machine resumes. */
   whenAwake(callback: () => void): void {
-    this.#life?.view.noteWhoWasMet();
+    this.#life?.view.recordMetPeers();
     if (this.#world.events.nowMs >= this.#pausedUntilMs) callback();
     else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(callback));
     this.#world.hasPromisesToRun = true;
@@ -249,7 +249,7 @@ export class Machine implements Receiver {
   tick(): void {
     if (this.#world.events.nowMs < this.#pausedUntilMs || this.#life === undefined) return;
     const { node, clock } = this.#life;
-    this.#life.view.noteWhoWasMet();
+    this.#life.view.recordMetPeers();
     node.tick();
     this.clock.keep(clock.time);
   }
@@ -264,16 +264,16 @@ export class Machine implements Receiver {
     this.whenAwake(() => {
       const life = this.#life;
       if (life === undefined) return;
-      hearMessage(life, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
+      receiveMessage(life, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
         if (answer !== undefined && life === this.#life) reply(answer);
       });
     });
     return true;
   }
 
-  visited(from: string, message: Message, answer: Heard): boolean {
+  deliverReversePoll(from: string, message: Message, answer: PollCallback): boolean {
     if (this.#life === undefined) return false;
-    this.whenAwake(() => this.#life && hearVisit(this.#life, from, message, answer));
+    this.whenAwake(() => this.#life && receiveReversePoll(this.#life, from, message, answer));
     return true;
   }
 
@@ -297,7 +297,7 @@ export class Machine implements Receiver {
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
     const replica = new Replica(store, options, random, clock.now(), clock.time);
-    const view = new View(this.#world, name, clock, store);
+    const view = new StoreObserver(this.#world, name, clock, store);
     view.watch(replica);
     this.#world.leaves.watch(name, replica);
     const life = this.#lives;
@@ -310,8 +310,8 @@ export class Machine implements Receiver {
       },
     };
     const timing = this.#timing();
-    const visits = this.#network.hasShutLinks
-      ? createVisits({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
+    const visits = this.#network.hasOneWayLinks
+      ? createReversePolls({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
       : undefined;
     const send = (to: string, message: Message): void => {
       if (life === this.#lives) this.#network.checkDurable(this.name, message);
@@ -324,7 +324,7 @@ export class Machine implements Receiver {
           if (event.kind === "id-renewed") this.id = event.id;
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
-          hear(this.#world, this, view, event);
+          traceEvent(this.#world, this, view, event);
           if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),
@@ -335,7 +335,7 @@ export class Machine implements Receiver {
     const kv: NodeKv = createKv({ node, storage, clock, name, address: name });
     this.#life = { node, kv, view, visits, clock };
     if (lostSomething) this.#world.recomputeFates();
-    this.#world.say(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
+    this.#world.log(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
   }
 
@@ -377,6 +377,6 @@ export class Machine implements Receiver {
     const expected = error instanceof ConcordError && (error.code === "storage-failed" || error.code === "disk-full");
     if (!expected || this.disk.state === "well") this.#world.fail("node-failed", `${this.name} stopped: ${String(error)}`);
     else this.#world.coverage.count(this.disk.state === "full" ? "disk-full" : "disk-failed");
-    this.#world.say(() => `${this.name} stops: ${String(error)}`);
+    this.#world.log(() => `${this.name} stops: ${String(error)}`);
   }
 }

@@ -10,10 +10,10 @@ import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import { WAIT_MS } from "../../core/wire/transport.ts";
 import type { Disk } from "./disk.ts";
-import { Onward } from "../checks/onward.ts";
+import { StreamedRepairs } from "./streamed-repairs.ts";
 import type { PlannedFault } from "../plan.ts";
 import type { Prng } from "../prng.ts";
-import type { Heard } from "../checks/reverse-poll.ts";
+import type { PollCallback } from "./reverse-poll.ts";
 import type { World } from "./world.ts";
 
 /** The machine at the end of a link. */
@@ -22,7 +22,7 @@ export interface Receiver {
   /** Returns false if no node is running there; the sender may then get a connection error. */
   deliver(from: string, message: Message, reply: (message: Message) => void): boolean;
   /** Delivers a reverse poll. Returns false if no node is running there. */
-  visited(from: string, message: Message, answer: Heard): boolean;
+  deliverReversePoll(from: string, message: Message, answer: PollCallback): boolean;
   unreachable(to: string, why: string): void;
 }
 
@@ -49,7 +49,7 @@ export class Network {
   readonly #faults = new Set<LinkFault>();
   /** The last sketch of each sender and size. */
   readonly #sketches = new Map<string, Uint8Array>();
-  readonly #onward: Onward | undefined;
+  readonly #onward: StreamedRepairs | undefined;
   /** The links, as "from→to", on which `from` can never connect. */
   readonly #blocked: ReadonlySet<string>;
 
@@ -58,7 +58,7 @@ export class Network {
     this.#blocked = new Set(
       world.plan.faults.flatMap((fault) => (fault.kind === "one-side" ? fault.links.map((link) => link.join("→")) : [])),
     );
-    this.#onward = world.plan.seed % 2 === 0 ? new Onward(() => world.coverage.count("page-unasked")) : undefined;
+    this.#onward = world.plan.seed % 2 === 0 ? new StreamedRepairs(() => world.coverage.count("page-unasked")) : undefined;
   }
 
   attach(name: string, receiver: Receiver): void {
@@ -78,7 +78,7 @@ export class Network {
   }
 
   /** Whether some nodes cannot connect to others. */
-  get hasShutLinks(): boolean {
+  get hasOneWayLinks(): boolean {
     return this.#blocked.size > 0;
   }
 
@@ -92,23 +92,23 @@ export class Network {
   }
 
   /** Sends a reverse poll, whose response may be held back (lib/cluster/node/reverse-poll.ts). */
-  visit(from: string, to: string, message: Message, waits: boolean, onResult: Heard): void {
+  visit(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void {
     const { events, coverage } = this.#world;
     let isDone = false;
-    const end: Heard = (result) => {
+    const end: PollCallback = (result) => {
       if (!isDone) onResult(result);
       isDone = true;
     };
     if (this.#isBlocked(from, to)) return events.after(1, () => end("failed"));
     events.after(VISIT_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
-    const answer: Heard = (result) => {
+    const answer: PollCallback = (result) => {
       if (typeof result === "object")
         return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));
       if (this.#cutOf(to, from) === undefined) events.at(this.#arrivalOf(this.#linkOf(to, from)), () => end(result));
     };
     this.#transmit(from, to, message, false, (arrived) => {
       coverage.count("visited");
-      if (this.#receivers.get(to)?.visited(from, arrived, answer) !== true) end("failed");
+      if (this.#receivers.get(to)?.deliverReversePoll(from, arrived, answer) !== true) end("failed");
     });
   }
 
@@ -169,7 +169,7 @@ export class Network {
     const decoded = decodeFrame(frame);
     if (!decoded.ok) return this.#world.fail("frame-unreadable", `${from} → ${to}: ${decoded.problem}`);
     const { message } = decoded;
-    this.#world.say(() => `${from} → ${to} ${describe(message)}`);
+    this.#world.log(() => `${from} → ${to} ${describe(message)}`);
     if (arrive !== undefined) return arrive(message);
     const delivered = this.#receivers.get(to)?.deliver(from, message, (reply) => this.#transmit(to, from, reply, false));
     if (delivered === true || !isRequest || this.#cutOf(to, from) !== undefined) return;

@@ -1,7 +1,7 @@
 /** Turns a node's events into coverage counts, and runs the checks that each event calls for. */
 import type { ReplicaEvent, RepairReceipt } from "../../core/interface/output.ts";
 import type { Disk } from "./disk.ts";
-import type { View } from "../checks/view.ts";
+import type { StoreObserver } from "../checks/store-observer.ts";
 import type { World } from "./world.ts";
 
 /** The machine that reported the event. */
@@ -10,8 +10,8 @@ interface Reporter {
   readonly disk: Disk;
 }
 
-export function hear(world: World, { name, disk }: Reporter, view: View, event: ReplicaEvent): void {
-  world.say(() => `${name} reports ${describe(event)}`);
+export function traceEvent(world: World, { name, disk }: Reporter, view: StoreObserver, event: ReplicaEvent): void {
+  world.log(() => `${name} reports ${describe(event)}`);
   switch (event.kind) {
     case "sibling-created":
     case "push-dropped":
@@ -41,7 +41,7 @@ export function hear(world: World, { name, disk }: Reporter, view: View, event: 
   }
 }
 
-function onRepairEnded(world: World, name: string, view: View, receipt: RepairReceipt): void {
+function onRepairEnded(world: World, name: string, view: StoreObserver, receipt: RepairReceipt): void {
   const { coverage } = world;
   view.checkSeen();
   if (receipt.result === "joined") coverage.count(`${receipt.kind}-joined`);

@@ -54,7 +54,7 @@ export class World {
     this.transcript = withTranscript ? [] : undefined;
   }
 
-  say(line: () => string): void {
+  log(line: () => string): void {
     this.transcript?.push(`${(this.events.nowMs / 1000).toFixed(3).padStart(8)} ${line()}`);
   }
 
@@ -62,7 +62,7 @@ export class World {
   fail(check: string, detail: string): void {
     if (this.failure !== undefined) return;
     this.failure = { check, detail, atMs: this.events.nowMs };
-    this.say(() => `FAILED ${check}: ${detail}`);
+    this.log(() => `FAILED ${check}: ${detail}`);
   }
 
   /** Call this after a disk has lost records and its store has been reopened. */
@@ -73,7 +73,7 @@ export class World {
     if (returned.length > 0) this.coverage.count("deletion-forgotten", returned.length);
     this.lastLossMs = this.events.nowMs;
     this.lastChangeMs = this.events.nowMs;
-    this.say(() => {
+    this.log(() => {
       const names = (records: typeof lost) => records.map(({ dot }) => this.ledger.label(dot)).join(" ") || "nothing";
       return `writes lost on all disks: ${names(lost)}; deletions forgotten: ${names(returned)}`;
     });

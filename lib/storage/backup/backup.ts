@@ -44,7 +44,10 @@ export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, 
 }
 
 /** Like `backupOf`, but reports a failure inside the stream, for a consumer that has no other channel. */
-export async function* toldBackupOf(options: BackupOptions, whyOf: (error: unknown) => string): AsyncGenerator<Buffer, void, void> {
+export async function* backupWithErrorReport(
+  options: BackupOptions,
+  whyOf: (error: unknown) => string,
+): AsyncGenerator<Buffer, void, void> {
   try {
     yield* backupOf(options);
   } catch (error) {

@@ -9,7 +9,7 @@
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Storage, StorageBatch, StorageChange, StorageKey, StoragePage } from "../../core/ports.ts";
-import { hasDiskRoom, type Bounded } from "../../core/rows/disk-space.ts";
+import { hasDiskSpace, type Bounded } from "../../core/rows/disk-space.ts";
 import { STORAGE_KEY_BYTES_MAX } from "../lmdb/record.ts";
 
 /** The approximate size of a part, which takes a few milliseconds to read. */
@@ -155,7 +155,7 @@ export function withCopies(storage: Storage): CopiedStorage {
     range: (from, to, limit) => storage.range(from, to, limit),
     ...(storage.rangeBack !== undefined && { rangeBack: storage.rangeBack.bind(storage) }),
     ...(storage.count !== undefined && { count: storage.count.bind(storage) }),
-    hasSpace: (valueBytes) => hasDiskRoom(storage, valueBytes),
+    hasSpace: (valueBytes) => hasDiskSpace(storage, valueBytes),
     async write(batch) {
       const written = { batch };
       inFlight.add(written);

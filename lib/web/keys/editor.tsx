@@ -1,9 +1,9 @@
 /** The form for editing a value (JSON, text or a file) and its expiry, with the equivalent curl command. */
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
-import { Curl } from "../parts.tsx";
-import { isText, JSON_TYPE, type Content, type Value } from "./held.ts";
-import { jsonErrorIn, prettyPrint } from "./json-form.ts";
+import { Curl } from "../components.tsx";
+import { isText, JSON_TYPE, type Content, type Value } from "./key-state.ts";
+import { jsonErrorIn, prettyPrint } from "./json-format.ts";
 
 const TEXT_TYPE = "text/plain; charset=utf-8";
 

@@ -1,8 +1,8 @@
 /** Draws a key's write history, and lists the nodes that currently differ on it. */
 import { useRef } from "preact/hooks";
 import { useWidth } from "../hooks.tsx";
-import { clockTime, listed } from "../words.ts";
-import type { Why } from "./held.ts";
+import { clockTime, listed } from "../format.ts";
+import type { Why } from "./key-state.ts";
 import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
 
 /** SVG units per rem, so that the graph scales with the page's font size. */

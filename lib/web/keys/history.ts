@@ -2,7 +2,7 @@
  * Lays out a key's history as a graph. Each write is a point in the column of the node that accepted it, with later writes further down. A
  * line connects each write to its replacement, so two loose ends are two concurrent values.
  */
-import type { Why } from "./held.ts";
+import type { Why } from "./key-state.ts";
 
 export interface DrawnWrite {
   readonly dot: string;

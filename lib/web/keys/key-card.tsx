@@ -2,10 +2,10 @@
 import { useEffect, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
-import { ConfirmButton, Curl, ErrorMessage } from "../parts.tsx";
-import { duration, size, visible } from "../words.ts";
+import { ConfirmButton, Curl, ErrorMessage } from "../components.tsx";
+import { duration, size, visible } from "../format.ts";
 import { Editor } from "./editor.tsx";
-import { JSON_TYPE, pathOf, putOf, readKeyState, readWhy, type KeyState, type Why } from "./held.ts";
+import { JSON_TYPE, pathOf, putOf, readKeyState, readWhy, type KeyState, type Why } from "./key-state.ts";
 import { HistoryCard } from "./history-card.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { ValueView } from "./value-view.tsx";

@@ -6,7 +6,7 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useNow } from "../hooks.tsx";
-import { count, duration, visible } from "../words.ts";
+import { count, duration, visible } from "../format.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
 

@@ -2,8 +2,8 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ApiClient } from "../request.ts";
 import { hrefOf, type Place } from "../hooks.tsx";
-import { ErrorMessage } from "../parts.tsx";
-import { plural } from "../words.ts";
+import { ErrorMessage } from "../components.tsx";
+import { plural } from "../format.ts";
 import { KeyCard } from "./key-card.tsx";
 import { createKeyList, type KeyList } from "./key-list.ts";
 import { NewKey } from "./new-key.tsx";

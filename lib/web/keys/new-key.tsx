@@ -2,9 +2,9 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
-import { ErrorMessage } from "../parts.tsx";
+import { ErrorMessage } from "../components.tsx";
 import { Editor } from "./editor.tsx";
-import { putOf } from "./held.ts";
+import { putOf } from "./key-state.ts";
 
 export interface NewKeyProps {
   readonly client: ApiClient;

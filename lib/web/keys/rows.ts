@@ -4,7 +4,7 @@
  * A partly loaded level ends with a "more" row that holds the cursor. When that row scrolls into view, the next page replaces it. The cost
  * therefore depends on the rows viewed, not on the number of keys.
  */
-import { compareKeys } from "../words.ts";
+import { compareKeys } from "../format.ts";
 
 interface Common {
   /** A folder's name includes its separator. A "more" row has the name of its parent. */

@@ -1,11 +1,11 @@
 /** Shows a key's concurrent values side by side, with their differences highlighted. Keeping one replaces only the values displayed. */
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
-import { Curl } from "../parts.tsx";
-import { clockTime } from "../words.ts";
+import { Curl } from "../components.tsx";
+import { clockTime } from "../format.ts";
 import { differencesIn, type Piece } from "./difference.ts";
-import { JSON_TYPE, putOf, type KeyState, type Value } from "./held.ts";
-import { prettyPrint } from "./json-form.ts";
+import { JSON_TYPE, putOf, type KeyState, type Value } from "./key-state.ts";
+import { prettyPrint } from "./json-format.ts";
 import { ValueView } from "./value-view.tsx";
 
 /** Longer values are not diffed, because it would take too long. */

@@ -1,8 +1,8 @@
 /** Displays a value as formatted JSON, text, an image or a hex dump. A value is never interpreted as HTML. */
 import { useEffect, useState } from "preact/hooks";
-import { size } from "../words.ts";
-import { JSON_TYPE, type Value } from "./held.ts";
-import { prettyPrint } from "./json-form.ts";
+import { size } from "../format.ts";
+import { JSON_TYPE, type Value } from "./key-state.ts";
+import { prettyPrint } from "./json-format.ts";
 
 /** Longer text makes the page slow. The editor still has all of it. */
 const SHOWN_CHARS_MAX = 50_000;

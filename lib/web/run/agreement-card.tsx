@@ -1,6 +1,6 @@
 /** A timeline for each peer that shows when it was in sync during the last hour. States differ in pattern as well as colour. */
 import { nameOf, type Cluster, type Span } from "../status.ts";
-import { clockTime, duration } from "../words.ts";
+import { clockTime, duration } from "../format.ts";
 
 /** The minimum time range. A one-hour scale would show nothing for a new cluster. */
 const SHORTEST_MS = 300_000;

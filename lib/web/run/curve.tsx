@@ -1,6 +1,6 @@
 /** A sparkline with its current value. Hovering shows the value at that time. */
 import { useState } from "preact/hooks";
-import { clockTime } from "../words.ts";
+import { clockTime } from "../format.ts";
 
 export interface CurvePoint {
   readonly atMs: number;

@@ -2,9 +2,9 @@
 import { useState } from "preact/hooks";
 import { jsonOf, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
-import { Curl, ErrorMessage } from "../parts.tsx";
+import { Curl, ErrorMessage } from "../components.tsx";
 import type { Cluster } from "../status.ts";
-import { plural, visible } from "../words.ts";
+import { plural, visible } from "../format.ts";
 import { findingsIn } from "./findings.ts";
 
 export function FindingsCard({ client, cluster }: { readonly client: ApiClient; readonly cluster: Cluster }) {

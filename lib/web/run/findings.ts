@@ -1,6 +1,6 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
-import { clockTime, count, duration, plural, size, visible } from "../words.ts";
+import { clockTime, count, duration, plural, size, visible } from "../format.ts";
 import { isUp, findOutliers } from "./verdict.ts";
 
 export interface Finding {

@@ -1,8 +1,8 @@
 /** The table of nodes. On a narrow screen, each row becomes a block with labelled figures. */
-import { HashBadge } from "../parts.tsx";
-import { fingerprintsOf } from "../print.ts";
+import { HashBadge } from "../components.tsx";
+import { fingerprintsOf } from "../fingerprint.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import { count, duration } from "../words.ts";
+import { count, duration } from "../format.ts";
 import type { Rate } from "./rates.tsx";
 import { isUp } from "./verdict.ts";
 

@@ -1,6 +1,6 @@
 /** Lists the repairs of the last hour on all nodes, with their causes. Running repairs come first. */
 import { nameOf, type Cluster, type Repair } from "../status.ts";
-import { clockTime, count, duration, size } from "../words.ts";
+import { clockTime, count, duration, size } from "../format.ts";
 
 const SHOWN_MAX = 20;
 

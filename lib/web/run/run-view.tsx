@@ -1,9 +1,9 @@
 /** The "Run" view, for operators: a health summary, current problems and metrics. All data comes through the queried node. */
 import type { ApiClient } from "../request.ts";
 import { usePolled } from "../hooks.tsx";
-import { ErrorMessage } from "../parts.tsx";
+import { ErrorMessage } from "../components.tsx";
 import { nameOf, type Cluster, type ClusterNode, type Minute } from "../status.ts";
-import { duration, size } from "../words.ts";
+import { duration, size } from "../format.ts";
 import { AgreementCard } from "./agreement-card.tsx";
 import { Curve, type CurvePoint } from "./curve.tsx";
 import { FindingsCard } from "./findings-card.tsx";

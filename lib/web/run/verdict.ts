@@ -1,6 +1,6 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import { duration, listed } from "../words.ts";
+import { duration, listed } from "../format.ts";
 
 /** Under write load, nodes differ briefly all the time. Only a longer lag counts as out of sync. */
 const DIFFERS_MS = 3_000;

@@ -1,5 +1,5 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
-import { brief, listed } from "../words.ts";
+import { brief, listed } from "../format.ts";
 import { agree, namesIn, writerOf, type ClusterSnapshot, type NodeSnapshot, type Step } from "./story.ts";
 
 export interface StepDescription {

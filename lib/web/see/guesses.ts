@@ -1,5 +1,5 @@
 /** The "Guess first" quiz: questions asked before actions whose outcome surprises most people. */
-import { brief } from "../words.ts";
+import { brief } from "../format.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./story.ts";
 
 export interface Guess {

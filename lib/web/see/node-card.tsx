@@ -1,7 +1,7 @@
 /** The card for one node: its hash, keys, version vector and action buttons. */
-import { ConfirmButton, HashBadge } from "../parts.tsx";
-import type { Fingerprint } from "../print.ts";
-import { count, visible } from "../words.ts";
+import { ConfirmButton, HashBadge } from "../components.tsx";
+import type { Fingerprint } from "../fingerprint.ts";
+import { count, visible } from "../format.ts";
 import type { Action } from "./guesses.ts";
 import type { Point } from "./layout.ts";
 import { dotsOf, type NodeSnapshot, type ShownKey } from "./story.ts";

@@ -6,7 +6,7 @@
  */
 import { useState } from "preact/hooks";
 import type { ApiClient, ApiFailure } from "../request.ts";
-import { ErrorMessage } from "../parts.tsx";
+import { ErrorMessage } from "../components.tsx";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";

@@ -6,7 +6,7 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { remPx } from "../hooks.tsx";
-import { fingerprintsOf } from "../print.ts";
+import { fingerprintsOf } from "../fingerprint.ts";
 import type { Action } from "./guesses.ts";
 import { edgeTowards, layoutOf, placeButtons, ringOf, type Place, type Wire } from "./layout.ts";
 import { NodeCard } from "./node-card.tsx";

@@ -1,8 +1,8 @@
 /** A form that writes to one of the nodes, as any client would. */
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
-import { jsonErrorIn } from "../keys/json-form.ts";
-import { Curl, ErrorMessage } from "../parts.tsx";
+import { jsonErrorIn } from "../keys/json-format.ts";
+import { Curl, ErrorMessage } from "../components.tsx";
 import type { NodeSnapshot } from "./story.ts";
 
 export interface WriteCardProps {

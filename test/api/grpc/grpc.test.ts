@@ -6,7 +6,7 @@ import { credentials, status, type ServiceError } from "@grpc/grpc-js";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { createGrpcDoor } from "../../../lib/api/grpc/handler.ts";
+import { createGrpcEndpoint } from "../../../lib/api/grpc/handler.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
@@ -200,8 +200,8 @@ test("calls over the limit get UNAVAILABLE, but health checks are still served",
   const commands = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const gate = { isOpen: true, opened: Promise.resolve() };
   const rest = { access: undefined, log: { write: () => undefined }, notReady: () => undefined, valueBytesMax: 1_000_000 };
-  const door = createGrpcDoor({ kv, commands, gate, meter: server.meter, stopping: new AbortController().signal, ...rest });
-  server.offerCalls?.(door.take);
+  const door = createGrpcEndpoint({ kv, commands, gate, meter: server.meter, stopping: new AbortController().signal, ...rest });
+  server.setGrpcHandler?.(door.handle);
   const first = grpcClient(t, server.port, "kvstore.proto", "kvstore.KvStore");
   t.is((await first.call("Get", { key: "k" })).error_message, "key not found");
   // Each client has a connection of its own.

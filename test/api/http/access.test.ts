@@ -3,7 +3,7 @@ import test from "ava";
 import { createAccess } from "../../../lib/api/http/access.ts";
 import { createHono } from "../../../lib/api/http/exchange/call.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { Conversation, type SealedAnswer } from "../../../lib/net/auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../../../lib/net/auth/conversation.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, type TestNode } from "../../support/nodes.ts";
@@ -124,9 +124,9 @@ function peerOf(
   from?: string;
   type?: string;
   tamper?: boolean;
-}) => Promise<SealedAnswer> {
+}) => Promise<SignedResponse> {
   const keys = readClusterKeys(path);
-  const conversation = new Conversation(() => keys);
+  const conversation = new SigningSession(() => keys);
   return ({ method = "POST", path: target = "/peer", body, from = "", type = "application/octet-stream", tamper = false }) =>
     conversation.exchange({ method, path: target, from }, body, async (line, bytes, authorization) => {
       const headers = { "content-type": type, authorization, ...(line.from !== "" && { from: line.from }) };
@@ -195,7 +195,7 @@ test("with a cluster key and no tokens, only local clients are served", async (t
     tokens: () => undefined,
     certificates: false,
     ownMachine: { names: new Set(["n1.example.org"]), addresses: () => new Set(["192.0.2.7", "2001:db8::7", "fe80::7"]) },
-    onRefused: (from: string) => void denials.push(from),
+    onDenied: (from: string) => void denials.push(from),
   };
   const answerTo = async (clients: "this machine" | "anybody", remoteAddress: string | undefined, more: object = {}) => {
     const incoming = { method: "GET", url: "/store", headers: {}, httpVersion: "1.1", socket: { remoteAddress }, ...more };

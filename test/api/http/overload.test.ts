@@ -4,7 +4,7 @@ import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
-import { json } from "../../../lib/api/http/exchange/answer.ts";
+import { json } from "../../../lib/api/http/exchange/http-response.ts";
 import { createSlices } from "../../../lib/net/listener/overload.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";

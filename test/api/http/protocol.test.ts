@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
-import { json } from "../../../lib/api/http/exchange/answer.ts";
+import { json } from "../../../lib/api/http/exchange/http-response.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";

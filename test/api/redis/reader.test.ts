@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { CommandReader } from "../../../lib/api/redis/reader.ts";
-import { Refused } from "../../../lib/api/commands/reply.ts";
+import { CommandError } from "../../../lib/api/commands/reply.ts";
 import { holds } from "../../support/property.ts";
 
 const LIMITS = { argumentsMax: 100, bytesMax: 10_000 };
@@ -24,7 +24,7 @@ function readAll(packets: readonly Buffer[], limits = LIMITS): { readonly comman
         commands.push(command.map((given) => given.toString("hex")));
     }
   } catch (error) {
-    assert(error instanceof Refused);
+    assert(error instanceof CommandError);
     return { commands, problem: error.message };
   }
   return { commands, problem: undefined };

@@ -3,7 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
-import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
+import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createTestNode, quiet } from "../../support/driven-nodes.ts";
@@ -138,7 +138,7 @@ async function runInProcess(plant: (kv: Kv) => Kv): Promise<string | undefined> 
   const deps = { kv: plant(kv), reserve: node.reservations.reserve, policies: new Policies([]), nowMs: () => 0, toPeers: () => undefined };
   const { store } = createCommandRunner(deps);
   const client: Client = async (plan) => {
-    const values = await runTogether(store, async (draft) => {
+    const values = await runAtomically(store, async (draft) => {
       const run = async (name: string, ...words: string[]) => {
         await quiet();
         return COMMANDS.get(name)!.run(

@@ -6,10 +6,10 @@ import type { Store } from "../../../lib/api/commands/command.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
-import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
+import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
 import { Connection } from "../../../lib/api/redis/connection.ts";
-import type { AboutNode } from "../../../lib/api/redis/session.ts";
+import type { NodeInfo } from "../../../lib/api/redis/session.ts";
 import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
@@ -60,7 +60,7 @@ test("a key that expires aborts WATCH and repeats a body that read it", async (t
   const store = storeOf(node, () => clock.now().wallMs);
   await run(store, "SET lock me PX 100");
   const exec = watch(store, "lock");
-  await runTogether(store, async (draft) => {
+  await runAtomically(store, async (draft) => {
     const holder = await run(draft, "GET lock");
     clock.advance(200);
     return run(draft, `SET holder ${holder as string}`);
@@ -115,7 +115,7 @@ test("fifty transactions on one key queue up, and each runs once", async (t) => 
     await run(draft, `SET n ${count}`);
     return count;
   };
-  const counts = await Promise.all(Array.from({ length: 50 }, () => runTogether(store, increment, bytesOf("n"))));
+  const counts = await Promise.all(Array.from({ length: 50 }, () => runAtomically(store, increment, bytesOf("n"))));
   t.deepEqual(
     counts,
     Array.from({ length: 50 }, (_, i) => i + 1),
@@ -126,7 +126,7 @@ test("fifty transactions on one key queue up, and each runs once", async (t) => 
 /** The body copies `hot`, which `writer` overwrites during every attempt. */
 async function outlastsWriter(t: ExecutionContext, node: TestNode, writer: Kv): Promise<void> {
   let runs = 0;
-  await runTogether(storeOf(node), async (draft) => {
+  await runAtomically(storeOf(node), async (draft) => {
     const value = await run(draft, "GET hot");
     void put(writer, "hot", ++runs);
     await quiet();
@@ -150,7 +150,7 @@ test("a reader sees one instant, and does not delay writers", async (t) => {
   const node = await createTestNode("a");
   const store = storeOf(node);
   let runs = 0;
-  const reply = await runTogether(store, async (draft) => {
+  const reply = await runAtomically(store, async (draft) => {
     const a = await run(draft, "GET a");
     await run(store, `MSET a ${++runs} b ${runs}`);
     return [a, await run(draft, "GET b")];
@@ -178,15 +178,15 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   const counts = { read: 0, write: 0, other: 0, refused: 0 };
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 10, bytesMax: 1_000 };
-  const deps = { store, counts, gate, limits, access: undefined, about: {} as AboutNode, log: logInto([]) };
+  const deps = { store, counts, gate, limits, access: undefined, about: {} as NodeInfo, log: logInto([]) };
   const connection = new Connection(1, new PassThrough() as unknown as Socket, deps);
   const written: string[] = [];
   node.kv.watch("", ({ key }) => written.push(key));
   let runs = 0;
-  await runTogether(store, async (draft) => {
+  await runAtomically(store, async (draft) => {
     await run(draft, "GET data");
     if (++runs === 1) await put(node.kv, "data", 0);
-    else connection.take(Buffer.from("SET data 1\r\nSET ready 1\r\n"));
+    else connection.receive(Buffer.from("SET data 1\r\nSET ready 1\r\n"));
     await quiet();
     return run(draft, "SET out 1");
   });
@@ -197,13 +197,13 @@ test("a pipelined write does not overtake one that a reservation delays", async 
 test("a number beyond 2^53 is rejected inside a transaction as it is outside, and not rounded", async (t) => {
   const store = storeOf(await createTestNode("a"));
   const setAndCount = async (draft: Store) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
-  await t.throwsAsync(runTogether(store, setAndCount), { message: /would overflow/ });
+  await t.throwsAsync(runAtomically(store, setAndCount), { message: /would overflow/ });
 });
 
 test("a body that fails writes nothing and frees its keys", async (t) => {
   const store = storeOf(await createTestNode("a"));
   const failing = (draft: Store) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));
-  await t.throwsAsync(runTogether(store, failing, bytesOf("a")), { message: "killed" });
+  await t.throwsAsync(runAtomically(store, failing, bytesOf("a")), { message: "killed" });
   t.is(await run(store, "APPEND a x"), 1);
 });
 

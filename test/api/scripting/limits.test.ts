@@ -12,7 +12,7 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
-import { runTogether } from "../../../lib/api/commands/transactions/atomic.ts";
+import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
@@ -98,7 +98,7 @@ test.serial("a reader cannot multiply a large value, leave garbage for the next 
   const many = "local keys = {} for i = 1, 500 do keys[i] = 'large' end return redis.call('MGET', unpack(keys))";
   t.regex(await run("EVAL_RO", many, "0"), /^ERR a reply to a script is limited to \d+ bytes/);
 
-  await runTogether(store, async (draft) => {
+  await runAtomically(store, async (draft) => {
     const replies: string[] = [];
     for (let i = 0; i < 4; i++) replies.push(await runnerOn(draft)("EVAL_RO", "return redis.call('GET', 'large'):rep(9)", "0"));
     t.deepEqual(

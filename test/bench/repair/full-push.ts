@@ -84,7 +84,7 @@ async function pullAll({ store, persist }: TestStore, from: string, transport: H
       transport.attach({
         receive: (_from, message) => message.kind === "repair-answer" && resolve(message),
         unreachable: (_to, why) => reject(new Error(why)),
-        speakBase: () => reject(new Error("the peer knows only the base protocol")),
+        sendToBasePeer: () => reject(new Error("the peer knows only the base protocol")),
       });
       transport.send(from, pull.request(exchange));
     });

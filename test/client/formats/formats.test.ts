@@ -172,7 +172,7 @@ test("--format also accepts file extensions", async (t) => {
 });
 
 test("the manual lists every format", (t) => {
-  const manual = readFileSync(new URL("../../../cmd/commands/files/README.md", import.meta.url), "utf8").replace(/ +/g, " ");
+  const manual = readFileSync("cmd/commands/files/README.md", "utf8").replace(/ +/g, " ");
   for (const { name, title, samples: all } of FORMATS)
     t.true(manual.includes(`| \`${name}\` | ${title} | \`${all.join("`, `")}\` |`), name);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { ClusterIdentity, judge, type Claim, type Verdict } from "../../../lib/cluster/membership/cluster-identity.ts";
-import { decodeRemembered, encodeRemembered, type KeptCluster } from "../../../lib/core/wire/member-gossip.ts";
+import { decodeRemembered, encodeRemembered, type SavedCluster } from "../../../lib/core/wire/member-gossip.ts";
 import { holds } from "../../support/property.ts";
 
 const [X, Y, Z] = ["xxxxxxxx", "yyyyyyyy", "zzzzzzzz"];
@@ -72,7 +72,7 @@ test("an unnamed joining node takes an id only from a node in its flags", (t) =>
   holds(t, property, MANY);
 });
 
-const anyKept: fc.Arbitrary<KeptCluster> = fc.record({ ids: anyIds, isAlone: flag, name: anyName });
+const anyKept: fc.Arbitrary<SavedCluster> = fc.record({ ids: anyIds, isAlone: flag, name: anyName });
 
 test("after a meeting the two share an id, and a node that has members keeps all of its ids", (t) => {
   const started = fc.tuple(anyKept, flag, fc.constantFrom(undefined, "drawn-1-", "drawn-2-")).map(([kept, isEmpty, drawn]) => {
@@ -97,7 +97,7 @@ test("after a meeting the two share an id, and a node that has members keeps all
 
 test("a folder keeps its ids unless it starts under a new name, and never gets them back", (t) => {
   const property = fc.property(anyName, fc.array(anyName, { maxLength: 4 }), (first, names) => {
-    let kept: KeptCluster = { ids: [X], isAlone: false, name: first };
+    let kept: SavedCluster = { ids: [X], isAlone: false, name: first };
     for (const name of names) {
       const file = encodeRemembered({ cluster: kept, members: [] });
       kept = new ClusterIdentity(name, decodeRemembered(file)!.cluster, false).kept;

@@ -1,7 +1,7 @@
 /** Liveness gossip, and the choice of neighbours in a large cluster. */
 import test from "ava";
 import fc from "fast-check";
-import { Hearsay } from "../../../lib/cluster/membership/liveness-gossip.ts";
+import { LivenessGossip } from "../../../lib/cluster/membership/liveness-gossip.ts";
 import { neighboursOf, PING_ALL_MAX } from "../../../lib/cluster/membership/neighbours.ts";
 import { holds } from "../../support/property.ts";
 
@@ -12,39 +12,39 @@ test("ages grow as they are forwarded, so a member never appears more recently s
   holds(
     t,
     fc.property(fc.array(fc.tuple(fc.nat(2), fc.nat(9_999)), { maxLength: 30 }), (steps) => {
-      const tellers = [new Hearsay(), new Hearsay(), new Hearsay()];
+      const tellers = [new LivenessGossip(), new LivenessGossip(), new LivenessGossip()];
       let nowMs = 1_000_000;
-      tellers[0]!.hear("c", nowMs);
+      tellers[0]!.markSeen("c", nowMs);
       const heardMs = nowMs;
       for (const [to, afterMs] of steps) {
         nowMs += afterMs;
-        tellers[to]!.take(IDS, tellers[(to + 1) % 3]!.tell(IDS, "", nowMs), nowMs);
+        tellers[to]!.merge(IDS, tellers[(to + 1) % 3]!.report(IDS, "", nowMs), nowMs);
       }
-      return tellers.every((one) => one.heardMs("c") <= heardMs);
+      return tellers.every((one) => one.lastSeenMs("c") <= heardMs);
     }),
   );
 });
 
 test("a member that misses one node's pings stays up while other nodes see it", (t) => {
-  const [here, there] = [new Hearsay(), new Hearsay()];
+  const [here, there] = [new LivenessGossip(), new LivenessGossip()];
   t.is(here.isUp("c", SILENT_MS, 0), undefined);
-  there.hear("c", 100_000);
-  there.miss("c", false, 110_000);
-  here.take(IDS, there.tell(IDS, "b", 110_000), 110_000);
+  there.markSeen("c", 100_000);
+  there.suspect("c", false, 110_000);
+  here.merge(IDS, there.report(IDS, "b", 110_000), 110_000);
   t.true(here.isUp("c", SILENT_MS, 115_000), "the suspicion can still be refuted");
   t.false(here.isUp("c", SILENT_MS, 118_000));
-  there.hear("c", 119_000);
-  here.take(IDS, there.tell(IDS, "b", 119_000), 119_000);
+  there.markSeen("c", 119_000);
+  here.merge(IDS, there.report(IDS, "b", 119_000), 119_000);
   t.true(here.isUp("c", SILENT_MS, 119_000));
   t.false(here.isUp("c", SILENT_MS, 180_001), "no node has seen it for too long");
 });
 
 test("a member whose process is gone is down immediately on all nodes", (t) => {
-  const [here, there] = [new Hearsay(), new Hearsay()];
-  there.hear("c", 100_000);
-  here.take(IDS, there.tell(IDS, "b", 100_000), 100_000);
-  there.miss("c", true, 101_000);
-  here.take(IDS, there.tell(IDS, "b", 102_500), 102_500);
+  const [here, there] = [new LivenessGossip(), new LivenessGossip()];
+  there.markSeen("c", 100_000);
+  here.merge(IDS, there.report(IDS, "b", 100_000), 100_000);
+  there.suspect("c", true, 101_000);
+  here.merge(IDS, there.report(IDS, "b", 102_500), 102_500);
   t.false(here.isUp("c", SILENT_MS, 102_500));
 });
 

@@ -1,15 +1,15 @@
 /** The member list converges in any delivery order, and a running member can refute its removal. */
 import test from "ava";
 import fc from "fast-check";
-import { decodeRemembered, encodeRemembered, type ToldMember } from "../../../lib/core/wire/member-gossip.ts";
-import { Roll } from "../../../lib/cluster/membership/member-list.ts";
+import { decodeRemembered, encodeRemembered, type GossipMember } from "../../../lib/core/wire/member-gossip.ts";
+import { MemberList } from "../../../lib/cluster/membership/member-list.ts";
 import { holds } from "../../support/property.ts";
 
-const memberListOf = (id: string, wallMs = 1): Roll =>
-  new Roll(() => ({ id: id.padEnd(8), name: id, instance: `i${id}`.padEnd(8), address: `http://${id}` }), false, [], wallMs);
-const has = (memberList: Roll, id: string): string | undefined => memberList.find(id.padEnd(8))?.belongs;
+const memberListOf = (id: string, wallMs = 1): MemberList =>
+  new MemberList(() => ({ id: id.padEnd(8), name: id, instance: `i${id}`.padEnd(8), address: `http://${id}` }), false, [], wallMs);
+const has = (memberList: MemberList, id: string): string | undefined => memberList.find(id.padEnd(8))?.belongs;
 
-const anyRow: fc.Arbitrary<ToldMember> = fc.record({
+const anyRow: fc.Arbitrary<GossipMember> = fc.record({
   id: fc.constantFrom("a       ", "b       ", "c       "),
   name: fc.constantFrom("one", "two"),
   instance: fc.constantFrom("first---", "second--"),
@@ -37,7 +37,7 @@ test("merging the same lists gives the same members, in any order and with repet
   );
 });
 
-const sorted = (memberList: Roll): readonly ToldMember[] => [...memberList.list()].sort((x, y) => (x.id < y.id ? -1 : 1));
+const sorted = (memberList: MemberList): readonly GossipMember[] => [...memberList.list()].sort((x, y) => (x.id < y.id ? -1 : 1));
 
 test("a member that is marked as gone refutes it and is restored on all nodes", (t) => {
   const [a, b] = [memberListOf("a"), memberListOf("b")];

@@ -34,8 +34,8 @@ test("discovered peers are limited, and forgetting one frees a slot", (t) => {
   const membership = create("b");
   for (let n = 0; n < LEARNED_MAX; n++) t.not(membership.learn(`s${n}`, 0), undefined);
   t.is(membership.learn("one-more", 0), undefined);
-  for (const member of membership.members()) member.lastHeardMs = 0;
-  membership.find("s3")!.lastHeardMs = -1;
+  for (const member of membership.members()) member.lastSeenMs = 0;
+  membership.find("s3")!.lastSeenMs = -1;
   membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS });
   t.is(membership.find("s3"), undefined);
   t.not(membership.learn("one-more", 0), undefined);
@@ -44,9 +44,9 @@ test("discovered peers are limited, and forgetting one frees a slot", (t) => {
 test("a peer that is silent for too long is forgotten, unless it is configured or up", (t) => {
   const membership = create("b");
   for (const address of ["heard", "up", "silent"]) membership.learn(address, 0);
-  membership.find("heard")!.lastHeardMs = 1;
+  membership.find("heard")!.lastSeenMs = 1;
   membership.find("up")!.status = "suspect";
-  membership.find("silent")!.lastHeardMs = 0;
+  membership.find("silent")!.lastSeenMs = 0;
   membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS });
   t.deepEqual(addresses(membership), ["b", "heard", "up", "silent"]);
   membership.onTick({ wallMs: 0, monotonicMs: FORGET_AFTER_MS + 1 });

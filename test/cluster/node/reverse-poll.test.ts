@@ -3,7 +3,7 @@ import test from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
-import { Visits } from "../../../lib/cluster/node/reverse-poll.ts";
+import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
 import { at } from "../../support/chance.ts";
 
 const LINK_MS = 10;
@@ -13,7 +13,7 @@ interface Host {
   readonly name: string;
   /** Generated at the host's start. */
   instance: string;
-  readonly visits: Visits;
+  readonly visits: ReversePolling;
   /** The messages that its node received, with their apparent senders. */
   readonly received: string[];
   readonly up: Set<string>;
@@ -77,7 +77,7 @@ class Town {
       received.push(`${to} is not reached`);
       up.delete(to);
     };
-    const visits = new Visits({
+    const visits = new ReversePolling({
       address: name,
       transport: { send: (to, message) => this.#send(host, to, message) },
       visit: (to, message, waits, hear) => this.#visit(host, to, message, waits, hear),
@@ -110,7 +110,7 @@ class Town {
     this.later(LINK_MS, () => {
       const host = this.hosts.get(to);
       if (host === undefined || this.shut.has(`${from.name}→${to}`)) return hear("failed");
-      if (!waits) return hear(host.visits.take(message) ? undefined : "failed");
+      if (!waits) return hear(host.visits.acceptReply(message) ? undefined : "failed");
       this.waiting++;
       host.visits.wait(message as Ping, (said) => {
         this.waiting--;
@@ -257,7 +257,7 @@ test("a node that pings faster than the replies arrive still gets pongs", (t) =>
 test("an unsolicited reply is ignored, and an expected reply is accepted only once", (t) => {
   const { town, office } = connectedPair();
   const ack: Message = { kind: "push-ack", exchange: 999_999, accepted: true };
-  t.false(office.visits.take(ack));
+  t.false(office.visits.acceptReply(ack));
   office.push("home");
   town.pass(5 * LINK_MS);
   t.is(office.received.filter((line) => line === "push-ack of home").length, 1);

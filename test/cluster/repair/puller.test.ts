@@ -179,10 +179,10 @@ test("a slow page is awaited while it makes progress, and requested again when i
   const started = puller.onTick(at(0));
   let ms = 0;
   for (; ms < 10 * answerTimeoutMs; ms += 1_000) {
-    puller.onMoving(requestIn(started).exchange, at(ms));
+    puller.onProgress(requestIn(started).exchange, at(ms));
     t.deepEqual(puller.onTick(at(ms)), []);
   }
-  puller.onMoving(requestIn(started).exchange + 1, at(ms + answerTimeoutMs));
+  puller.onProgress(requestIn(started).exchange + 1, at(ms + answerTimeoutMs));
   t.deepEqual(shown(puller.onTick(at(ms + answerTimeoutMs))), ["repair-request 2 to b"], "progress on another exchange does not count");
 });
 

@@ -31,7 +31,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
     write(ticket, keys, copies, elapsedMs = 0) {
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
       const outputs = changes.flatMap(({ key, entry }) => pusher.add(key, entry.gone, copies > 1 ? ticket : undefined));
-      const settled = pusher.answerOrWait(
+      const settled = pusher.replyOrWait(
         ticket,
         changes.map(({ dot }) => dot),
         copies,
@@ -71,7 +71,7 @@ test("a write is pushed to every peer that is up, in one batch each", async (t) 
 test("a write with one copy and a deletion of nothing get an immediate reply", async (t) => {
   const { pusher, write } = await createBench();
   t.deepEqual(settled(write(1, ["k"], 1)), ["1 ok 1"]);
-  t.deepEqual(settled([pusher.answerOrWait(2, [undefined], 2, at(0))!]), ["2 ok 1"]);
+  t.deepEqual(settled([pusher.replyOrWait(2, [undefined], 2, at(0))!]), ["2 ok 1"]);
   t.is(pusher.waitingWrites, 0);
 });
 
@@ -101,7 +101,7 @@ test("a write of several keys counts when a peer holds all of them", async (t) =
   );
   for (const { key, entry } of changes) pusher.add(key, entry.gone, 1);
   t.is(
-    pusher.answerOrWait(
+    pusher.replyOrWait(
       1,
       changes.map(({ dot }) => dot),
       2,

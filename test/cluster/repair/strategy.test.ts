@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
-import { differencesAtMost, dotsShownBy, firstRung, nextCells, type Holding } from "../../../lib/cluster/repair/strategy.ts";
+import { differencesAtMost, dotsShownBy, initialStrategy, nextCells, type StoreState } from "../../../lib/cluster/repair/strategy.ts";
 import { cellsFor, SKETCH_CELLS_MAX } from "../../../lib/cluster/repair/sketch.ts";
 import { holds } from "../../support/property.ts";
 
 const OPTIONS = { entryBytes: 64, firstCells: 96 };
 
 /** A store with a run of consecutive dots, of which each `every`th is unseen. */
-function holding(count: number, every = Infinity): Holding {
+function holding(count: number, every = Infinity): StoreState {
   const context = new Context();
   if (every === Infinity) context.addRange("aaaaaaaa", 1, count);
   else for (let n = 1; n <= count; n += every) context.addRange("aaaaaaaa", n, n + every - 2);
@@ -20,7 +20,7 @@ function holding(count: number, every = Infinity): Holding {
 test("an ordinary outage uses a delta repair without a sketch, whatever the counts", (t) => {
   const mine = holding(1_000_000);
   for (const count of [undefined, 0, 999_000, 1_000_000, 5_000_000]) {
-    const { kind, ownCells, theirCells } = firstRung(mine, { count }, OPTIONS);
+    const { kind, ownCells, theirCells } = initialStrategy(mine, { count }, OPTIONS);
     t.deepEqual([kind, ownCells, theirCells], ["delta", 0, 0]);
   }
 });
@@ -28,26 +28,30 @@ test("an ordinary outage uses a delta repair without a sketch, whatever the coun
 test("if the contexts explain nothing, the first request asks for a sketch sized by the counts", (t) => {
   const mine = holding(100_000);
   for (const hint of [{ sameContext: true }, { doubted: true }]) {
-    t.like(firstRung(mine, { ...hint, count: 100_010 }, OPTIONS), { kind: "delta", ownCells: 0, theirCells: 96 });
-    t.is(firstRung(mine, { ...hint, count: 101_000 }, OPTIONS).theirCells, cellsFor(1000));
-    t.is(firstRung(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a local sketch");
+    t.like(initialStrategy(mine, { ...hint, count: 100_010 }, OPTIONS), { kind: "delta", ownCells: 0, theirCells: 96 });
+    t.is(initialStrategy(mine, { ...hint, count: 101_000 }, OPTIONS).theirCells, cellsFor(1000));
+    t.is(initialStrategy(mine, { ...hint, count: 100_010 }, undefined).theirCells, 0, "not without a local sketch");
   }
   t.is(
-    firstRung(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells,
+    initialStrategy(holding(17), { sameContext: true, count: 17 }, OPTIONS).theirCells,
     0,
     "not if the whole store is smaller than the sketch",
   );
 });
 
 test("our sketch is sent if it is smaller than our context", (t) => {
-  t.like(firstRung(holding(3000, 3), { count: 3000 }, OPTIONS), { kind: "sketch", ownCells: 96, theirCells: 0 });
-  t.like(firstRung(holding(300, 3), { count: 300 }, OPTIONS), { kind: "delta", ownCells: 0 });
-  t.is(firstRung(holding(30_000, 3), { count: 31_000 }, OPTIONS).ownCells, cellsFor(1000));
-  t.like(firstRung(holding(3000, 3), { count: 9000 }, OPTIONS), { kind: "delta" }, "not if the sketch would be larger than the context");
+  t.like(initialStrategy(holding(3000, 3), { count: 3000 }, OPTIONS), { kind: "sketch", ownCells: 96, theirCells: 0 });
+  t.like(initialStrategy(holding(300, 3), { count: 300 }, OPTIONS), { kind: "delta", ownCells: 0 });
+  t.is(initialStrategy(holding(30_000, 3), { count: 31_000 }, OPTIONS).ownCells, cellsFor(1000));
+  t.like(
+    initialStrategy(holding(3000, 3), { count: 9000 }, OPTIONS),
+    { kind: "delta" },
+    "not if the sketch would be larger than the context",
+  );
 });
 
 test("an empty node requests everything", (t) => {
-  t.is(firstRung({ context: new Context(), count: 0 }, { count: 1_000_000 }, OPTIONS).kind, "full");
+  t.is(initialStrategy({ context: new Context(), count: 0 }, { count: 1_000_000 }, OPTIONS).kind, "full");
 });
 
 test("contexts and counts bound the difference: new keys count once, rewritten ones twice, deleted ones once", (t) => {

@@ -4,7 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { NamedByPeer, Verification, type CheckResult } from "../../../lib/cluster/repair/verification.ts";
+import { ReceivedDots, Verification, type CheckResult } from "../../../lib/cluster/repair/verification.ts";
 import { START_MS } from "../../support/chance.ts";
 import { holds } from "../../support/property.ts";
 import { json, openTestStore } from "../../support/stores.ts";
@@ -27,13 +27,13 @@ function verdictOf(verification: Verification): CheckResult {
   }
 }
 
-function verify(mine: Store, theirs: Store, named = new NamedByPeer(mine), full = false): CheckResult {
+function verify(mine: Store, theirs: Store, named = new ReceivedDots(mine), full = false): CheckResult {
   return verdictOf(new Verification(mine, theirs.context.clone(), theirs.summary(), named, full));
 }
 
 /** Merges every key of theirs, as a full repair does. */
-function mergeAll(mine: Store, theirs: Store, keys: readonly string[]): NamedByPeer {
-  const named = new NamedByPeer(mine);
+function mergeAll(mine: Store, theirs: Store, keys: readonly string[]): ReceivedDots {
+  const named = new ReceivedDots(mine);
   for (const key of keys) named.merge(theirs.wireEntry(key, []), theirs.context, NOW);
   return named;
 }
@@ -115,7 +115,7 @@ test("the result describes the state at the start, despite writes during the sca
   holds(
     t,
     fc.property(fc.array(fc.array(change, { maxLength: 10 }), { minLength: 5, maxLength: 5 }), fc.boolean(), (slices, lacking) => {
-      const named = new NamedByPeer(mine);
+      const named = new ReceivedDots(mine);
       for (let n = 0; n < 10; n++) named.merge(theirs.wireEntry(`k${n}`, []), theirs.context, NOW);
       const summary = lacking ? { ...theirs.summary(), dotRoot: "x".repeat(16) } : theirs.summary();
       const verification = new Verification(mine, theirs.context, summary, named, false);
@@ -143,7 +143,7 @@ test("a finished or stopped verification ignores further writes", async (t) => {
     mine,
     new Context(),
     { ...theirs.summary(), count: 0, dotRoot: "\0".repeat(16) },
-    new NamedByPeer(mine),
+    new ReceivedDots(mine),
     false,
   );
   t.true(verdictOf(verification).verified);

@@ -1,7 +1,7 @@
 /** After a start, building the sketch alternates with a running repair. */
 import test from "ava";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
-import { TableBuilding } from "../../../lib/cluster/replica/background-work.ts";
+import { SketchBuilder } from "../../../lib/cluster/replica/background-work.ts";
 import { START_MS } from "../../support/chance.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
@@ -9,7 +9,7 @@ test("the sketch gets every second slice during a repair, all slices otherwise, 
   const { store } = await openTestStore("a");
   for (let n = 0; n < 1_000; n++) store.put(`k${n}`, json("1"), START_MS);
   const sketches = new Sketches(store, -1);
-  const table = new TableBuilding(sketches);
+  const table = new SketchBuilder(sketches);
   const ran = [true, true, true, false, false].map((isRepairing) => table.step(isRepairing) !== undefined);
   t.deepEqual(ran, [true, false, true, true, true]);
   t.true(sketches.isReady && !table.isWanted);

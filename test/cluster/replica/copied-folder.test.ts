@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { RENOUNCE_MAX } from "../../../lib/core/store/guards.ts";
+import { ROTATIONS_MAX } from "../../../lib/core/store/guards.ts";
 import { at } from "../../support/chance.ts";
 import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -69,5 +69,5 @@ test("id changes are rate-limited when every ping claims this node's id", async 
     };
     return shownOutputs(replica.step({ type: "message", from: "x", message }, at(i))).filter((line) => line.startsWith("id-renewed"));
   };
-  t.is(Array.from({ length: 3 * RENOUNCE_MAX }, (_, i) => claim(i)).flat().length, RENOUNCE_MAX);
+  t.is(Array.from({ length: 3 * ROTATIONS_MAX }, (_, i) => claim(i)).flat().length, ROTATIONS_MAX);
 });

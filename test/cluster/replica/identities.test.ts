@@ -4,13 +4,13 @@ import { INCARNATIONS_MAX, NO_RECORD } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
 import type { Message, ReadRequest } from "../../../lib/core/wire/message.ts";
-import { RENOUNCE_EVERY_MS, RENOUNCE_MAX, RenounceGuard } from "../../../lib/core/store/guards.ts";
+import { ROTATION_EVERY_MS, ROTATIONS_MAX, RotationGuard } from "../../../lib/core/store/guards.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { at, START_MS } from "../../support/chance.ts";
 import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
 import { json } from "../../support/stores.ts";
 
-const HOUR = RENOUNCE_EVERY_MS;
+const HOUR = ROTATION_EVERY_MS;
 
 const hear = (replica: Replica, message: Message, elapsedMs: number): string[] =>
   shownOutputs(replica.step({ type: "message", from: "b", message }, at(elapsedMs)));
@@ -29,16 +29,16 @@ function meet(replica: Replica): void {
 }
 
 test("rotations are limited to a burst of 16, then one per hour", (t) => {
-  const guard = new RenounceGuard();
+  const guard = new RotationGuard();
   const taken = (count: number): number => Array.from({ length: count }, () => guard.allows()).filter(Boolean).length;
   guard.setTime(5);
-  t.is(taken(RENOUNCE_MAX + 1), RENOUNCE_MAX);
+  t.is(taken(ROTATIONS_MAX + 1), ROTATIONS_MAX);
   guard.setTime(5 + HOUR - 1);
   t.is(taken(1), 0);
   guard.setTime(5 + HOUR);
   t.is(taken(2), 1);
   guard.setTime(5 + 1_000 * HOUR);
-  t.is(taken(2 * RENOUNCE_MAX), RENOUNCE_MAX, "the burst does not grow during a quiet period");
+  t.is(taken(2 * ROTATIONS_MAX), ROTATIONS_MAX, "the burst does not grow during a quiet period");
 });
 
 const claims: Record<string, (replica: Replica, dot: Dot, elapsedMs: number) => string[]> = {
@@ -66,8 +66,8 @@ for (const [what, claim] of Object.entries(claims)) {
       return claim(replica, { incarnation: incarnation!, counter: counter + 3 }, elapsedMs);
     };
     for (let round = 0; round < 50; round++) rotations += claimed(1).filter((output) => output === "incarnation-renounced b").length;
-    t.is(rotations, RENOUNCE_MAX);
-    t.is(replica.store.context.incarnationCount, RENOUNCE_MAX + 1);
+    t.is(rotations, ROTATIONS_MAX);
+    t.is(replica.store.context.incarnationCount, ROTATIONS_MAX + 1);
     t.true(claimed(1).includes("refused b"));
     t.true(claimed(HOUR + 1).includes("incarnation-renounced b"));
     t.false(claimed(HOUR + 1).includes("incarnation-renounced b"));
@@ -80,7 +80,7 @@ test("a correct peer that repeats a false claim is rejected for at most an hour"
     hear(replica, { kind: "repair-request", exchange: 1, seen, bytesMax: 1000, count: 0, cells: 0 }, elapsedMs);
   const claimed = (): Context => Context.of([{ incarnation: replica.store.incarnation!, counter: 99 }]);
   write(replica, 0);
-  for (let round = 0; round < RENOUNCE_MAX; round++) {
+  for (let round = 0; round < ROTATIONS_MAX; round++) {
     t.deepEqual(ask(claimed(), 0), ["incarnation-renounced b"]);
     write(replica, 0);
   }
@@ -106,7 +106,7 @@ test("a node with no space for a new incarnation rejects writes and does not swe
   t.is(replica.store.context.incarnationCount, INCARNATIONS_MAX);
   t.is(write(replica, 0, START_MS + 10).at(-1), "answer-client 1 ok", "it keeps writing under that incarnation");
   const { incarnation } = replica.store;
-  replica.store.renounceIncarnation();
+  replica.store.rotateIncarnation();
   t.deepEqual(write(replica, 0), ["answer-client 1 overloaded"]);
   t.deepEqual(shownOutputs(replica.step({ type: "tick" }, at(1_000_000))), []);
   t.deepEqual([replica.store.count, replica.store.context.incarnationCount], [1, INCARNATIONS_MAX]);

@@ -14,7 +14,7 @@ function deliver(nodes: Readonly<Record<string, Replica>>, from: string, outputs
     const answered = there.step({ type: "message", from, message: output.message }, at(1));
     const reply = answered.find((other): other is Extract<Output, { type: "reply" }> => other.type === "reply");
     if (reply !== undefined) deliver(nodes, from, nodes[from]!.step({ type: "message", from: output.to, message: reply.message }, at(1)));
-    deliver(nodes, output.to, answered.concat(there.endTurn(at(1))));
+    deliver(nodes, output.to, answered.concat(there.endBatch(at(1))));
   }
 }
 
@@ -37,7 +37,7 @@ test("a write between a node's pong and the pong to its own ping is repaired imm
     },
     at(0),
   );
-  t.deepEqual(a.endTurn(at(0)), [], "b is not up here, so nothing is pushed to it");
+  t.deepEqual(a.endBatch(at(0)), [], "b is not up here, so nothing is pushed to it");
   deliver({ a, b }, "a", ask(a, "b", answer));
   t.is(b.store.read(key).length, 1);
 });

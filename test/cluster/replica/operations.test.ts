@@ -1,7 +1,7 @@
 /** The operations of one request are validated together, and each is applied to the result of the previous ones. */
 import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
-import { carryOutOperation, checkOperations } from "../../../lib/cluster/replica/operations.ts";
+import { applyOperation, checkOperations } from "../../../lib/cluster/replica/operations.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
 import { START_MS } from "../../support/chance.ts";
 import { json, openTestStore } from "../../support/stores.ts";
@@ -14,7 +14,7 @@ test("a key changed by several operations of a batch holds only the last value",
   const operations = [put("k", "1"), put("l", "1"), { key: "k", write: undefined }, put("k", "2"), put("k", "3")];
   const met = checkOperations(store, operations, START_MS);
   if (met instanceof ConcordError) throw met;
-  for (const [i, operation] of operations.entries()) carryOutOperation(store, operation, START_MS, met[i]);
+  for (const [i, operation] of operations.entries()) applyOperation(store, operation, START_MS, met[i]);
   const valuesOf = (key: string) => store.read(key).map(({ value }) => Buffer.from(value).toString());
   t.deepEqual([valuesOf("k"), valuesOf("l"), store.count, store.keyCount], [["3"], ["1"], 2, 2]);
 });

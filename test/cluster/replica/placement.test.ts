@@ -55,7 +55,7 @@ test("a write goes to the peers that hold its key, and to no others", async (t) 
   ] as const) {
     const { replica } = await createMet();
     write(replica, key);
-    t.deepEqual(sent(replica.endTurn(at(1))), holders, key);
+    t.deepEqual(sent(replica.endBatch(at(1))), holders, key);
   }
 });
 

@@ -66,7 +66,7 @@ function runUntilIdle(replicas: Record<string, Replica>, from: string, outputs: 
       if (reply.type === "reply") push(name, hear(replicas[name]!, output.to, reply.message, elapsedMs));
       else waiting.push({ from: output.to, output: reply });
     }
-    push(output.to, peer.endTurn(at(elapsedMs)));
+    push(output.to, peer.endBatch(at(elapsedMs)));
   }
 }
 
@@ -74,13 +74,13 @@ test("a write is applied, acknowledged, and pushed to every live peer at the end
   const replica = await createTestReplica("a", { peers: ["b", "c"] });
   meet(replica, "b");
   t.deepEqual(shownOutputs(write(replica, [put("k"), put("l")])), ["changed k", "changed l", "answer-client 1 ok"]);
-  const outputs = replica.endTurn(at(0));
+  const outputs = replica.endBatch(at(0));
   t.deepEqual(shownOutputs(outputs), ["send push b"]);
   t.deepEqual(
     messageIn<Push>(outputs, "push").entries.map(({ key }) => key),
     ["k", "l"],
   );
-  t.deepEqual(replica.endTurn(at(0)), []);
+  t.deepEqual(replica.endBatch(at(0)), []);
 });
 
 test("deleting a missing key changes nothing and reports that", async (t) => {
@@ -105,14 +105,14 @@ test("a local write is not pushed", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   meet(replica, "b");
   t.deepEqual(shownOutputs(write(replica, [put("k")], { local: true })), ["changed k", "answer-client 1 ok"]);
-  t.deepEqual(replica.endTurn(at(0)), []);
+  t.deepEqual(replica.endBatch(at(0)), []);
 });
 
 test("a push is merged, published and acknowledged, and a duplicate is only acknowledged", async (t) => {
   const [a, b] = [await createTestReplica("a", { peers: ["b"] }), await createTestReplica("b")];
   meet(a, "b");
   write(a, [put("k")]);
-  const push = messageIn<Push>(a.endTurn(at(0)), "push");
+  const push = messageIn<Push>(a.endBatch(at(0)), "push");
   t.deepEqual(shownOutputs(hear(b, "a", push)), ["changed k", "reply push-ack"]);
   t.deepEqual(textsOf(b.store, "k"), ["1"]);
   t.deepEqual(shownOutputs(hear(b, "a", push)), ["reply push-ack"]);
@@ -199,7 +199,7 @@ test("nodes that differ on first contact repair immediately in both directions, 
   for (let n = 40; n < 90; n++) write(b, [put(`k${n}`, "b")]);
   for (const elapsedMs of [0, 20_000, 40_000, 60_000]) {
     for (const [name, replica] of Object.entries(replicas)) {
-      runUntilIdle(replicas, name, [...replica.step({ type: "tick" }, at(elapsedMs)), ...replica.endTurn(at(elapsedMs))], elapsedMs);
+      runUntilIdle(replicas, name, [...replica.step({ type: "tick" }, at(elapsedMs)), ...replica.endBatch(at(elapsedMs))], elapsedMs);
     }
   }
   t.deepEqual(stateOf(a.store), stateOf(b.store));
@@ -252,7 +252,7 @@ test("expired values are swept periodically, as deletions that are published and
   const replica = await createTestReplica("a", { peers: ["b"] });
   meet(replica, "b");
   write(replica, [put("k", "1", { expiresAtMs: at(10).wallMs }), put("stays")]);
-  replica.endTurn(at(0));
+  replica.endBatch(at(0));
   const tick = (elapsedMs: number): string[] =>
     shownOutputs(replica.step({ type: "tick" }, at(elapsedMs))).filter((one) => !one.startsWith("send ping"));
   t.deepEqual(tick(sweepEveryMs / 2 - 1), [], "the last sweep was at 0");

@@ -108,7 +108,7 @@ test("a node that starts with its clock ahead removes nothing early, even in the
   const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
   const turnBegan = time.read(ahead);
   const ms = at(0).wallMs;
-  time.hear("b", "b", { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
+  time.onReport("b", "b", { ms, clockMs: ms, guessMs: ms, errorMs: 0, ageMs: 600_000, trust: TRUST.sure }, 0, 0);
   t.is(sweptIn(replica.step({ type: "tick" }, turnBegan)), 0);
   t.is(sweptIn(replica.step({ type: "tick" }, at(61_000))), 1);
 });

@@ -1,7 +1,7 @@
 /** The parse cache avoids repeated parsing, never returns a result for other bytes, and uses bounded memory. */
 import test from "ava";
 import fc from "fast-check";
-import { parsedLately } from "../../../lib/core/data/parse-cache.ts";
+import { cachedParser } from "../../../lib/core/data/parse-cache.ts";
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
@@ -9,7 +9,7 @@ test("the cache returns the parse result, even after the input buffer is overwri
   const step = fc.record({ at: fc.constantFrom(0, 1_023, 1_999), byte: fc.nat(2), length: fc.constantFrom(10, 1_024, 1_999, 2_000) });
   fc.assert(
     fc.property(fc.array(step, { size: "large" }), (steps) => {
-      const [parse, memory] = [parsedLately(textOf), Buffer.alloc(2_000)];
+      const [parse, memory] = [cachedParser(textOf), Buffer.alloc(2_000)];
       for (const { at, byte, length } of steps) {
         memory[at] = byte;
         t.is(parse(memory.subarray(0, length)), textOf(memory.subarray(0, length)));
@@ -21,7 +21,7 @@ test("the cache returns the parse result, even after the input buffer is overwri
 test("the cache holds at most 16 values and 512 KiB", (t) => {
   const parsedInTwoRounds = (values: number, bytes: number): number => {
     let times = 0;
-    const parse = parsedLately(() => times++);
+    const parse = cachedParser(() => times++);
     for (let i = 0; i < 2 * values; i++) parse(Buffer.alloc(bytes, i % values));
     return times;
   };

@@ -9,20 +9,20 @@ const stamp = { ms: 1, tick: 0 };
 const heldBy = (incarnation: string, seen: Record<string, number>): Parts => ({
   seen: new Map(Object.entries(seen)),
   parts: [{ name: '"x"', value: '"x"', dot: { incarnation, counter: seen[incarnation]! }, stamp }],
-  taken: [],
+  removed: [],
 });
 
 test("an element that is read on one replica and written back to another, which holds it under a different dot, survives the merge", (t) => {
   const here = heldBy(HERE, { [HERE]: 2 });
   const there = heldBy(ELSEWHERE, { [HERE]: 2, [ELSEWHERE]: 6 });
   const written = writeParts({
-    ...{ held: [here], sight: { seen: there.seen, isWhole: true } },
+    ...{ held: [here], writerSeen: { seen: there.seen, isWhole: true } },
     ...{ value: [{ name: '"x"', value: '"x"' }], dot: { incarnation: HERE, counter: 3 }, stamp },
   });
   t.deepEqual([...new Set(joinParts([written, there]).map(({ name }) => name))], ['"x"']);
   // A writer that has seen no more than the replica adds nothing again, so a concurrent removal wins.
   const again = writeParts({
-    ...{ held: [here], sight: { seen: here.seen, isWhole: true } },
+    ...{ held: [here], writerSeen: { seen: here.seen, isWhole: true } },
     ...{ value: [{ name: '"x"', value: '"x"' }], dot: { incarnation: HERE, counter: 3 }, stamp },
   });
   t.deepEqual(again.parts, here.parts);

@@ -12,16 +12,16 @@ import { dotsOf, merge, NO_SIBLINGS, write as writeSibling, type Siblings } from
 import {
   increment,
   incrementFields,
-  incrementFieldsProblem,
-  incrementProblem,
-  policyProblem,
+  incrementFieldsError,
+  incrementError,
+  policyError,
   show,
   stored,
-  takesUpAll,
+  mergesValues,
   type Expiries,
   type Stored,
 } from "../../../lib/core/policy/policy.ts";
-import { endedIn, expiriesIn } from "../../../lib/core/policy/stored.ts";
+import { expiredDotsIn, expiriesIn } from "../../../lib/core/policy/stored.ts";
 import { parsePolicyRule, Policies, POLICY_NAMES, type PolicyName } from "../../../lib/core/policy/names.ts";
 import { holds } from "../../support/property.ts";
 import { createSibling } from "../../support/states.ts";
@@ -45,7 +45,7 @@ class KeyReplica {
     const { dot, stamp } = this.#next(options.ms);
     const { read, expiries } = options;
     const what = stored(this.#policy, { ...json(value), held: this.siblings, read, expiries, dot, stamp });
-    return this.#write(dot, stamp.ms, what, takesUpAll(this.#policy) ? undefined : options.read);
+    return this.#write(dot, stamp.ms, what, mergesValues(this.#policy) ? undefined : options.read);
   }
 
   increment(by: number | string): Dot {
@@ -57,7 +57,7 @@ class KeyReplica {
   addTo(increments: Readonly<Record<string, number | string>>): Dot {
     const { dot, stamp } = this.#next();
     const by = new Map(Object.entries(increments).map(([name, one]) => [name, String(one)]));
-    assert.equal(incrementFieldsProblem(this.siblings, by, 0), undefined);
+    assert.equal(incrementFieldsError(this.siblings, by, 0), undefined);
     return this.#write(dot, stamp.ms, incrementFields({ held: this.siblings, dot, stamp }, by), undefined);
   }
 
@@ -262,11 +262,11 @@ test("counter: setting a number is equivalent to adding the difference", (t) => 
 test("counter: a value that is not an integer, or is too large, cannot be incremented", (t) => {
   const [a] = pair("latest");
   a.put("text");
-  t.regex(incrementProblem(a.siblings, 1)!, /does not hold/);
+  t.regex(incrementError(a.siblings, 1)!, /does not hold/);
   a.put(Number.MAX_SAFE_INTEGER);
-  t.regex(incrementProblem(a.siblings, 1)!, /2\^53/);
-  t.is(incrementProblem(a.siblings, -1), undefined);
-  t.is(incrementProblem(NO_SIBLINGS, 1), undefined);
+  t.regex(incrementError(a.siblings, 1)!, /2\^53/);
+  t.is(incrementError(a.siblings, -1), undefined);
+  t.is(incrementError(NO_SIBLINGS, 1), undefined);
 });
 
 test("fields: concurrent increments of a property add up, together with concurrent sets", (t) => {
@@ -286,7 +286,7 @@ test("fields: concurrent increments of a property add up, together with concurre
   a.put(others);
   sync(a, b);
   t.deepEqual(b.shown(), others, "omitting the property removes it with all its increments");
-  t.regex(incrementFieldsProblem(a.siblings, new Map([["name", "1"]]), 0)!, /name is not a number/);
+  t.regex(incrementFieldsError(a.siblings, new Map([["name", "1"]]), 0)!, /name is not a number/);
 });
 
 test("fields: a property expires on all replicas with the write that set it, and later increments start from zero", (t) => {
@@ -300,7 +300,7 @@ test("fields: a property expires on all replicas with the write that set it, and
     t.deepEqual(one.shown("fields", 1_999), { code: 8, name: "Eve" });
     t.deepEqual(one.shown("fields", 2_001), { name: "Eve" });
     t.deepEqual([...expiriesIn(one.siblings, 0)], [["code", 2_001]], "rounded to tenths of a second after the write");
-    t.deepEqual([endedIn(one.siblings, 2_000).length, endedIn(one.siblings, 2_001).length > 0], [0, true]);
+    t.deepEqual([expiredDotsIn(one.siblings, 2_000).length, expiredDotsIn(one.siblings, 2_001).length > 0], [0, true]);
   }
   const [later, never] = [new KeyReplica("c", "fields"), new KeyReplica("d", "fields")];
   for (const one of [later, never]) one.mergeFrom(a);
@@ -332,8 +332,8 @@ test("counter: fractions add up exactly in any order, and a number that two node
   a.increment("0.3");
   sync(a, b);
   t.deepEqual([a.shown(), b.shown()], [0.6, 0.6]);
-  t.regex(incrementProblem(a.siblings, 1)!, /does not hold a whole number/);
-  t.is(incrementProblem(a.siblings, "1"), undefined);
+  t.regex(incrementError(a.siblings, 1)!, /does not hold a whole number/);
+  t.is(incrementError(a.siblings, "1"), undefined);
   const original = { incarnation: "cccccccc", counter: 1 };
   const copies = ["aaaaaaaa", "bbbbbbbb"].map((incarnation) => ({
     ...createSibling({ incarnation, counter: 9 }, json(10)),
@@ -344,14 +344,14 @@ test("counter: fractions add up exactly in any order, and a number that two node
 });
 
 test("values that a policy cannot merge are rejected, and so are reserved media types", (t) => {
-  t.is(policyProblem("latest", json("x")), undefined);
-  t.is(policyProblem("fields", json({ a: 1 })), undefined);
-  t.regex(policyProblem("fields", json([1]))!, /fields.*must be a JSON object/);
-  t.regex(policyProblem("union", json({}))!, /must be a JSON array/);
-  t.regex(policyProblem("counter", json(1.5))!, /must be a whole number/);
-  t.regex(policyProblem("max", json("1"))!, /must be a number/);
-  t.regex(policyProblem("union", { contentType: "text/plain", value: Buffer.from("[]") })!, /must be a JSON array/);
-  t.regex(policyProblem("latest", { contentType: "application/vnd.concord.counter", value: Buffer.from("{}") })!, /reserved/);
+  t.is(policyError("latest", json("x")), undefined);
+  t.is(policyError("fields", json({ a: 1 })), undefined);
+  t.regex(policyError("fields", json([1]))!, /fields.*must be a JSON object/);
+  t.regex(policyError("union", json({}))!, /must be a JSON array/);
+  t.regex(policyError("counter", json(1.5))!, /must be a whole number/);
+  t.regex(policyError("max", json("1"))!, /must be a number/);
+  t.regex(policyError("union", { contentType: "text/plain", value: Buffer.from("[]") })!, /must be a JSON array/);
+  t.regex(policyError("latest", { contentType: "application/vnd.concord.counter", value: Buffer.from("{}") })!, /reserved/);
 });
 
 test("a value with a reserved media type but invalid content is shown unchanged", (t) => {

@@ -2,7 +2,7 @@
 import test from "ava";
 import { RANGES_MAX } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
-import { checkJoinRoom } from "../../../lib/core/store/capacity.ts";
+import { checkJoinCapacity } from "../../../lib/core/store/capacity.ts";
 
 const [A, B] = ["aaaaaaaa", "bbbbbbbb"];
 
@@ -20,7 +20,7 @@ test("dots that fill gaps are accepted, even if they consist of many ranges", (t
   for (let i = 1; i <= 2 * gaps; i++) theirs.add({ incarnation: A, counter: i });
   const news = theirs.minus(context);
   t.true(context.exceptionCount + news.exceptionCount > RANGES_MAX, "precondition of the test");
-  t.notThrows(() => checkJoinRoom(context, news));
+  t.notThrows(() => checkJoinCapacity(context, news));
   context.join(news);
   t.is(context.exceptionCount, 0);
 });
@@ -28,6 +28,6 @@ test("dots that fill gaps are accepted, even if they consist of many ranges", (t
 test("dots that would create too many gaps are rejected before the join", (t) => {
   const context = full(A, Math.ceil(RANGES_MAX * 0.55));
   const before = context.exceptionCount;
-  t.throws(() => checkJoinRoom(context, full(B, Math.ceil(RANGES_MAX * 0.55))), { message: /gaps/ });
+  t.throws(() => checkJoinCapacity(context, full(B, Math.ceil(RANGES_MAX * 0.55))), { message: /gaps/ });
   t.is(context.exceptionCount, before);
 });

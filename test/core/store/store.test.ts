@@ -68,7 +68,7 @@ const waysToSee: Record<string, (store: Store, dot: Dot) => unknown> = {
   "as gone in an entry": (store, dot) => store.merge({ key: "x", record: new Uint8Array(), gone: [dot] }, new Context(), NOW),
   "in a joined context": (store, dot) => store.joinContext(Context.of([dot])),
   "in a token": (store, dot) => store.remove("x", [dot], NOW),
-  "by an explicit call": (store) => store.renounceIncarnation(),
+  "by an explicit call": (store) => store.rotateIncarnation(),
 };
 
 /** The entry of key "k" with a different dot. */

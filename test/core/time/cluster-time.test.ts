@@ -109,7 +109,7 @@ test("a new node may remove its own expired values, but must learn the time befo
   machine.start(world);
   const mayRemove = () => machine.time!.mayRemove(machine.now(world.trueMs).monotonicMs);
   t.true(mayRemove());
-  machine.time!.take();
+  machine.time!.onPeerValues();
   t.false(mayRemove());
   world.run(40);
   t.true(mayRemove(), "there is no peer to learn the time from");
@@ -192,8 +192,8 @@ test("cluster time slews towards the majority of clocks by at most 1%", (t) => {
 test("one broken clock has no effect in a cluster of three", (t) => {
   const world = worldOf(0, 0, 0);
   const broken = world.machines[2]!;
-  const tell = broken.time!.tell.bind(broken.time);
-  broken.time!.tell = (monotonicMs) => ({ ...tell(monotonicMs), ms: 2 ** 47, clockMs: 0, ageMs: 2 ** 46 });
+  const tell = broken.time!.report.bind(broken.time);
+  broken.time!.report = (monotonicMs) => ({ ...tell(monotonicMs), ms: 2 ** 47, clockMs: 0, ageMs: 2 ** 46 });
   world.run(120);
   t.true(near(errors(world).slice(0, 2)), errors(world).join(" "));
 });

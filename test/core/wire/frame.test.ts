@@ -7,7 +7,7 @@ import test from "ava";
 import fc from "fast-check";
 import { ByteWriter } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
-import { decodeFrame, decodeSteps, encodeFrame, encodeSteps, FRAME_BYTES_MAX, inTurns } from "../../../lib/core/wire/frame.ts";
+import { decodeFrame, decodeSteps, encodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../lib/core/wire/frame.ts";
 import { PROTOCOL_VERSION, type Message } from "../../../lib/core/wire/message.ts";
 import { framed } from "../../support/frames.ts";
 import { anyMessage, plain } from "../../support/messages.ts";
@@ -42,9 +42,9 @@ test("encoding and decoding a large frame in steps gives the same result as doin
   const entries = Array.from({ length: 2_000 }, (_, n) => ({ key: `k${n}`, record: Buffer.from(`${n}`), gone: [] }));
   const push: Message = { kind: "push", exchange: 1, entries, context: new Context() };
   const turns: number[] = [];
-  const counted = async <T>(steps: Parameters<typeof inTurns<T>>[0]): Promise<T> => {
+  const counted = async <T>(steps: Parameters<typeof runDeferred<T>>[0]): Promise<T> => {
     let count = 1;
-    const done = await inTurns(steps, (turn) => {
+    const done = await runDeferred(steps, (turn) => {
       count++;
       setImmediate(turn);
     });
@@ -57,7 +57,7 @@ test("encoding and decoding a large frame in steps gives the same result as doin
   t.true(decoded.ok && decoded.message.kind === "push" && decoded.message.entries.length === 2_000);
   t.deepEqual(turns, [4, 4]);
   frame[frame.length - 20]! ^= 1;
-  t.false((await inTurns(decodeSteps(frame), setImmediate)).ok);
+  t.false((await runDeferred(decodeSteps(frame), setImmediate)).ok);
 });
 
 test("every truncated frame is rejected", (t) => {

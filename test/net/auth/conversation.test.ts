@@ -2,7 +2,7 @@
 import { createSecretKey } from "node:crypto";
 import test from "ava";
 import type { ClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { Conversation, type Carry, type SealedAnswer } from "../../../lib/net/auth/conversation.ts";
+import { SigningSession, type SendSigned, type SignedResponse } from "../../../lib/net/auth/conversation.ts";
 import type { RequestLine } from "../../../lib/net/auth/signature.ts";
 import { Verifier } from "../../../lib/net/auth/verifier.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
@@ -19,19 +19,19 @@ interface Sent {
 }
 
 interface World {
-  readonly conversation: Conversation;
+  readonly conversation: SigningSession;
   /** The requests sent, in order. */
   readonly sent: Sent[];
   /** The bodies that the receiver accepted. */
   readonly accepted: string[];
-  deliver: (sent: Sent) => SealedAnswer;
+  deliver: (sent: Sent) => SignedResponse;
   /** Tampers with a message in transit. */
-  change: { request?: (sent: Sent) => Sent; answer?: (answer: SealedAnswer) => SealedAnswer };
+  change: { request?: (sent: Sent) => Sent; answer?: (answer: SignedResponse) => SignedResponse };
   /** The two clocks. */
   now: { sender: number; receiver: number };
   keys: { sender: ClusterKeys; receiver: ClusterKeys };
   verifier: Verifier;
-  say(body: string): Promise<SealedAnswer>;
+  say(body: string): Promise<SignedResponse>;
 }
 
 function createWorld(): World {
@@ -47,7 +47,7 @@ function createWorld(): World {
       () => world.keys.receiver,
       () => world.now.receiver,
     ),
-    conversation: new Conversation(
+    conversation: new SigningSession(
       () => world.keys.sender,
       () => world.now.sender,
     ),
@@ -61,7 +61,7 @@ function createWorld(): World {
     },
     say: (body) => world.conversation.exchange(LINE, body, carry),
   };
-  const carry: Carry = async (line, body, authorization) => {
+  const carry: SendSigned = async (line, body, authorization) => {
     const asSent = { line, body: String(body ?? ""), authorization };
     sent.push(asSent);
     const answer = world.deliver(world.change.request?.(asSent) ?? asSent);
@@ -143,7 +143,11 @@ function corruptField(authorization: string, field: number): string {
 }
 
 test("a response that was modified, forged or meant for another request is rejected", async (t) => {
-  const answers: readonly (readonly [what: string, change: (answer: SealedAnswer, before: SealedAnswer) => SealedAnswer, why: RegExp])[] = [
+  const answers: readonly (readonly [
+    what: string,
+    change: (answer: SignedResponse, before: SignedResponse) => SignedResponse,
+    why: RegExp,
+  ])[] = [
     ["body", (answer) => ({ ...answer, body: Buffer.from("lies") }), /signed with a different cluster key/],
     ["status", (answer) => ({ ...answer, status: 204 }), /signed with a different cluster key/],
     ["seal", (answer) => ({ ...answer, seal: corruptField(`Concord ${answer.seal}`, 0).slice(8) }), /signed with a different cluster key/],
@@ -249,14 +253,14 @@ test("the session table is bounded, and live sessions are never evicted", async 
   const others = Array.from(
     { length: 1_100 },
     () =>
-      new Conversation(
+      new SigningSession(
         () => [old],
         () => world.now.sender,
       ),
   );
   const statuses: number[] = [];
   for (const [i, other] of others.entries()) {
-    const carry: Carry = async (line, body, authorization) => world.deliver({ line, body: String(body ?? ""), authorization });
+    const carry: SendSigned = async (line, body, authorization) => world.deliver({ line, body: String(body ?? ""), authorization });
     statuses.push((await other.exchange(LINE, `${i}`, carry)).status);
   }
   t.is(statuses.filter((status) => status === 200).length, 1_023);
@@ -266,11 +270,11 @@ test("the session table is bounded, and live sessions are never evicted", async 
   world.now.receiver += 61_000;
   world.now.sender += 61_000;
   t.is((await world.say("still")).status, 200);
-  const late = new Conversation(
+  const late = new SigningSession(
     () => [old],
     () => world.now.sender,
   );
-  const carry: Carry = async (line, body, authorization) => world.deliver({ line, body: String(body ?? ""), authorization });
+  const carry: SendSigned = async (line, body, authorization) => world.deliver({ line, body: String(body ?? ""), authorization });
   t.is((await late.exchange(LINE, "there is room again", carry)).status, 200);
 });
 

@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import test from "ava";
 import { createClusterKey, readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { linesOf, publicityOf, readTextFile } from "../../../lib/net/auth/secret-file.ts";
+import { linesOf, permissionWarning, readTextFile } from "../../../lib/net/auth/secret-file.ts";
 import { createToken, readClientToken, readTokens } from "../../../lib/net/auth/tokens.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { READ_TOKEN, secretFile, secretFolder, TOKEN_LINES, WRITE_TOKEN } from "../../support/secrets.ts";
@@ -28,7 +28,7 @@ test("a secret that others can write is rejected with the fix, and one that they
     const path = await secretFile(t, TOKEN_LINES);
     chmodSync(path, mode);
     t.is(readTextFile(path, "the file", "owner"), TOKEN_LINES);
-    t.is(publicityOf(path, "the file") !== undefined, isPublic, mode.toString(8));
+    t.is(permissionWarning(path, "the file") !== undefined, isPublic, mode.toString(8));
   }
 });
 

@@ -17,7 +17,7 @@ test("each counter is accepted at most once, and on first use unless it is older
         const count = Math.max(0, highest + up - (backs[i] ?? 0));
         const isOld = count <= highest - WINDOW;
         const expected = !isOld && !seen.has(count);
-        if (window.take(count) !== expected) return false;
+        if (window.accept(count) !== expected) return false;
         seen.add(count);
         highest = Math.max(highest, count);
       }
@@ -29,8 +29,8 @@ test("each counter is accepted at most once, and on first use unless it is older
 test("counters beyond 32 bits are distinguished", (t) => {
   const window = new ReplayWindow();
   const base = 2 ** 45;
-  t.true(window.take(base));
-  t.true(window.take(base - 1));
-  t.false(window.take(base));
-  t.false(window.take(base - WINDOW));
+  t.true(window.accept(base));
+  t.true(window.accept(base - 1));
+  t.false(window.accept(base));
+  t.false(window.accept(base - WINDOW));
 });

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import test from "ava";
 import { readBrokerAddress } from "../../../lib/net/mqtt/broker-address.ts";
 import { Exchanges, type ExchangesDeps } from "../../../lib/net/mqtt/exchanges.ts";
-import { PIECE_BYTES, piecesOf, Puzzle } from "../../../lib/net/mqtt/pieces.ts";
+import { PIECE_BYTES, piecesOf, Reassembler } from "../../../lib/net/mqtt/pieces.ts";
 import { checkNodeOptions } from "../../../lib/server/options.ts";
 import { openGate } from "../../e2e/gate.ts";
 import { freePorts } from "../../e2e/support.ts";
@@ -52,7 +52,7 @@ test("messages are split into pieces, and incomplete ones are dropped", (t) => {
   const pieces = [...piecesOf(head, body)];
   t.deepEqual([pieces.length, Math.max(...pieces.map(({ length }) => length)) < 70_000], [4, true]);
   const wholes = (...order: readonly number[]) => {
-    const puzzle = new Puzzle();
+    const puzzle = new Reassembler();
     return order.flatMap((i) => {
       const come = puzzle.add(pieces[i]!, 0);
       return come !== undefined && "body" in come ? [Buffer.compare(come.body, body)] : [];
@@ -63,8 +63,8 @@ test("messages are split into pieces, and incomplete ones are dropped", (t) => {
     [[0], [0], [], [], []],
   );
   for (const nonsense of ["", "\n", "{}\n", "null\n", '{"kind":"ask"}\n', "x".repeat(10_000)])
-    t.is(new Puzzle().add(Buffer.from(nonsense), 0), undefined);
-  t.deepEqual(new Puzzle().add([...piecesOf(head, Buffer.from("x"))][0]!, 0), {
+    t.is(new Reassembler().add(Buffer.from(nonsense), 0), undefined);
+  t.deepEqual(new Reassembler().add([...piecesOf(head, Buffer.from("x"))][0]!, 0), {
     head: { ...head, status: undefined, sign: undefined },
     body: Buffer.from("x"),
   });
@@ -78,29 +78,29 @@ test("a signed request is served once, only by its addressee, and only with the 
   const open = (name: string, keys: ExchangesDeps["keys"]): void => {
     const publish = (to: string, payload: Uint8Array): void => {
       wire.push({ to, payload });
-      queueMicrotask(() => void nodes.get(to)?.take(payload));
+      queueMicrotask(() => void nodes.get(to)?.receive(payload));
     };
     const answer = async (from: string, body: Uint8Array) => (
       requests.push(`${name} by ${from}: ${Buffer.from(body).toString()}`),
       { status: 200, body }
     );
     const self = () => ({ from: `mqtt:${name}`, at: name });
-    nodes.set(name, new Exchanges({ publish, self, keys, timeoutMs: 60_000, answer, onRefused: () => undefined }));
+    nodes.set(name, new Exchanges({ publish, self, keys, timeoutMs: 60_000, handleRequest: answer, onRefused: () => undefined }));
   };
   for (const name of ["a", "b", "c"]) open(name, () => [key]);
   open("stranger", undefined);
   t.teardown(() => nodes.forEach((node) => node.close()));
   const ask = async (from: string, to: string, body: string) => {
-    const response = await nodes.get(from)!.ask(to, Buffer.from(body), () => undefined);
+    const response = await nodes.get(from)!.request(to, Buffer.from(body), () => undefined);
     return `${response.status} ${Buffer.from(response.body).toString().slice(0, 20)}`;
   };
   t.is(await ask("a", "b", "one"), "200 one");
   const sent = wire.filter(({ to }) => to === "b").at(-1)!;
-  await nodes.get("b")!.take(sent.payload);
-  await nodes.get("c")!.take(sent.payload);
+  await nodes.get("b")!.receive(sent.payload);
+  await nodes.get("c")!.receive(sent.payload);
   const changed = Buffer.from(sent.payload);
   changed[changed.length - 1]! ^= 1;
-  await nodes.get("b")!.take(changed);
+  await nodes.get("b")!.receive(changed);
   t.is(await ask("stranger", "b", "two"), "401 it is not signed wit");
   await t.throwsAsync(ask("a", "stranger", "three"), { code: "peer-failed", message: /not signed with the cluster key/ });
   t.deepEqual(

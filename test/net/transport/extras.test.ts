@@ -47,7 +47,7 @@ test("a peer is sent extras after it has replied with some, and no longer after 
   transport.attach({
     receive: (_from, message) => hear(message),
     unreachable: (_to, why) => hear(why),
-    speakBase: () => hear("base"),
+    sendToBasePeer: () => hear("base"),
   });
   const ask = () => {
     const answered = new Promise<Message | string>((resolve) => (hear = resolve));

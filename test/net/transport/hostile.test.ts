@@ -28,7 +28,7 @@ function createRecorder(t: ExecutionContext, timeoutMs = 3_000): { readonly tran
   transport.attach({
     receive: (_from, message) => void reports.push(message.kind),
     unreachable: (_to, why) => void reports.push(why),
-    speakBase: () => void reports.push("base"),
+    sendToBasePeer: () => void reports.push("base"),
   });
   t.teardown(() => transport.close());
   return { transport, reports };

@@ -29,7 +29,7 @@ function createBench(t: ExecutionContext, timeoutMs = 2_000): Bench {
   transport.attach({
     receive: (from, message) => void reports.push(["receive", from, message]),
     unreachable: (to, why) => void reports.push(["unreachable", to, why]),
-    speakBase: (to, message) => void reports.push(["base", to, message.kind]),
+    sendToBasePeer: (to, message) => void reports.push(["base", to, message.kind]),
   });
   t.teardown(() => transport.close());
   const next = async (): Promise<Report> => {

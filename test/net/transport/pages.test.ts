@@ -8,7 +8,7 @@ import { pagesOf } from "../../../lib/api/http/peer/pages.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { encodeFrame, finished, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
-import { framePartSteps, PAGES_FOLLOW, pagePartSteps, mayGoOn } from "../../../lib/core/wire/pages.ts";
+import { framePartSteps, PAGES_FOLLOW, pagePartSteps, canStream } from "../../../lib/core/wire/pages.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
@@ -56,7 +56,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
   transport.attach({
     receive: (_from, message: Message) => void reports.push(message as RepairAnswer),
     unreachable: (_to, why) => void reports.push(why),
-    speakBase: () => void reports.push("base"),
+    sendToBasePeer: () => void reports.push("base"),
   });
   let exchange = 0;
   const ask = async (seen: Context, goesOn: boolean): Promise<RepairAnswer | string> => {
@@ -69,7 +69,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
       bytesMax: 200,
       count: 0,
       cells: 0,
-      goesOnFrom,
+      continuesFrom: goesOnFrom,
     });
     for (let i = 0; i < 500 && reports.length === before; i++) await pause(10);
     return reports[before] ?? "no report within five seconds";
@@ -79,7 +79,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
 
 /** Streams the pages like a real node. */
 function inPages(outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, store: Store): void {
-  if (!mayGoOn(request, first)) return void outgoing.end(encodeFrame(first));
+  if (!canStream(request, first)) return void outgoing.end(encodeFrame(first));
   outgoing.writeHead(200, PAGES_FOLLOW);
   const pages = pagesOf(
     request,

@@ -1,9 +1,9 @@
 /** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
 import { ConcordError } from "../../../core/errors.ts";
-import { checkCount, MANY, NO_KEYS, syntaxError, wholeNumber, wordOf, type Command, type Store } from "../command.ts";
-import { OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
-import { runTogether, withOwnQueues } from "../transactions/atomic.ts";
-import { whyUnknown } from "../unsupported.ts";
+import { checkArity, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
+import { OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
+import { runAtomically, withOwnQueues } from "../transactions/atomic.ts";
+import { unknownCommandMessage } from "../unsupported.ts";
 import { aborted, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX, sizeOf, type Value } from "./messages.ts";
 import { toReply, toValue } from "./replies.ts";
@@ -53,12 +53,12 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
 }
 
 async function manage({ scripts, values }: Store, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
-  const word = wordOf(subcommand);
+  const word = optionName(subcommand);
   if (word === "EXISTS") return args.map((sha1) => Number(scripts.find(sha1) !== undefined));
   if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
   if (word === "FLUSH") scripts.flush();
   else if (word !== "KILL" || args.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
-  else if (!scripts.kill()) throw new Refused("NOTBUSY No scripts in execution right now.");
+  else if (!scripts.kill()) throw new CommandError("NOTBUSY No scripts in execution right now.");
   return OK;
 }
 
@@ -69,18 +69,18 @@ async function evaluate(
   role: "ro" | "rw",
   [first, count, ...args]: readonly Buffer[],
 ): Promise<Reply> {
-  const keyCount = wholeNumber(count!);
-  if (keyCount < 0) throw new Refused("ERR Number of keys can't be negative");
-  if (keyCount > args.length) throw new Refused("ERR Number of keys can't be greater than number of args");
+  const keyCount = parseInteger(count!);
+  if (keyCount < 0) throw new CommandError("ERR Number of keys can't be negative");
+  if (keyCount > args.length) throw new CommandError("ERR Number of keys can't be greater than number of args");
   const words = args.map((word) => word.toString("latin1"));
   if (sizeOf(words) > MESSAGE_BYTES_MAX)
-    throw new Refused(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
+    throw new CommandError(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
 
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values.kv);
   const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
-  if (script === undefined) throw new Refused("NOSCRIPT No matching script. Please use EVAL.");
-  if (role === "ro" && script.writes === true) throw new Refused("ERR Can not execute a script with write flag using *_ro command.");
+  if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
+  if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
 
   const mayWrite = role === "rw" && script.writes !== false;
   const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
@@ -92,8 +92,8 @@ async function evaluate(
     charge(budget, value);
     return toReply(value);
   };
-  const reply = await runTogether(mayWrite ? store : withOwnQueues(store), body, args.slice(0, keyCount));
-  if (reply instanceof Refused) throw reply;
+  const reply = await runAtomically(mayWrite ? store : withOwnQueues(store), body, args.slice(0, keyCount));
+  if (reply instanceof CommandError) throw reply;
   return reply;
 }
 
@@ -107,22 +107,22 @@ interface CallContext {
 /** Runs one `redis.call`. A failed command returns an error value, which the script may handle. */
 async function runCall({ draft, commands, mayWrite, budget }: CallContext, words: readonly string[]): Promise<Value> {
   const [first, ...args] = words.map((word) => Buffer.from(word, "latin1"));
-  const name = wordOf(first);
+  const name = optionName(first);
   const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name);
   const isWrite = command !== undefined && command.effect !== "read";
   if (isWrite && mayWrite) charge(budget, words);
   try {
-    if (first === undefined) throw new Refused("ERR Please specify at least one argument for this redis lib call");
-    if (command === undefined) throw new Refused(whyUnknown(name));
-    if (command.looksAtAll === true || name.startsWith("EVAL") || name === "SCRIPT")
-      throw new Refused(`ERR ${name} is not allowed in a script`);
-    if (isWrite && !mayWrite) throw new Refused("ERR Write commands are not allowed from read-only scripts.");
-    checkCount(command, args);
+    if (first === undefined) throw new CommandError("ERR Please specify at least one argument for this redis lib call");
+    if (command === undefined) throw new CommandError(unknownCommandMessage(name));
+    if (command.readsAllKeys === true || name.startsWith("EVAL") || name === "SCRIPT")
+      throw new CommandError(`ERR ${name} is not allowed in a script`);
+    if (isWrite && !mayWrite) throw new CommandError("ERR Write commands are not allowed from read-only scripts.");
+    checkArity(command, args);
     return toValue(await command.run(draft, args));
   } catch (error) {
     // The draft is full.
     if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
-    const commandError = refusedBy(error);
+    const commandError = toCommandError(error);
     if (commandError === undefined) throw error;
     return toValue(commandError);
   }

@@ -1,7 +1,7 @@
 /** The main thread's handle on one Lua worker (worker.ts): starts it on demand, queues jobs for it, and terminates it when a job has to stop. */
 import { setImmediate } from "node:timers/promises";
 import { MessageChannel, Worker, type MessagePort } from "node:worker_threads";
-import { Refused } from "../reply.ts";
+import { CommandError } from "../reply.ts";
 import type { Job, Value, WorkerData, WorkerMessage } from "./messages.ts";
 
 /** What a script may still use. The scripts of one transaction share a budget. */
@@ -35,7 +35,7 @@ export class LuaThread {
   run(job: Job, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
     const queuedMs = performance.now();
     const result = this.#last.then(() => {
-      if (performance.now() - queuedMs > QUEUE_MS_MAX) throw new Refused("BUSY other scripts keep this node busy; try again");
+      if (performance.now() - queuedMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again");
       if (budget.timeMs <= 0) throw timedOut();
       return this.#execute(job, budget, onCall);
     });
@@ -79,11 +79,11 @@ export class LuaThread {
   }
 }
 
-export function aborted(reason: string): Refused {
-  return new Refused(`ERR ${reason}; it has written nothing`);
+export function aborted(reason: string): CommandError {
+  return new CommandError(`ERR ${reason}; it has written nothing`);
 }
 
-function timedOut(): Refused {
+function timedOut(): CommandError {
   return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`);
 }
 

@@ -1,7 +1,7 @@
 /** A node's scripting state: the script cache and the two Lua threads. */
 import { hash } from "node:crypto";
 import type { Kv } from "../../../core/interface/kv.ts";
-import { Refused } from "../reply.ts";
+import { CommandError } from "../reply.ts";
 import { LuaThread, TIME_MS_MAX, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX } from "./messages.ts";
 
@@ -51,10 +51,10 @@ export class Scripts {
     const sha1 = hash("sha1", bytes);
     const known = this.#cache.get(sha1);
     if (known !== undefined) return known;
-    if (bytes.length > MESSAGE_BYTES_MAX) throw new Refused(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
+    if (bytes.length > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run({ kind: "compile", source }, budget)) as string | { readonly err: string };
-    if (typeof code !== "string") throw new Refused(code.err);
+    if (typeof code !== "string") throw new CommandError(code.err);
     const script = { sha1, code, writes };
     if (!this.#cache.has(sha1)) this.#add(script);
     return script;
@@ -89,14 +89,14 @@ export class Scripts {
 function readShebang(text: string): { readonly source: string; readonly writes: boolean | undefined } {
   if (!text.startsWith("#!")) return { source: text, writes: undefined };
   const end = text.indexOf("\n");
-  if (end < 0 || end > 1_000) throw new Refused("ERR Invalid script shebang");
+  if (end < 0 || end > 1_000) throw new CommandError("ERR Invalid script shebang");
   const [engine, ...options] = text.slice(0, end).trim().split(/\s+/);
-  if (engine !== "#!lua") throw new Refused(`ERR Unexpected engine in script shebang: ${engine}`);
+  if (engine !== "#!lua") throw new CommandError(`ERR Unexpected engine in script shebang: ${engine}`);
   const flags = options.flatMap((option) => {
-    if (!option.startsWith("flags=")) throw new Refused(`ERR Unknown lua shebang option: ${option}`);
+    if (!option.startsWith("flags=")) throw new CommandError(`ERR Unknown lua shebang option: ${option}`);
     return option === "flags=" ? [] : option.slice("flags=".length).split(",");
   });
   const unknown = flags.find((flag) => !FLAGS.includes(flag));
-  if (unknown !== undefined) throw new Refused(`ERR Unexpected flag in script shebang: ${unknown}`);
+  if (unknown !== undefined) throw new CommandError(`ERR Unexpected flag in script shebang: ${unknown}`);
   return { source: text.slice(end), writes: !flags.includes("no-writes") };
 }

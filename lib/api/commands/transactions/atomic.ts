@@ -1,5 +1,5 @@
 /** Runs several commands as one serializable transaction on this node: against a draft (draft.ts), which is then validated and committed (changes.ts). */
-import type { Publication } from "../../redis/channels.ts";
+import type { Publication } from "../pubsub/channels.ts";
 import type { Store } from "../command.ts";
 import { createCounters } from "../counters.ts";
 import type { Reply } from "../reply.ts";
@@ -10,7 +10,7 @@ import { createDraft } from "./draft.ts";
  * `body` may span many event loop iterations, and is called again with a new draft after a conflict. If it rejects, nothing is written.
  * `keys` are the keys that it is expected to use. They only select its queues: every key that it reads is validated.
  */
-export async function runTogether(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
+export async function runAtomically(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
   const committed = await store.changes.transact(keys.map(String), async (snapshot) => {
     const draft = createDraft(store.values.kv, store.nowMs);
     for (const key of snapshot) draft.kv.get(key);
@@ -20,7 +20,7 @@ export async function runTogether(store: Store, body: (draft: Store) => Promise<
       ...store.channels,
       publish(publication) {
         published.push(publication);
-        return store.channels.reach(publication.channel);
+        return store.channels.countReceivers(publication.channel);
       },
     };
     const reply = await body({ ...store, values, changes: createChanges(values), counters: createCounters(draft.kv), channels });

@@ -11,7 +11,7 @@ import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
 import type { Exempt, Reserve } from "../../../core/interface/reserve.ts";
 import { KeyQueue } from "../../../core/key-queue.ts";
 import { keyOf, type Values } from "../values.ts";
-import { Refused, type Reply } from "../reply.ts";
+import { CommandError, type Reply } from "../reply.ts";
 
 /** What a single-key command writes, if anything, and its reply. */
 export interface Next {
@@ -78,7 +78,7 @@ export function createChanges(values: Values, reserve?: Reserve): Changes {
       const committed = await queue.run([...declared, ...contended], () => withReservation([...contended], tryOnce));
       if (committed !== undefined) return committed.result;
     }
-    throw new Refused("BUSY other clients keep changing these keys; try again");
+    throw new CommandError("BUSY other clients keep changing these keys; try again");
   }
 
   return {

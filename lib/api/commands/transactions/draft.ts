@@ -7,7 +7,7 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvReceipt, KvValue } from "../../../core/interface/kv.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "../../../core/policy/decimal.ts";
-import { lettersOf, textOf } from "../values.ts";
+import { unquoteJson, textOf } from "../values.ts";
 
 type Increments = NonNullable<KvOperation["increments"]>;
 
@@ -135,7 +135,7 @@ function fieldsAfter(current: KvValue | undefined, increments: Increments): stri
     current === undefined ? new Map<string, string>() : current.contentType === "" ? membersOf(textOf(current.value)) : undefined;
   if (fields === undefined) throw new ConcordError("invalid", "the key does not hold an object");
   for (const [name, by] of increments) {
-    const number = decimalOf(lettersOf(fields.get(name) ?? "0"));
+    const number = decimalOf(unquoteJson(fields.get(name) ?? "0"));
     if (number === undefined) throw new ConcordError("invalid", `the property ${name} is not a number`);
     fields.set(name, sumOf(number, by));
   }

@@ -3,8 +3,8 @@
  * show a part of it.
  */
 import { keysOf, type Command, type Store } from "../command.ts";
-import { NULL_ARRAY, OK, Refused, refusedBy, Status, type Reply } from "../reply.ts";
-import { runTogether, withOwnQueues } from "./atomic.ts";
+import { NULL_ARRAY, OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
+import { runAtomically, withOwnQueues } from "./atomic.ts";
 import { keyOf } from "../values.ts";
 import { WatchedKeys } from "./watched-keys.ts";
 
@@ -35,13 +35,13 @@ export class Transaction {
   }
 
   begin(): Reply {
-    if (this.#queue !== undefined) throw new Refused("ERR MULTI calls can not be nested");
+    if (this.#queue !== undefined) throw new CommandError("ERR MULTI calls can not be nested");
     this.#queue = [];
     return OK;
   }
 
   queue(command: Pick<Command, "name" | "keys" | "run">, args: readonly Buffer[]): Reply {
-    if (this.#queue!.length >= QUEUED_MAX) throw new Refused(`ERR a transaction is limited to ${QUEUED_MAX} commands`);
+    if (this.#queue!.length >= QUEUED_MAX) throw new CommandError(`ERR a transaction is limited to ${QUEUED_MAX} commands`);
     // Copied, because a view would keep the whole network packet in memory.
     const copies = args.map((one) => Buffer.from(one));
     this.#queue!.push({ command, args: copies, keys: keysOf(command, copies) });
@@ -53,13 +53,13 @@ export class Transaction {
   }
 
   discard(): Reply {
-    if (this.#queue === undefined) throw new Refused("ERR DISCARD without MULTI");
+    if (this.#queue === undefined) throw new CommandError("ERR DISCARD without MULTI");
     this.#end();
     return OK;
   }
 
   watch(keys: readonly Buffer[]): Reply {
-    if (this.#queue !== undefined) throw new Refused("ERR WATCH inside MULTI is not allowed");
+    if (this.#queue !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
     for (const key of keys) this.#watched.add(keyOf(key));
     return OK;
   }
@@ -71,17 +71,17 @@ export class Transaction {
 
   async execute(): Promise<Reply> {
     const [queue, isBroken, watched] = [this.#queue, this.#isBroken, this.#watched];
-    if (queue === undefined) throw new Refused("ERR EXEC without MULTI");
+    if (queue === undefined) throw new CommandError("ERR EXEC without MULTI");
     // These keys stay watched until the commit, even if the connection closes first.
     this.#watched = new WatchedKeys(this.#store.values.kv);
     this.#end();
     try {
-      if (isBroken) throw new Refused("EXECABORT Transaction discarded because of previous errors.");
+      if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       const keys = [...watched.keys.map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
       const body = async (draft: Store): Promise<Reply> => (watched.haveChanged(draft.values.kv) ? NULL_ARRAY : runAll(queue, draft));
       // A read-only token can send a slow script. Writers must not queue behind it.
       const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
-      return await runTogether(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
+      return await runAtomically(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
     } finally {
       watched.clear();
     }
@@ -101,7 +101,7 @@ async function runAll(queue: readonly Queued[], store: Store): Promise<Reply[]> 
     try {
       replies.push(await command.run(store, args));
     } catch (error) {
-      const commandError = refusedBy(error);
+      const commandError = toCommandError(error);
       if (commandError === undefined) throw error;
       replies.push(commandError);
     }

@@ -1,6 +1,6 @@
 /** The keys that one connection has named in WATCH, and whether any writer has changed them since. */
 import type { Kv } from "../../../core/interface/kv.ts";
-import { Refused } from "../reply.ts";
+import { CommandError } from "../reply.ts";
 
 const WATCHED_MAX = 100_000;
 
@@ -22,7 +22,7 @@ export class WatchedKeys {
 
   add(key: string): void {
     if (this.#tags.has(key)) return;
-    if (this.#tags.size >= WATCHED_MAX) throw new Refused(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
+    if (this.#tags.size >= WATCHED_MAX) throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
     const tag = this.#kv.get(key)?.tag;
     this.#tags.set(key, tag);
     if (tag !== undefined) return;

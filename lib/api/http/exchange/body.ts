@@ -12,8 +12,8 @@
 import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
 import { assert } from "../../../core/errors.ts";
-import { isUtf16, notUtf8, withoutMark } from "../../../core/json/text.ts";
-import { CLOSE, HttpError, RETRY } from "./answer.ts";
+import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
+import { CLOSE, HttpError, RETRY } from "./http-response.ts";
 
 export interface Bodies {
   /** Size limit for values written through this node. */
@@ -148,7 +148,7 @@ export async function readBody(incoming: IncomingMessage, limits: BodyLimits): P
   await Promise.resolve();
   const read = readAtOnce(incoming, limits, earlyError) ?? (await readChunks(incoming, limits, earlyError));
   if (!read.ok) return read;
-  const bytes = withoutMark(read.bytes);
+  const bytes = withoutBom(read.bytes);
   try {
     // ASCII text in UTF-16 is valid UTF-8 with zero bytes in between, so it needs its own check.
     if (!isUtf16(bytes)) return { ok: true, text: decoder.decode(bytes) };

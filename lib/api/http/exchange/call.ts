@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { Hono, type Context } from "hono";
 import type { Routed } from "../../../net/listener/meter.ts";
 import type { Pipelined } from "../../../net/listener/pipelining.ts";
-import { HttpError, type Answer } from "./answer.ts";
+import { HttpError, type HttpResponse } from "./http-response.ts";
 import { checkUrl, pathOf } from "./url.ts";
 
 /** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
@@ -50,7 +50,7 @@ export interface Call extends Pick<Bindings, "incoming" | "outgoing"> {
 }
 
 /** Throws HttpError, ApiError or ConcordError to reject the request. */
-export type Handler = (call: Call) => Answer | Promise<Answer>;
+export type Handler = (call: Call) => HttpResponse | Promise<HttpResponse>;
 
 /** Percent escapes of ASCII letters. */
 const ESCAPED_LETTER = /%(?:[46][1-9a-f]|[57][0-9a])/gi;

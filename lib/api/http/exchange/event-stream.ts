@@ -6,9 +6,9 @@
  */
 import type { Context } from "hono";
 import { streamSSE, type SSEStreamingApi } from "hono/streaming";
-import { answer, type Answer } from "./answer.ts";
+import { httpResponse, type HttpResponse } from "./http-response.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
-import { ApiError } from "./problem.ts";
+import { ApiError } from "./api-error.ts";
 
 /** Shorter than the idle timeout of proxies and the listener's own stall timeout. */
 const HEARTBEAT_MS = 5_000;
@@ -49,7 +49,7 @@ export interface StreamOptions<E extends LoggedEvent> {
 
 export interface EventStreams {
   /** Throws ApiError. */
-  open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): Answer;
+  open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): HttpResponse;
 }
 
 /** All streams end when `stopping` is aborted, so that they do not delay the shutdown. */
@@ -61,11 +61,11 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
   return {
     open(c, options) {
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
-      if (c.req.method === "HEAD") return answer(undefined, headers);
+      if (c.req.method === "HEAD") return httpResponse(undefined, headers);
       if (stopping.aborted) throw new ApiError("stopping", "this node is stopping");
       if (closers.size >= limits.watchersMax) throw new ApiError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
-      return answer(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
+      return httpResponse(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },
   };
 }

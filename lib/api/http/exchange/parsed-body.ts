@@ -19,7 +19,7 @@ export function isBodyConsumed({ readableDidRead }: IncomingMessage): boolean {
   return readableDidRead;
 }
 
-export function readAgain(source: IncomingMessage): Reread {
+export function rebuildRequest(source: IncomingMessage): Reread {
   const { rawBody, body } = source as Parsed;
   if (rawBody instanceof Uint8Array) return { ok: true, incoming: withBody(source, rawBody) };
   const { "content-length": length = "0", "transfer-encoding": framing } = source.headers;

@@ -1,14 +1,14 @@
 /** Turns a handler's result into the `Response` that Hono returns, and bounds the memory of responses that clients have not read yet. */
 import type { ServerResponse } from "node:http";
 import type { Context } from "hono";
-import { HttpError, RETRY, type Answer } from "./answer.ts";
+import { HttpError, RETRY, type HttpResponse } from "./http-response.ts";
 import type { HttpEnv } from "./call.ts";
-import { errorResponseForPath } from "./problem.ts";
+import { errorResponseForPath } from "./api-error.ts";
 
 /** Larger bodies are written in chunks of this size, so that the listener can tell a slow reader from a stalled one. */
 export const CHUNK_BYTES = 64 * 1024;
 
-export function respond(c: Context<HttpEnv>, { status, headers, body }: Answer): Response {
+export function respond(c: Context<HttpEnv>, { status, headers, body }: HttpResponse): Response {
   if (body === undefined) return new Response(null, { status, headers });
   const { incoming, outgoing, isInProcess } = c.env;
   if (typeof body !== "string" && body instanceof ReadableStream) {
@@ -33,7 +33,7 @@ export function respond(c: Context<HttpEnv>, { status, headers, body }: Answer):
 }
 
 /** An error response from middleware, in the format that the path uses for errors. */
-export function reject(c: Context<HttpEnv>, status: number, message: string, headers: Answer["headers"] = {}): Response {
+export function reject(c: Context<HttpEnv>, status: number, message: string, headers: HttpResponse["headers"] = {}): Response {
   return respond(c, errorResponseForPath(c.req.path, status, message, headers));
 }
 
@@ -69,7 +69,7 @@ export class UnreadBudget {
   #bytes = 0;
 
   /** Throws HttpError when the budget is used up. A single body is always allowed. */
-  add(body: Answer["body"], outgoing: Pick<ServerResponse, "destroyed"> & Pick<NodeJS.EventEmitter, "once">): void {
+  add(body: HttpResponse["body"], outgoing: Pick<ServerResponse, "destroyed"> & Pick<NodeJS.EventEmitter, "once">): void {
     const bytes = body !== undefined && (typeof body === "string" || body instanceof Uint8Array) ? body.length : 0;
     // A destroyed response emits no further "close" event.
     if (bytes < LARGE_BYTES || outgoing.destroyed) return;

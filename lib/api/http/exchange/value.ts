@@ -8,8 +8,8 @@ import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
-import { HttpError } from "./answer.ts";
-import { ApiError } from "./problem.ts";
+import { HttpError } from "./http-response.ts";
+import { ApiError } from "./api-error.ts";
 
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";

@@ -5,7 +5,7 @@
 import type { Context } from "../../../core/data/context.ts";
 import { claimedKind } from "../../../core/wire/frame.ts";
 import type { Message } from "../../../core/wire/message.ts";
-import { CLOSE, HttpError, RETRY } from "../exchange/answer.ts";
+import { CLOSE, HttpError, RETRY } from "../exchange/http-response.ts";
 
 /** About 40 typical pushes, at half a megabyte each when decoded. */
 const HELD_BYTES_MAX = 24 * 1024 * 1024;

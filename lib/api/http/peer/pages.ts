@@ -4,10 +4,10 @@
  * The next page is built while the previous one is in transit, but only after the socket has accepted it (backpressure). If the node is
  * busy or stopping, the response just ends. The peer then requests the rest and gets the error.
  */
-import { inTurns } from "../../../core/wire/frame.ts";
+import { runDeferred } from "../../../core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../core/wire/message.ts";
 import { framePartSteps, pagePartSteps, PageSender } from "../../../core/wire/pages.ts";
-import { HttpError } from "../exchange/answer.ts";
+import { HttpError } from "../exchange/http-response.ts";
 
 /** Passes a request to this node and returns its reply. Rejects with HttpError. */
 export type FetchPage = (request: RepairRequest) => Promise<Message | undefined>;
@@ -24,11 +24,11 @@ export function pagesOf(request: RepairRequest, first: RepairAnswer, fetchPage: 
     const reply = await fetchPage(sender.nextRequest).catch(ignoreHttpError);
     if (reply?.kind !== "repair-answer") return undefined;
     const part = sender.partFor(reply);
-    if ("last" in part) return { bytes: await inTurns(framePartSteps(part.last), setImmediate), isLast: true };
+    if ("last" in part) return { bytes: await runDeferred(framePartSteps(part.last), setImmediate), isLast: true };
     const steps = "page" in part ? pagePartSteps(part.page) : framePartSteps(part.frame, true);
-    return { bytes: await inTurns(steps, setImmediate), isLast: false };
+    return { bytes: await runDeferred(steps, setImmediate), isLast: false };
   };
-  let nextPart: Promise<Part | undefined> = inTurns(framePartSteps(first), setImmediate).then((bytes) => ({ bytes, isLast: false }));
+  let nextPart: Promise<Part | undefined> = runDeferred(framePartSteps(first), setImmediate).then((bytes) => ({ bytes, isLast: false }));
   let isOpen = true;
   const end = (): void => {
     if (isOpen) ended();

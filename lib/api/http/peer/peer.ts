@@ -4,12 +4,12 @@
  * Unlike client routes it does not wait for the first round of pings, because that round consists of these messages.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import { decodeFrame, encodeSteps, FRAME_BYTES_MAX, inTurns } from "../../../core/wire/frame.ts";
+import { decodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../core/wire/frame.ts";
 import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
 import { withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
-import { PAGES_FOLLOW, PAGES_WANTED, mayGoOn } from "../../../core/wire/pages.ts";
-import { VISIT } from "../../../core/wire/transport.ts";
-import { answer, HttpError, RETRY } from "../exchange/answer.ts";
+import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.ts";
+import { POLL_HEADERS } from "../../../core/wire/transport.ts";
+import { httpResponse, HttpError, RETRY } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { FrameBudget } from "./frame-budget.ts";
@@ -32,7 +32,7 @@ export interface ReversePollInbox {
   /** The peer waits for this node's next message to it. Returns a function that cancels the wait. */
   wait(ping: Ping, respond: (message: Message | undefined) => void): () => void;
   /** Accepts the peer's reply to such a message. False if no request matches it. */
-  take(reply: Message): boolean;
+  acceptReply(reply: Message): boolean;
 }
 
 const FRAME_TYPE = "application/octet-stream";
@@ -86,7 +86,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   ): Promise<Message | undefined> | null => {
     const { visits } = inbox;
     if (visits === undefined) return null;
-    if (message.kind === "ping" && headers.prefer === VISIT.prefer) {
+    if (message.kind === "ping" && headers.prefer === POLL_HEADERS.prefer) {
       checkCapacity();
       return new Promise((resolve) => {
         const onMessage = (result: Message | undefined): void => {
@@ -99,7 +99,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     }
     if (REQUESTS.has(message.kind)) return null;
     checkCapacity();
-    return visits.take(message) ? Promise.resolve(undefined) : null;
+    return visits.acceptReply(message) ? Promise.resolve(undefined) : null;
   };
 
   /** Decodes and processes the frame within the memory budget. Throws HttpError. */
@@ -122,7 +122,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
       const rawReply = await deliver(from, message, frame.length);
       const reply = rawReply && adaptExtras(supportsExtras, rawReply);
       if (message.kind !== "repair-request" || reply?.kind !== "repair-answer" || !wantsPages(headers)) return reply;
-      if (!mayGoOn(message, reply) || pagesOpen >= PAGES_OPEN_MAX) return reply;
+      if (!canStream(message, reply) || pagesOpen >= PAGES_OPEN_MAX) return reply;
       pagesOpen++;
       const fetchPage = async (next: RepairRequest): Promise<Message | undefined> => {
         const result = await deliver(from, next, 0);
@@ -141,9 +141,9 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     // Nodes ping each other constantly, so unneeded headers are left out.
     outgoing.sendDate = false;
     outgoing.removeHeader("connection");
-    if (result === undefined) return answer(undefined, {}, 204);
-    if ("pages" in result) return answer(result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
+    if (result === undefined) return httpResponse(undefined, {}, 204);
+    if ("pages" in result) return httpResponse(result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
     outgoing.omitsContentType = true;
-    return answer(await inTurns(encodeSteps(result), setImmediate));
+    return httpResponse(await runDeferred(encodeSteps(result), setImmediate));
   };
 }

@@ -8,10 +8,10 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { Kv } from "../../../core/interface/kv.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
-import { json, HttpError } from "../exchange/answer.ts";
+import { json, HttpError } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
-import { handedOver } from "../../../net/listener/pipelining.ts";
+import { markSubmitted } from "../../../net/listener/pipelining.ts";
 import { checkKey, valueField } from "../exchange/value.ts";
 
 export interface KeyRoutes {
@@ -29,7 +29,7 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
       checkKey(key);
       try {
         const operation = { key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
-        await handedOver(outgoing, kv.write([operation]));
+        await markSubmitted(outgoing, kv.write([operation]));
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
@@ -46,7 +46,7 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
 
     async remove({ key, outgoing }) {
       checkKey(key, 414);
-      const { changed } = await handedOver(outgoing, kv.write([{ key, value: undefined }]));
+      const { changed } = await markSubmitted(outgoing, kv.write([{ key, value: undefined }]));
       if (changed[0] !== true) throw missing(key);
       return json('{"message":"key deleted successfully"}');
     },

@@ -6,9 +6,9 @@
  */
 import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
-import { inPair, parsePairs, validateJson, plainPair, type JsonRefusal, type Pair } from "../../../core/json/json.ts";
+import { inPair, parsePairs, validateJson, plainPair, type JsonError, type Pair } from "../../../core/json/json.ts";
 import type { KvOperation } from "../../../core/interface/kv.ts";
-import { HttpError } from "../exchange/answer.ts";
+import { HttpError } from "../exchange/http-response.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
 
 export interface ParsedWrite {
@@ -81,7 +81,7 @@ function check({ key, valueText }: Pair, valueBytesMax: number): void {
   checkValue(valueText, valueBytesMax);
 }
 
-export function badJson({ problem, at }: JsonRefusal): HttpError {
+export function badJson({ problem, at }: JsonError): HttpError {
   return new HttpError(400, `the body is not the expected JSON: ${problem} (at character ${at + 1})`);
 }
 

@@ -8,15 +8,15 @@ import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
 import type { Kv, KvListing, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
-import { answer, json, errorAnswer, HttpError, type Answer } from "../exchange/answer.ts";
+import { httpResponse, json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
-import { handedOver, type Pipelined } from "../../../net/listener/pipelining.ts";
+import { markSubmitted, type Pipelined } from "../../../net/listener/pipelining.ts";
 import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
-export type TakePairs = (pairs: readonly Pair[]) => Promise<void>;
+export type MergePairs = (pairs: readonly Pair[]) => Promise<void>;
 
 export interface StoreRoutes {
   readonly readKey: Handler;
@@ -44,7 +44,7 @@ const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
 
 const NOTHING: ReadonlySet<string> = new Set();
 
-const NOT_FOUND = errorAnswer(404, "Key not found");
+const NOT_FOUND = errorResponse(404, "Key not found");
 
 /** Values of at least this size go into the response as bytes, without conversion to a string. */
 const TEXT_MAX = 16 * 1024;
@@ -52,15 +52,15 @@ const TEXT_MAX = 16 * 1024;
 const VALUE_BEGIN = Buffer.from('{"value":');
 const VALUE_END = Buffer.from("}");
 
-export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies): StoreRoutes {
-  const respondWithKey = (key: string): Answer => {
+export function createStoreRoutes(kv: Kv, takePairs: MergePairs, bodies: Bodies): StoreRoutes {
+  const respondWithKey = (key: string): HttpResponse => {
     const value = kv.get(key);
     return value === undefined ? NOT_FOUND : valueResponse(value);
   };
 
-  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<Answer> => {
+  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<HttpResponse> => {
     const operation = { key, value: undefined, token: query.get("token") };
-    const { changed, copies, tokens } = await handedOver(outgoing, kv.write([operation], writeOptions(query)));
+    const { changed, copies, tokens } = await markSubmitted(outgoing, kv.write([operation], writeOptions(query)));
     if (changed[0] !== true) return NOT_FOUND;
     const more = ignoredField(NOTHING, query, DELETE_QUERY);
     return json(`{"key":${JSON.stringify(key)},"deleted":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
@@ -81,7 +81,7 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
         return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
       }
       const [operation] = operations as [KvOperation];
-      const { copies, tokens } = await handedOver(outgoing, kv.write([withToken(operation, query.get("token"))], options));
+      const { copies, tokens } = await markSubmitted(outgoing, kv.write([withToken(operation, query.get("token"))], options));
       const more = ignoredField(ignored, query, PAIR_QUERY);
       return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
     },
@@ -102,7 +102,7 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
     },
 
     // GET /store
-    readAll: () => answer(streamAll(kv), { "content-type": "application/json" }),
+    readAll: () => httpResponse(streamAll(kv), { "content-type": "application/json" }),
 
     // GET /store/hash
     hash: () => json(`{"hash":"${kv.hash()}"}`),
@@ -117,7 +117,7 @@ export function createStoreRoutes(kv: Kv, takePairs: TakePairs, bodies: Bodies):
 }
 
 /** `{"value":…}`. */
-function valueResponse(value: KvValue): Answer {
+function valueResponse(value: KvValue): HttpResponse {
   if (value.contentType === "" && value.value.length >= TEXT_MAX) return json(Buffer.concat([VALUE_BEGIN, value.value, VALUE_END]));
   return json(`{${valueField(value)}}`);
 }
@@ -133,7 +133,7 @@ async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteO
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
     const written = writeSome(kv, all.slice(from, from + BATCH_PAIRS_MAX), options, from);
     const isLast = from + BATCH_PAIRS_MAX >= all.length;
-    const receipt = await (isLast ? handedOver(outgoing, written) : written);
+    const receipt = await (isLast ? markSubmitted(outgoing, written) : written);
     copies = Math.min(copies, receipt.copies);
   }
   return copies === Infinity ? 1 : copies;

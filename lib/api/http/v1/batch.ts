@@ -8,10 +8,10 @@ import * as v from "valibot";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KvOperation } from "../../../core/interface/kv.ts";
-import { json } from "../exchange/answer.ts";
-import { handedOver } from "../../../net/listener/pipelining.ts";
+import { json } from "../exchange/http-response.ts";
+import { markSubmitted } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, problemOf } from "../exchange/problem.ts";
+import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -80,13 +80,13 @@ export function createBatch({ kv, bodies }: OperationDeps): Operation {
     query: { w: v.optional(schemas.w, "1") },
     headers: {},
     body: { "application/json": batch },
-    answers: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
-    problems: [400, 412, 413, 503, 507],
+    responses: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
+    errorStatuses: [400, 412, 413, 503, 507],
     example: `curl localhost:8001/v1/batch -d '{"operations":[{"op":"put","key":"a","value":1},{"op":"delete","key":"b"}]}'`,
     async handle({ query, incoming, outgoing }) {
       const operations = operationsIn(await bodies.text(incoming));
-      const receipt = await handedOver(outgoing, kv.write(operations, { copies: query.w })).catch((error: unknown) => {
-        throw problemOf(error, (at) => `operations[${at}]`) ?? error;
+      const receipt = await markSubmitted(outgoing, kv.write(operations, { copies: query.w })).catch((error: unknown) => {
+        throw apiErrorOf(error, (at) => `operations[${at}]`) ?? error;
       });
       const { tags, tokens } = receipt;
       const results = operations.map(({ key, value, touch, increment }, i) => ({

@@ -1,6 +1,6 @@
 /** GET /v1/cluster: the status of every node, collected by this one. */
 import * as v from "valibot";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -25,8 +25,10 @@ export function createClusterView({ cluster }: OperationDeps): Operation {
       "The node queries its peers and responds within two seconds. For a peer that does not respond, it reports what it last knew.",
     query: { history: v.optional(schemas.flag("Includes the history of the last hour in each status."), "false") },
     headers: {},
-    answers: { 200: { description: "The nodes.", content: { "application/json": v.object({ nowMs: v.number(), nodes: v.array(node) }) } } },
-    problems: [400],
+    responses: {
+      200: { description: "The nodes.", content: { "application/json": v.object({ nowMs: v.number(), nodes: v.array(node) }) } },
+    },
+    errorStatuses: [400],
     example: "curl localhost:8001/v1/cluster",
     handle: async ({ query: { history } }) => json(JSON.stringify(await cluster(history))),
   });

@@ -1,6 +1,6 @@
 /** GET /v1/conflicts: the keys that hold several values, page by page. */
 import * as v from "valibot";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { cursor, decodeCursor, encodeCursor, PAGE_BYTES } from "./list.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -29,8 +29,8 @@ export function createConflicts({ kv }: OperationDeps): Operation {
       cursor: v.optional(cursor),
     },
     headers: {},
-    answers: { 200: { description: "A page.", content: { "application/json": page } } },
-    problems: [400],
+    responses: { 200: { description: "A page.", content: { "application/json": page } } },
+    errorStatuses: [400],
     example: "curl localhost:8001/v1/conflicts",
     handle({ query: { prefix, limit, cursor: given } }) {
       const after = given === undefined ? {} : { after: decodeCursor(given, prefix) };

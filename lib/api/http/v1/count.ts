@@ -4,7 +4,7 @@
  * Keys are counted in steps, and other requests run in between. The count is exact only if there are no concurrent writes.
  */
 import * as v from "valibot";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -22,8 +22,8 @@ export function createCount({ kv, stopping }: OperationDeps): Operation {
     description: "It reads no values, so it takes milliseconds where a list would take seconds.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: {},
-    answers: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
-    problems: [400],
+    responses: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400],
     example: "curl 'localhost:8001/v1/count?prefix=user/'",
     async handle({ query: { prefix }, outgoing }) {
       const untilMs = performance.now() + TIME_MS;

@@ -46,8 +46,8 @@ export function createEvents({ events, stopping }: OperationDeps, limits: Stream
       ),
     },
     headers: { "last-event-id": schemas.lastEventId },
-    answers: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
-    problems: [400, 503],
+    responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
+    errorStatuses: [400, 503],
     example: "curl -N localhost:8001/v1/events",
     handle: ({ query: { keys, recent }, headers: { "last-event-id": lastEventId }, context }) =>
       streams.open(context, {

@@ -1,10 +1,10 @@
 /** POST /v1/kv/<key>/increment: adds to a counter. Concurrent increments on different nodes all count. */
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
-import { json, withHeaders } from "../exchange/answer.ts";
-import { handedOver } from "../../../net/listener/pipelining.ts";
+import { json, withHeaders } from "../exchange/http-response.ts";
+import { markSubmitted } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, problemOf } from "../exchange/problem.ts";
+import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -33,15 +33,15 @@ export function createIncrement({ kv, bodies }: OperationDeps): Operation {
     headers: { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) },
     body: { "application/json": body },
     isBodyOptional: true,
-    answers: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
-    problems: [400, 412, 413, 503, 507],
+    responses: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400, 412, 413, 503, 507],
     example: `curl localhost:8001/v1/kv/visits/increment -d '{"by":1}'`,
     async handle({ key, query, headers, incoming, outgoing }) {
       const by = byIn(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const operation = { key, value: undefined, increment: by, ttlMs: query.ttl, condition };
-      const receipt = await handedOver(outgoing, kv.write([operation], { copies: query.w })).catch((error: unknown) => {
-        throw withHint(problemOf(error)) ?? error;
+      const receipt = await markSubmitted(outgoing, kv.write([operation], { copies: query.w })).catch((error: unknown) => {
+        throw withHint(apiErrorOf(error)) ?? error;
       });
       const value = kv.get(key);
       const number = value === undefined ? undefined : (JSON.parse(Buffer.from(value.value).toString("utf8")) as unknown);

@@ -7,9 +7,9 @@
 import { createHash } from "node:crypto";
 import * as v from "valibot";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { etagOf } from "./conditions.ts";
-import { ApiError } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -73,8 +73,8 @@ export function createList({ kv }: OperationDeps): Operation {
       values: v.optional(schemas.values, "false"),
     },
     headers: {},
-    answers: { 200: { description: "A page.", content: { "application/json": page } } },
-    problems: [400],
+    responses: { 200: { description: "A page.", content: { "application/json": page } } },
+    errorStatuses: [400],
     example: "curl 'localhost:8001/v1/kv?prefix=user/&values=true'",
     handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
       const range = { ...rest, separator };

@@ -2,7 +2,7 @@
  * GET /v1/members lists the members. The leave route removes a running member safely; the forget route removes one that will not come back.
  */
 import * as v from "valibot";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
 const member = v.object({
@@ -30,8 +30,8 @@ export function createMemberList({ members }: OperationDeps): Operation {
     summary: "The members of the cluster",
     query: {},
     headers: {},
-    answers: { 200: { description: "The members.", content: { "application/json": v.object({ cluster, members: v.array(member) }) } } },
-    problems: [],
+    responses: { 200: { description: "The members.", content: { "application/json": v.object({ cluster, members: v.array(member) }) } } },
+    errorStatuses: [],
     example: "curl localhost:8001/v1/members",
     handle: () => json(JSON.stringify(members.list())),
   });
@@ -44,14 +44,14 @@ export function createLeave({ members }: OperationDeps): Operation {
       "The member rejects writes, waits until a remaining member confirms that it has stored all the data, announces its departure, and stops. If restarted, it rejoins.",
     query: { name: v.optional(memberName) },
     headers: {},
-    answers: {
+    responses: {
       200: { description: "It has left.", content: { "application/json": v.object({ left: v.literal(true) }) } },
       202: {
         description: "Other members are still copying its data. Repeat the request.",
         content: { "application/json": v.object({ left: v.literal(false) }) },
       },
     },
-    problems: [400, 502, 503],
+    errorStatuses: [400, 502, 503],
     example: "curl -X POST 'localhost:8001/v1/members/leave?name=node3'",
     async handle({ query: { name } }) {
       const left = await members.leave(name);
@@ -66,8 +66,8 @@ export function createForget({ members }: OperationDeps): Operation {
     description: "Nodes stop pinging it, counting it and waiting for it. If it does come back, it rejoins.",
     query: { name: memberName },
     headers: {},
-    answers: { 200: { description: "It is forgotten.", content: { "application/json": v.object({ forgotten: v.string() }) } } },
-    problems: [400],
+    responses: { 200: { description: "It is forgotten.", content: { "application/json": v.object({ forgotten: v.string() }) } } },
+    errorStatuses: [400],
     example: "curl -X POST 'localhost:8001/v1/members/forget?name=node3'",
     handle({ query: { name } }) {
       members.forget(name);

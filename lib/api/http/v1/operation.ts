@@ -7,10 +7,10 @@
 import * as v from "valibot";
 import type { Kv, SeparateWrites } from "../../../core/interface/kv.ts";
 import type { Policies } from "../../../core/policy/names.ts";
-import type { Answer } from "../exchange/answer.ts";
+import type { HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Call, Handler } from "../exchange/call.ts";
-import { ApiError } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/api-error.ts";
 import type { NodeEvents } from "./node-events.ts";
 
 export interface OperationDeps {
@@ -60,13 +60,13 @@ export interface OperationOptions<Q extends Fields, H extends Fields> {
   readonly body?: ResponseSpec["content"];
   /** The request is also valid without a body. */
   readonly isBodyOptional?: boolean;
-  readonly answers: Readonly<Record<number, ResponseSpec>>;
+  readonly responses: Readonly<Record<number, ResponseSpec>>;
   /** Error statuses specific to this operation. Those common to all operations need not be listed. */
-  readonly problems: readonly number[];
+  readonly errorStatuses: readonly number[];
   /** A curl command. */
   readonly example: string;
   /** Throws ApiError. */
-  handle(request: Checked<Q, H>): Answer | Promise<Answer>;
+  handle(request: Checked<Q, H>): HttpResponse | Promise<HttpResponse>;
 }
 
 export interface Operation extends Omit<OperationOptions<Fields, Fields>, "handle"> {

@@ -1,5 +1,5 @@
 /** All /v1 operations, by the names that the route table uses, and the OpenAPI document built from both. */
-import { answer, json, type Answer } from "../exchange/answer.ts";
+import { httpResponse, json, type HttpResponse } from "../exchange/http-response.ts";
 import { createBatch } from "./batch.ts";
 import { createClusterView } from "./cluster.ts";
 import { createForget, createLeave, createMemberList } from "./members.ts";
@@ -87,7 +87,7 @@ export function createOperations(deps: OperationDeps, { routes, version, needsTo
     document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (mount) =>
       json(JSON.stringify({ ...document(), servers: [{ url: mount === "" ? "/" : mount }] })),
     ),
-    docs: createPage("This API as a web page", "text/html", "/docs", () => answer(renderDocs(document()), DOCS_HEADERS)),
+    docs: createPage("This API as a web page", "text/html", "/docs", () => httpResponse(renderDocs(document()), DOCS_HEADERS)),
   };
   return operations;
 }
@@ -104,13 +104,13 @@ function describeRoutes(routes: readonly TableRow[], operations: Operations): re
   return [...v1Routes, ...others];
 }
 
-function createPage(summary: string, type: string, path: string, make: (mount: string) => Answer): Operation {
+function createPage(summary: string, type: string, path: string, make: (mount: string) => HttpResponse): Operation {
   return createOperation({
     summary,
     query: {},
     headers: {},
-    answers: { 200: { description: "The document.", content: { [type]: undefined } } },
-    problems: [],
+    responses: { 200: { description: "The document.", content: { [type]: undefined } } },
+    errorStatuses: [],
     example: `curl localhost:8001${path}`,
     handle: ({ mount }) => make(mount),
   });

@@ -1,9 +1,9 @@
 /** GET /v1/kv/<key>: the value's bytes as they were written, or all of its siblings, from this node or from several. */
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
-import { answer, type Answer } from "../exchange/answer.ts";
+import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
-import { ApiError } from "../exchange/problem.ts";
+import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
@@ -46,7 +46,7 @@ export function createRead({ kv }: OperationDeps): Operation {
       "if-none-match": v.optional(schemas.ifNoneMatchRead),
       "concord-token": v.optional(schemas.token),
     },
-    answers: {
+    responses: {
       200: { description: "The value.", headers: valueHeaders, content: { "*/*": undefined } },
       300: {
         description: "All siblings. The first is the one that a normal read returns.",
@@ -55,7 +55,7 @@ export function createRead({ kv }: OperationDeps): Operation {
       },
       304: { description: "The client's copy is current.", headers: valueHeaders },
     },
-    problems: [404, 412, 503],
+    errorStatuses: [404, 412, 503],
     example: "curl -i localhost:8001/v1/kv/hello",
     async handle({ key, query, headers }) {
       const seen = query.token ?? headers["concord-token"];
@@ -68,11 +68,11 @@ export function createRead({ kv }: OperationDeps): Operation {
       if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
         throw new ApiError("condition-failed", "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
       }
-      if (matchesTag(headers["if-none-match"], value.tag)) return answer(undefined, metadata, 304);
+      if (matchesTag(headers["if-none-match"], value.tag)) return httpResponse(undefined, metadata, 304);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
         return siblingsResponse(key, kv.siblings(key), metadata);
       }
-      return answer(value.value, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
+      return httpResponse(value.value, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
     },
   });
 }
@@ -97,7 +97,7 @@ export function siblingsText(values: ReturnType<Kv["siblings"]>): string {
   return texts.join(",\n");
 }
 
-function siblingsResponse(key: string, values: ReturnType<Kv["siblings"]>, headers: Record<string, string>): Answer {
+function siblingsResponse(key: string, values: ReturnType<Kv["siblings"]>, headers: Record<string, string>): HttpResponse {
   const body = `{"key":${JSON.stringify(key)},"token":"${headers["concord-token"]}","siblings":[${siblingsText(values)}]}`;
-  return answer(body, { ...headers, "content-type": "application/json" }, 300);
+  return httpResponse(body, { ...headers, "content-type": "application/json" }, 300);
 }

@@ -27,8 +27,8 @@ export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimit
       "To start from the current state, open the watch first and then list the keys.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: { "last-event-id": schemas.lastEventId },
-    answers: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
-    problems: [400, 503],
+    responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
+    errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
       streams.open(context, {

@@ -1,7 +1,7 @@
 /** GET /v1/why/<key>: explains which writes produced a key's value. */
 import * as v from "valibot";
 import type { KvValue, KvWhyGone, KvWhyWrite } from "../../../core/interface/kv.ts";
-import { json } from "../exchange/answer.ts";
+import { json } from "../exchange/http-response.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -65,8 +65,8 @@ export function createWhy({ kv }: OperationDeps): Operation {
       "It queries the peers, and also works for a missing or deleted key.",
     query: {},
     headers: {},
-    answers: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
-    problems: [400, 503],
+    responses: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/why/hello",
     async handle({ key }) {
       const holders = await kv.holders(key);

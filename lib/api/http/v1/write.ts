@@ -2,13 +2,13 @@
 import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
-import { withoutMark } from "../../../core/json/text.ts";
+import { withoutBom } from "../../../core/json/text.ts";
 import type { Kv, KvOperation } from "../../../core/interface/kv.ts";
-import { answer, type Answer } from "../exchange/answer.ts";
+import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
 import { BODY_BYTES_MAX } from "../exchange/body.ts";
-import { handedOver, type Pipelined } from "../../../net/listener/pipelining.ts";
+import { markSubmitted, type Pipelined } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, problemOf } from "../exchange/problem.ts";
+import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -34,15 +34,15 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
       "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; application/octet-stream by default."))),
     },
     body: { "*/*": undefined },
-    answers: { 200: stored },
-    problems: [400, 412, 413, 503, 507],
+    responses: { 200: stored },
+    errorStatuses: [400, 412, 413, 503, 507],
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
     async handle({ key, query, headers, incoming, outgoing }) {
       const contentType = contentTypeOf(headers["content-type"]);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
       const sent = await bodies.bytes(incoming, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
-      const value = contentType === "" ? withoutMark(sent) : sent;
+      const value = contentType === "" ? withoutBom(sent) : sent;
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       return write(kv, { key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
@@ -53,8 +53,8 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     summary: "Deletes a key",
     query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
     headers: writeHeaders,
-    answers: { 200: deleted },
-    problems: [404, 412, 503, 507],
+    responses: { 200: deleted },
+    errorStatuses: [404, 412, 503, 507],
     example: "curl -X DELETE localhost:8001/v1/kv/hello",
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
@@ -68,8 +68,8 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     description: "The key's values, including siblings, stay unchanged and expire ttl seconds from now. ttl=none removes the expiry.",
     query: { ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
     headers: conditions,
-    answers: { 200: stored },
-    problems: [404, 412, 503, 507],
+    responses: { 200: stored },
+    errorStatuses: [404, 412, 503, 507],
     example: "curl -X POST 'localhost:8001/v1/kv/hello/touch?ttl=30'",
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
@@ -80,10 +80,10 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
   return { write: put, remove, touch };
 }
 
-async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<Answer> {
+async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
   const { key, condition } = operation;
-  const receipt = await handedOver(outgoing, kv.write([operation], { copies })).catch((error: unknown) => {
-    const apiError = problemOf(error, () => fieldOf(condition));
+  const receipt = await markSubmitted(outgoing, kv.write([operation], { copies })).catch((error: unknown) => {
+    const apiError = apiErrorOf(error, () => fieldOf(condition));
     // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
     if (apiError?.kind === "condition-failed" && operation.value === undefined && kv.get(key) === undefined) throw missing(key);
     throw apiError ?? error;
@@ -93,7 +93,7 @@ async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: P
   const isDeletion = operation.value === undefined && operation.touch !== true;
   const etag = isDeletion ? undefined : etagOf(receipt.tags[0]!);
   const headers = { "content-type": "application/json", "concord-token": token, ...(etag === undefined ? {} : { etag }) };
-  return answer(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
+  return httpResponse(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
 }
 
 function missing(key: string): ApiError {

@@ -2,16 +2,16 @@
 import type { Http2Request, Http2Response } from "./messages.ts";
 
 /** The gRPC status codes that are needed before the gRPC library is loaded. */
-export const CALL_CODES = { deadlineExceeded: 4, tooLarge: 8, unimplemented: 12, unavailable: 14 } as const;
+export const GRPC_CODES = { deadlineExceeded: 4, tooLarge: 8, unimplemented: 12, unavailable: 14 } as const;
 
 /** `isOverloaded`: the listener has too many connections or requests. */
-export type TakeCall = (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
+export type GrpcHandler = (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
 
 export function isGrpcCall({ headers }: Http2Request): boolean {
   return /^application\/grpc(?:\+(?:proto|json))?(?:;|$)/.test(headers["content-type"] ?? "");
 }
 
-export function refuseCall(outgoing: Http2Response, code: number, message: string): void {
+export function rejectGrpcCall(outgoing: Http2Response, code: number, message: string): void {
   if (outgoing.headersSent) return;
   outgoing.setHeader("content-type", "application/grpc");
   outgoing.setHeader("grpc-status", String(code));

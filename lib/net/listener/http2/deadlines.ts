@@ -22,7 +22,7 @@ export interface Http2DeadlinesOptions {
   /** Time allowed until the response starts. */
   readonly handlerMsMax: number;
   /** The listener is full, so idle connections are closed early. */
-  readonly isCrowded: () => boolean;
+  readonly isFull: () => boolean;
   /** Sends an error response instead of the app. */
   readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
 }
@@ -63,7 +63,7 @@ const PING_CHECKS = 30;
 /** When the listener is full, a connection is closed after this many checks without a request. */
 const IDLE_CHECKS_MAX = 2;
 
-export function createHttp2Deadlines({ handlerMsMax, isCrowded, refuse }: Http2DeadlinesOptions): Http2Deadlines {
+export function createHttp2Deadlines({ handlerMsMax, isFull: isCrowded, refuse }: Http2DeadlinesOptions): Http2Deadlines {
   const sessions = new Map<Http2Session, SessionState>();
   const open = new Set<StreamState>();
   let timer: NodeJS.Timeout | undefined;
@@ -137,7 +137,7 @@ function pingClient(session: Http2Session, connected: SessionState): void {
 }
 
 function nextActorOf({ outgoing }: StreamState): Actor {
-  const { stream, isConversation } = outgoing;
+  const { stream, isStreamingCall: isConversation } = outgoing;
   if (stream.writableLength > 0) return "reader";
   if (isConversation) return "none";
   if (stream.state.remoteClose === 0) return "sender";

@@ -46,7 +46,7 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
   route: RouteMeter | undefined = undefined;
   startedMs = 0;
   /** A streaming call, whose client may stay silent indefinitely. */
-  isConversation = false;
+  isStreamingCall = false;
 
   constructor(stream: ServerHttp2Stream) {
     super(stream);

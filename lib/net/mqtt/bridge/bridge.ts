@@ -13,18 +13,18 @@
  */
 import type { Kv } from "../../../core/interface/kv.ts";
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
-import { lettersOf, readEntry, writeEntry, type OutsideVersion } from "./entry-text.ts";
-import { heardOf, markOf, OWN_NAME, type HeardVersions, type HeardVersion } from "./received-versions.ts";
-import { NS_PER_MS, type HeldKey, type HeldValue, type HeldValues } from "./held-values.ts";
-import { newsOf } from "./outgoing.ts";
+import { unquoteJson, readEntry, writeEntry, type ExternalVersion } from "./entry-text.ts";
+import { receivedVersionOf, markOf, OWN_NAME, type ReceivedVersions, type ReceivedVersion } from "./received-versions.ts";
+import { NS_PER_MS, type LocalKey, type LocalValue, type LocalValues } from "./local-values.ts";
+import { outgoingVersionOf } from "./outgoing.ts";
 import type { VectorClock } from "./vector-clock.ts";
-import type { WaitingKeys } from "./pending-keys.ts";
+import type { PendingKeys } from "./pending-keys.ts";
 
-export interface SpeakerDeps {
+export interface BridgeDeps {
   readonly kv: Pick<Kv, "watch" | "write" | "list">;
-  readonly held: HeldValues;
-  readonly received: HeardVersions;
-  readonly waiting: WaitingKeys;
+  readonly held: LocalValues;
+  readonly received: ReceivedVersions;
+  readonly waiting: PendingKeys;
   /** Whether the connections are up. The broker may deliver queued messages before they are. */
   readonly canPublish: () => boolean;
   /** Resolves when the broker acknowledges the message. Rejects if the connection breaks first. */
@@ -33,10 +33,10 @@ export interface SpeakerDeps {
   readonly isActiveBridge: () => boolean | undefined;
   readonly nowMs: () => number;
   /** Called for each rejected message, and for a value that cannot be published. */
-  onRefused(problem: string): void;
+  onRejected(problem: string): void;
 }
 
-export interface SpeakerCounts {
+export interface BridgeCounts {
   published: number;
   taken: number;
   refused: number;
@@ -45,9 +45,9 @@ export interface SpeakerCounts {
 /** A version that is to be stored. */
 interface Arrival {
   readonly key: string;
-  readonly version: OutsideVersion;
+  readonly version: ExternalVersion;
   readonly text: string;
-  readonly received: HeardVersion;
+  readonly received: ReceivedVersion;
   readonly replaced: ReadonlySet<string>;
   readonly sinceMs: number;
 }
@@ -74,9 +74,9 @@ const FATAL: ReadonlySet<ErrorCode> = new Set(["stopping", "storage-failed"]);
 /** Every broker accepts messages of this size. */
 const SAFE_BYTES = 64 * 1024;
 
-export class Speaker {
-  readonly counts: SpeakerCounts = { published: 0, taken: 0, refused: 0 };
-  readonly #deps: SpeakerDeps;
+export class Bridge {
+  readonly counts: BridgeCounts = { published: 0, taken: 0, refused: 0 };
+  readonly #deps: BridgeDeps;
   /** Versions that the active node should store. They are kept until they replicate here, in case that node fails. */
   #standby: Arrival[] = [];
   /** Keys for which an external version is being stored. */
@@ -90,7 +90,7 @@ export class Speaker {
   readonly #lastMessage = new Map<string, Promise<void>>();
   readonly #unwatch: () => void;
 
-  constructor(deps: SpeakerDeps) {
+  constructor(deps: BridgeDeps) {
     this.#deps = deps;
     this.#unwatch = deps.kv.watch("", ({ key }) => {
       this.#noteChange(key);
@@ -104,7 +104,7 @@ export class Speaker {
   }
 
   /** Handles a message on the topic, which may be this cluster's own. Resolves when it is durable or left to the active node. */
-  async take(payload: Uint8Array, isRetained = false): Promise<void> {
+  async receive(payload: Uint8Array, isRetained = false): Promise<void> {
     // Undated versions are ordered by this time, and several can arrive within a millisecond.
     this.#arrivalNs = this.#nowNs > this.#arrivalNs ? this.#nowNs : this.#arrivalNs + 1n;
     const read = readEntry(Buffer.from(payload).toString("utf8"), this.#arrivalNs);
@@ -124,20 +124,20 @@ export class Speaker {
     }
   }
 
-  async #receiveVersion(key: string, version: OutsideVersion, isRetained: boolean): Promise<void> {
-    const text = lettersOf(version.valueText);
-    const received = heardOf(text, version.clock, version.writtenNs);
+  async #receiveVersion(key: string, version: ExternalVersion, isRetained: boolean): Promise<void> {
+    const text = unquoteJson(version.valueText);
+    const received = receivedVersionOf(text, version.clock, version.writtenNs);
     if (version.writer === OWN_NAME) return this.#onPublished(key, received);
     while (this.#deps.isActiveBridge() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
     if (this.#isClosed) return NEVER;
     const isActive = this.#deps.isActiveBridge() === true;
     // The broker repeats a retained message on each connect. Without a date, it is only safe to apply to a key that is new here.
     if (isRetained && version.isUndated === true && (!isActive || this.#isKnown(key))) return;
-    const replaced = this.#deps.received.judge(key, received);
+    const replaced = this.#deps.received.replacedBy(key, received);
     if (replaced === undefined) return;
     const arrival = { key, version, text, received, replaced, sinceMs: this.#deps.nowMs() };
     if (isActive) return this.#store(arrival);
-    this.#deps.received.hear(key, received);
+    this.#deps.received.record(key, received);
     this.#standby.push(arrival);
     if (this.#standby.length > STANDBY_MAX) this.#standby.shift();
   }
@@ -163,7 +163,7 @@ export class Speaker {
       waiting.needsAll = false;
       waiting.expire(untilMs);
     }
-    if (waiting.size === 0 && !waiting.needsAll) this.#ignoreErrors(() => waiting.forget());
+    if (waiting.size === 0 && !waiting.needsAll) this.#ignoreErrors(() => waiting.removeFile());
   }
 
   close(): void {
@@ -187,8 +187,8 @@ export class Speaker {
   }
 
   /** The active node, perhaps this one, has published a version. If it matches the local value, the key is no longer pending. */
-  #onPublished(key: string, received: HeardVersion): void {
-    this.#deps.received.hear(key, received);
+  #onPublished(key: string, received: ReceivedVersion): void {
+    this.#deps.received.record(key, received);
     const { waiting } = this.#deps;
     if (waiting.has(key) && markOf(this.#localKey(key)?.text ?? "") === received.mark) waiting.delete(key);
   }
@@ -205,7 +205,7 @@ export class Speaker {
     this.#storing.add(key);
     try {
       await this.#write(arrival);
-      this.#deps.received.hear(key, received);
+      this.#deps.received.record(key, received);
     } catch (error) {
       if (this.#isClosed || (error instanceof ConcordError && FATAL.has(error.code))) return NEVER;
       this.#deps.received.forget(key, received);
@@ -280,7 +280,7 @@ export class Speaker {
   async #publish(key: string, sizes: Map<string, number>): Promise<void> {
     const held = this.#localKey(key);
     const nowNs = this.#nowNs;
-    const outgoing = held && newsOf(held, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
+    const outgoing = held && outgoingVersionOf(held, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
     if (outgoing === undefined) return;
     const { text, clock, writtenNs } = outgoing;
     const message = writeEntry({ key, versions: [{ valueText: JSON.stringify(text), clock, writtenNs, writer: OWN_NAME }] });
@@ -290,12 +290,12 @@ export class Speaker {
     sizes.set(key, bytes);
     await this.#deps.publish(message);
     sizes.delete(key);
-    this.#deps.received.hear(key, heardOf(text, clock, writtenNs));
+    this.#deps.received.record(key, receivedVersionOf(text, clock, writtenNs));
     this.counts.published++;
   }
 
   /** Undefined if the entry is corrupt. Repairing it triggers another change event. */
-  #localKey(key: string): HeldKey | undefined {
+  #localKey(key: string): LocalKey | undefined {
     try {
       return this.#deps.held.of(key);
     } catch {
@@ -313,7 +313,7 @@ export class Speaker {
 
   #reject(problem: string): void {
     this.counts.refused++;
-    this.#deps.onRefused(problem);
+    this.#deps.onRejected(problem);
   }
 }
 
@@ -344,7 +344,7 @@ class SizeLimit {
 }
 
 /** Whether a version with this clock has seen a local value. */
-function hasSeen(clock: VectorClock, value: HeldValue, replaced: ReadonlySet<string>, received: readonly HeardVersion[]): boolean {
+function hasSeen(clock: VectorClock, value: LocalValue, replaced: ReadonlySet<string>, received: readonly ReceivedVersion[]): boolean {
   const mark = markOf(value.text);
   if (replaced.has(mark)) return true;
   if (received.some((version) => version.mark === mark)) return false;

@@ -12,7 +12,7 @@ import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { VectorClock } from "./vector-clock.ts";
 
-export interface OutsideVersion {
+export interface ExternalVersion {
   /** JSON text, nearly always a string. */
   readonly valueText: string;
   readonly clock: VectorClock;
@@ -23,12 +23,12 @@ export interface OutsideVersion {
   readonly isUndated?: boolean;
 }
 
-export interface OutsideEntry {
+export interface ExternalEntry {
   readonly key: string;
-  readonly versions: readonly OutsideVersion[];
+  readonly versions: readonly ExternalVersion[];
 }
 
-export type ReadEntry = { readonly ok: true; readonly entry: OutsideEntry } | { readonly ok: false; readonly problem: string };
+export type ReadEntry = { readonly ok: true; readonly entry: ExternalEntry } | { readonly ok: false; readonly problem: string };
 
 /** Far more than the number of nodes that write one key. */
 const CLOCK_ENTRIES_MAX = 1_024;
@@ -42,7 +42,7 @@ export function readEntry(text: string, nowNs: bigint): ReadEntry {
   const members = foldedMembers(checked.text);
   const key = textIn(members?.get("key")?.text);
   if (key === undefined || key === "") return { ok: false, problem: 'it has no "Key"' };
-  const versions: OutsideVersion[] = [];
+  const versions: ExternalVersion[] = [];
   for (const element of elementsOf(members?.get("versions")?.text ?? "null") ?? []) {
     const version = readVersion(element, nowNs);
     if (typeof version === "string") return { ok: false, problem: `a version of ${JSON.stringify(key)}: ${version}` };
@@ -51,7 +51,7 @@ export function readEntry(text: string, nowNs: bigint): ReadEntry {
   return { ok: true, entry: { key, versions } };
 }
 
-export function writeEntry({ key, versions }: OutsideEntry): string {
+export function writeEntry({ key, versions }: ExternalEntry): string {
   const texts = versions.map(({ valueText, clock, writtenNs, writer }) => {
     const entries = [...clock].map(([node, counter]) => `{"node_id":${JSON.stringify(node)},"counter":${counter}}`);
     const about = `"timestamp":${writtenNs},"writer_node_id":${JSON.stringify(writer)}`;
@@ -61,12 +61,12 @@ export function writeEntry({ key, versions }: OutsideEntry): string {
 }
 
 /** Unquotes a JSON string and leaves other JSON unchanged, which is how external stores hold values. */
-export function lettersOf(valueText: string): string {
+export function unquoteJson(valueText: string): string {
   return valueText.startsWith('"') ? (JSON.parse(valueText) as string) : valueText;
 }
 
 /** Returns the version, or an error message. */
-function readVersion(text: string, nowNs: bigint): OutsideVersion | string {
+function readVersion(text: string, nowNs: bigint): ExternalVersion | string {
   const members = foldedMembers(text);
   if (members === undefined) return "it is not an object";
   const writtenNs = numberIn(members.get("timestamp")?.text) ?? 0n;

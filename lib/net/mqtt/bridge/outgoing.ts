@@ -4,11 +4,11 @@
  * The published clock covers the known versions that have been replaced locally. It does not cover a version that is still a sibling here,
  * so external stores keep that one as concurrent.
  */
-import { markOf, OWN_NAME, type HeardVersion } from "./received-versions.ts";
-import type { HeldKey } from "./held-values.ts";
+import { markOf, OWN_NAME, type ReceivedVersion } from "./received-versions.ts";
+import type { LocalKey } from "./local-values.ts";
 import { joinClocks, type VectorClock } from "./vector-clock.ts";
 
-export interface News {
+export interface OutgoingVersion {
   /** Empty for a deletion. */
   readonly text: string;
   readonly clock: VectorClock;
@@ -16,7 +16,11 @@ export interface News {
 }
 
 /** `nowNs` is the timestamp for a deletion, later than every write. Returns undefined if there is nothing to publish. */
-export function newsOf({ held, text: shown = "" }: HeldKey, received: readonly HeardVersion[], nowNs: bigint): News | undefined {
+export function outgoingVersionOf(
+  { held, text: shown = "" }: LocalKey,
+  received: readonly ReceivedVersion[],
+  nowNs: bigint,
+): OutgoingVersion | undefined {
   const writtenNs = held.at(-1)?.writtenNs ?? nowNs;
   if (received.length === 0) return { text: shown, clock: new Map([[OWN_NAME, writtenNs]]), writtenNs };
   const knownMarks = new Set(received.map(({ mark }) => mark));

@@ -7,7 +7,7 @@
 import { appendFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-export const WAITING_FILE = "concord-mqtt-waiting";
+export const PENDING_FILE = "concord-mqtt-waiting";
 
 /** About 10 MB. */
 const KEYS_MAX = 100_000;
@@ -17,7 +17,7 @@ const FILE_MODE = 0o600;
 /** Marks an overflow in the file. No real key is empty. */
 const ALL = "";
 
-export class WaitingKeys {
+export class PendingKeys {
   readonly #path: string | undefined;
   /** The time at which each key became pending. */
   readonly #keys = new Map<string, number>();
@@ -29,7 +29,7 @@ export class WaitingKeys {
 
   /** Without a `folder`, the keys are only kept in memory. */
   constructor(folder: string | undefined, nowMs: number) {
-    this.#path = folder === undefined ? undefined : join(folder, WAITING_FILE);
+    this.#path = folder === undefined ? undefined : join(folder, PENDING_FILE);
     for (const key of readKeys(this.#path)) {
       this.#saved.add(key);
       if (key === ALL) this.needsAll = true;
@@ -92,7 +92,7 @@ export class WaitingKeys {
   }
 
   /** Removes the file; call when nothing is pending. Throws if that fails. */
-  forget(): void {
+  removeFile(): void {
     if (this.#saved.size === 0 || this.#path === undefined) return;
     rmSync(this.#path, { force: true });
     this.#saved.clear();

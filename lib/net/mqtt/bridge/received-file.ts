@@ -4,9 +4,9 @@
  */
 import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { HeardVersions, type HeardVersion } from "./received-versions.ts";
+import { ReceivedVersions, type ReceivedVersion } from "./received-versions.ts";
 
-export const HEARD_FILE = "concord-mqtt-heard";
+export const RECEIVED_FILE = "concord-mqtt-heard";
 
 const FILE_MODE = 0o600;
 
@@ -17,12 +17,12 @@ const LINES_SPARE = 10_000;
  * Without a `folder`, the versions are only kept in memory. After a write error, `onProblem` is called once and the file is no longer
  * updated.
  */
-export function openHeard(folder: string | undefined, onProblem: (problem: string) => void): HeardVersions {
-  if (folder === undefined) return new HeardVersions([], () => undefined);
-  const path = join(folder, HEARD_FILE);
+export function openReceivedVersions(folder: string | undefined, onProblem: (problem: string) => void): ReceivedVersions {
+  if (folder === undefined) return new ReceivedVersions([], () => undefined);
+  const path = join(folder, RECEIVED_FILE);
   const before = readLines(path);
   let lines = Infinity;
-  const change = (key: string, versions: readonly HeardVersion[]): void => {
+  const change = (key: string, versions: readonly ReceivedVersion[]): void => {
     if (lines < 0) return;
     try {
       if (lines > 2 * received.size + LINES_SPARE) lines = rewrite(path, received);
@@ -33,24 +33,24 @@ export function openHeard(folder: string | undefined, onProblem: (problem: strin
       onProblem(error instanceof Error ? error.message : String(error));
     }
   };
-  const received = new HeardVersions(before, change);
+  const received = new ReceivedVersions(before, change);
   return received;
 }
 
-function rewrite(path: string, received: HeardVersions): number {
+function rewrite(path: string, received: ReceivedVersions): number {
   const text = [...received.all()].map(([key, versions]) => lineOf(key, versions)).join("");
   writeFileSync(`${path}.new`, text, { mode: FILE_MODE });
   renameSync(`${path}.new`, path);
   return received.size;
 }
 
-function lineOf(key: string, versions: readonly HeardVersion[]): string {
+function lineOf(key: string, versions: readonly ReceivedVersion[]): string {
   const rows = versions.map(({ mark, clock }) => [mark, Object.fromEntries([...clock].map(([node, counter]) => [node, String(counter)]))]);
   return `${JSON.stringify([key, rows])}\n`;
 }
 
-function readLines(path: string): Map<string, readonly HeardVersion[]> {
-  const keys = new Map<string, readonly HeardVersion[]>();
+function readLines(path: string): Map<string, readonly ReceivedVersion[]> {
+  const keys = new Map<string, readonly ReceivedVersion[]>();
   let text = "";
   try {
     text = readFileSync(path, "utf8");

@@ -13,7 +13,7 @@ import { compareClocks, type VectorClock } from "./vector-clock.ts";
 /** The single name that represents the whole cluster in vector clocks. */
 export const OWN_NAME = "concord";
 
-export interface HeardVersion {
+export interface ReceivedVersion {
   readonly mark: string;
   readonly clock: VectorClock;
   /** Written by Concord with a clock that only holds its timestamp, so it needs no record. */
@@ -24,18 +24,18 @@ export interface HeardVersion {
 export type Replaced = ReadonlySet<string> | undefined;
 
 /** About 20 MB. */
-export const HEARD_KEYS_MAX = 50_000;
+export const RECEIVED_KEYS_MAX = 50_000;
 
-const NONE: readonly HeardVersion[] = [];
+const NONE: readonly ReceivedVersion[] = [];
 
-export class HeardVersions {
-  readonly #keys = new Map<string, readonly HeardVersion[]>();
-  readonly #onChange: (key: string, versions: readonly HeardVersion[]) => void;
+export class ReceivedVersions {
+  readonly #keys = new Map<string, readonly ReceivedVersion[]>();
+  readonly #onChange: (key: string, versions: readonly ReceivedVersion[]) => void;
 
   /** `onChange` is called for each key whose versions change. */
   constructor(
-    before: Iterable<readonly [string, readonly HeardVersion[]]>,
-    onChange: (key: string, versions: readonly HeardVersion[]) => void,
+    before: Iterable<readonly [string, readonly ReceivedVersion[]]>,
+    onChange: (key: string, versions: readonly ReceivedVersion[]) => void,
   ) {
     for (const [key, versions] of before) this.#keep(key, versions);
     this.#onChange = onChange;
@@ -46,16 +46,16 @@ export class HeardVersions {
   }
 
   /** Empty for a key that only Concord has written. */
-  of(key: string): readonly HeardVersion[] {
+  of(key: string): readonly ReceivedVersion[] {
     return this.#keys.get(key) ?? NONE;
   }
 
-  all(): IterableIterator<readonly [string, readonly HeardVersion[]]> {
+  all(): IterableIterator<readonly [string, readonly ReceivedVersion[]]> {
     return this.#keys.entries();
   }
 
   /** Returns what a version would replace, without recording it. */
-  judge(key: string, { clock }: HeardVersion): Replaced {
+  replacedBy(key: string, { clock }: ReceivedVersion): Replaced {
     const replaced = new Set<string>();
     for (const known of this.of(key)) {
       const order = compareClocks(known.clock, clock);
@@ -66,8 +66,8 @@ export class HeardVersions {
   }
 
   /** Records a version, and returns what it replaces. */
-  hear(key: string, version: HeardVersion): Replaced {
-    const replaced = this.judge(key, version);
+  record(key: string, version: ReceivedVersion): Replaced {
+    const replaced = this.replacedBy(key, version);
     if (replaced === undefined) return undefined;
     const versions = this.of(key);
     const remaining = [...versions.filter(({ clock }) => compareClocks(clock, version.clock) === "concurrent"), version];
@@ -77,27 +77,27 @@ export class HeardVersions {
   }
 
   /** Removes a version that could not be stored, so that it counts as new if it arrives again. */
-  forget(key: string, { clock }: HeardVersion): void {
+  forget(key: string, { clock }: ReceivedVersion): void {
     const remaining = this.of(key).filter((known) => compareClocks(known.clock, clock) !== "same");
     if (remaining.length < this.of(key).length) this.#change(key, remaining);
   }
 
-  #change(key: string, versions: readonly HeardVersion[]): void {
+  #change(key: string, versions: readonly ReceivedVersion[]): void {
     if (versions.length > 0) this.#keep(key, versions);
     else this.#keys.delete(key);
     this.#onChange(key, versions);
   }
 
   /** Evicts the least recently changed key when full. */
-  #keep(key: string, versions: readonly HeardVersion[]): void {
+  #keep(key: string, versions: readonly ReceivedVersion[]): void {
     this.#keys.delete(key);
     this.#keys.set(key, versions);
-    if (this.#keys.size > HEARD_KEYS_MAX) this.#keys.delete(this.#keys.keys().next().value!);
+    if (this.#keys.size > RECEIVED_KEYS_MAX) this.#keys.delete(this.#keys.keys().next().value!);
   }
 }
 
 /** Builds the record of a version. `text` is the value as external stores see it; empty for a deletion. */
-export function heardOf(text: string, clock: VectorClock, writtenNs: bigint): HeardVersion {
+export function receivedVersionOf(text: string, clock: VectorClock, writtenNs: bigint): ReceivedVersion {
   const isPlain = text !== "" && clock.size === 1 && clock.get(OWN_NAME) === writtenNs;
   return { mark: markOf(text), clock, ...(isPlain && { isPlain }) };
 }

@@ -2,7 +2,7 @@
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
-import { answer } from "../../../../lib/api/http/exchange/answer.ts";
+import { httpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { createDeadlines, type Deadlines } from "../../../../lib/net/listener/deadlines.ts";
 import { send } from "../../../support/http.ts";
@@ -103,7 +103,7 @@ test("a response that makes progress is never aborted", async (t) => {
 
 test("a slow reader of a large, unstreamed response is not disconnected", async (t) => {
   const bytes = 24 * 1024 * 1024;
-  const app = appResponding(() => answer(Buffer.alloc(bytes)));
+  const app = appResponding(() => httpResponse(Buffer.alloc(bytes)));
   const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
   let received = 0;
   let pauses = 0;

@@ -229,6 +229,6 @@ test("the socket is paused while too many requests are queued", (t) => {
   t.deepEqual([begun, socket.pauses, socket.resumes], [1, 10, 0]);
   first.place?.submit();
   t.is(begun, 1, "a read waits until the write is durable");
-  first.place?.answer();
+  first.place?.finish();
   t.deepEqual([begun, socket.resumes], [1_010, 1]);
 });

@@ -8,12 +8,12 @@ import test from "ava";
 import fc from "fast-check";
 import { DEFAULT_DIGEST_KEY } from "../../../../lib/core/data/digest.ts";
 import { Policies } from "../../../../lib/core/policy/names.ts";
-import { lettersOf, readEntry, writeEntry, type OutsideVersion } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
-import { HeardVersions } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
-import { HeldValues } from "../../../../lib/net/mqtt/bridge/held-values.ts";
-import { Speaker } from "../../../../lib/net/mqtt/bridge/bridge.ts";
+import { unquoteJson, readEntry, writeEntry, type ExternalVersion } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
+import { ReceivedVersions } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
+import { LocalValues } from "../../../../lib/net/mqtt/bridge/local-values.ts";
+import { Bridge } from "../../../../lib/net/mqtt/bridge/bridge.ts";
 import { compareClocks, joinClocks } from "../../../../lib/net/mqtt/bridge/vector-clock.ts";
-import { WaitingKeys } from "../../../../lib/net/mqtt/bridge/pending-keys.ts";
+import { PendingKeys } from "../../../../lib/net/mqtt/bridge/pending-keys.ts";
 import { holdsAsync } from "../../../support/property.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
@@ -52,7 +52,7 @@ class Topic {
 class ModelStore {
   readonly #name: string;
   readonly #topic: Topic;
-  readonly #versions = new Map<string, OutsideVersion[]>();
+  readonly #versions = new Map<string, ExternalVersion[]>();
 
   constructor(name: string, topic: Topic) {
     this.#name = name;
@@ -68,7 +68,7 @@ class ModelStore {
     this.#topic.publish(writeEntry({ key, versions: [version] }));
   }
 
-  of(key: string): readonly OutsideVersion[] {
+  of(key: string): readonly ExternalVersion[] {
     return this.#versions.get(key) ?? [];
   }
 
@@ -91,13 +91,13 @@ async function createWorld(aheadMs: number) {
   const node = await createNode({ storage, log: { silent: true }, createTicker: () => ({ stop: () => undefined }) });
   await node.ready;
   const nowMs = (): number => Date.now() + aheadMs;
-  const bridge = new Speaker({
-    ...{ kv: node.kv, received: new HeardVersions([], () => undefined), waiting: new WaitingKeys(undefined, 0), nowMs },
-    held: new HeldValues({ storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
-    ...{ isActiveBridge: () => true, canPublish: () => true, onRefused: (problem) => assert.fail(problem) },
+  const bridge = new Bridge({
+    ...{ kv: node.kv, received: new ReceivedVersions([], () => undefined), waiting: new PendingKeys(undefined, 0), nowMs },
+    held: new LocalValues({ storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
+    ...{ isActiveBridge: () => true, canPublish: () => true, onRejected: (problem) => assert.fail(problem) },
     publish: async (text) => topic.publish(text),
   });
-  topic.read((text) => bridge.take(Buffer.from(text)));
+  topic.read((text) => bridge.receive(Buffer.from(text)));
   const stores = ["n1", "n2"].map((name) => new ModelStore(name, topic));
   const settle = async (): Promise<void> => {
     do {
@@ -136,7 +136,7 @@ test("a cluster and other stores end up with the same values", async (t) => {
       for (const key of KEYS) {
         const here = node.kv.siblings(key).map(({ value }) => JSON.parse(Buffer.from(value).toString()) as string);
         for (const store of stores) {
-          const there = store.of(key).map(({ valueText }) => lettersOf(valueText));
+          const there = store.of(key).map(({ valueText }) => unquoteJson(valueText));
           // An empty text stands for a deletion.
           assert.deepEqual(there.filter((text) => text !== "").sort(), here.sort(), `the values of ${key}`);
         }

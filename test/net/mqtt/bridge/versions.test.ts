@@ -1,8 +1,8 @@
 /** External versions as pure data: parsing, ordering, and what to publish. */
 import test from "ava";
-import { lettersOf, readEntry, writeEntry } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
-import { heardOf, HeardVersions, markOf, type HeardVersion } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
-import { newsOf } from "../../../../lib/net/mqtt/bridge/outgoing.ts";
+import { unquoteJson, readEntry, writeEntry } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
+import { receivedVersionOf, ReceivedVersions, markOf, type ReceivedVersion } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
+import { outgoingVersionOf } from "../../../../lib/net/mqtt/bridge/outgoing.ts";
 import { compareClocks, joinClocks, type VectorClock } from "../../../../lib/net/mqtt/bridge/vector-clock.ts";
 
 const clockOf = (counters: Readonly<Record<string, number>>): VectorClock =>
@@ -12,7 +12,7 @@ const read = (message: string) => {
   const result = readEntry(message, 77n);
   if (!result.ok) return result.problem;
   return result.entry.versions.map(({ valueText, clock, writtenNs, writer }) => [
-    lettersOf(valueText),
+    unquoteJson(valueText),
     Object.fromEntries([...clock].map(([node, counter]) => [node, String(counter)])),
     String(writtenNs),
     writer,
@@ -63,7 +63,7 @@ test("vector clocks: before, after, same and concurrent", (t) => {
   t.deepEqual(joinClocks([clockOf({ a: 1, b: 2 }), clockOf({ a: 2, c: 1 })]), clockOf({ a: 2, b: 2, c: 1 }) as Map<string, bigint>);
 });
 
-const version = (text: string, clock: Readonly<Record<string, number>>): HeardVersion => ({ mark: markOf(text), clock: clockOf(clock) });
+const version = (text: string, clock: Readonly<Record<string, number>>): ReceivedVersion => ({ mark: markOf(text), clock: clockOf(clock) });
 
 test("received versions: in any order and with repeats, only the versions that were not replaced remain", (t) => {
   const versions = [
@@ -76,9 +76,9 @@ test("received versions: in any order and with repeats, only the versions that w
   const left = [version("d", { n1: 2, n2: 1, n3: 1 }), version("e", { n2: 2 })].map(({ mark }) => mark).sort();
   for (let first = 0; first < versions.length; first++) {
     for (const step of [1, 2, 3, 4]) {
-      const received = new HeardVersions([], () => undefined);
+      const received = new ReceivedVersions([], () => undefined);
       const order = versions.map((_, i) => versions[(first + i * step) % versions.length]!);
-      for (const each of [...order, ...order, ...versions]) received.hear("k", each);
+      for (const each of [...order, ...order, ...versions]) received.record("k", each);
       t.deepEqual(
         received
           .of("k")
@@ -91,9 +91,9 @@ test("received versions: in any order and with repeats, only the versions that w
 });
 
 test("received versions: keys that only Concord writes need no record, except for deletions and advanced clocks", (t) => {
-  const received = new HeardVersions([], () => undefined);
+  const received = new ReceivedVersions([], () => undefined);
   const hear = (text: string, clock: Record<string, number>, writtenNs: number) => {
-    received.hear("k", heardOf(text, clockOf(clock), BigInt(writtenNs)));
+    received.record("k", receivedVersionOf(text, clockOf(clock), BigInt(writtenNs)));
     return received.size;
   };
   t.deepEqual(
@@ -112,8 +112,8 @@ test("an outgoing clock covers the replaced versions, but not the remaining sibl
     held: texts.map((text, i) => ({ text, writtenNs: BigInt(10 + i), sibling: undefined as never })),
     text: texts.at(-1),
   });
-  const outgoing = (key: Parameters<typeof newsOf>[0], ...received: HeardVersion[]) => {
-    const news = newsOf(key, received, 99n);
+  const outgoing = (key: Parameters<typeof outgoingVersionOf>[0], ...received: ReceivedVersion[]) => {
+    const news = outgoingVersionOf(key, received, 99n);
     return news && [news.text, Object.fromEntries([...news.clock].map(([node, counter]) => [node, Number(counter)]))];
   };
   t.deepEqual(outgoing(held("ours")), ["ours", { concord: 10 }]);

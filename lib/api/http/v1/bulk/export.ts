@@ -8,7 +8,7 @@ import * as v from "valibot";
 import type { Kv, KvValue } from "../../../../core/interface/kv.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
-import { answer } from "../../exchange/answer.ts";
+import { httpResponse } from "../../exchange/http-response.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -69,10 +69,10 @@ export function createExport({ kv }: OperationDeps): Operation {
       after: v.optional(after),
     },
     headers: {},
-    answers: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
-    problems: [400],
+    responses: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
+    errorStatuses: [400],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
-    handle: ({ query }) => answer(streamLines(kv, query.prefix, query.after), { "content-type": LINES_TYPE }),
+    handle: ({ query }) => httpResponse(streamLines(kv, query.prefix, query.after), { "content-type": LINES_TYPE }),
   });
 }
 

@@ -8,8 +8,8 @@ import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
 import { parsePair, plainPair, validateJson } from "../../../../core/json/json.ts";
 import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
 import { decimalOf } from "../../../../core/policy/decimal.ts";
-import { policyProblem } from "../../../../core/policy/policy.ts";
-import { HttpError } from "../../exchange/answer.ts";
+import { policyError } from "../../../../core/policy/policy.ts";
+import { HttpError } from "../../exchange/http-response.ts";
 import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
 import { isMerge, type Merge } from "./export.ts";
 
@@ -123,7 +123,7 @@ function mergeIn(members: Members, value: Pick<WantedValue, "contentType" | "val
   if (merge === undefined) return undefined;
   if (!isMerge(merge)) throw new HttpError(400, `"merge" is ${JSON.stringify(merge.slice(0, 60))}; use counter, fields or union`);
   const isNumber = value.contentType === "" && decimalOf(Buffer.from(value.value).toString("utf8")) !== undefined;
-  const problem = merge === "counter" && isNumber ? undefined : policyProblem(merge, value);
+  const problem = merge === "counter" && isNumber ? undefined : policyError(merge, value);
   if (problem !== undefined) throw new HttpError(400, problem);
   return merge;
 }

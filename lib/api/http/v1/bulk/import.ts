@@ -9,10 +9,10 @@ import * as v from "valibot";
 import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import type { Kv, KvOperation, SeparateWrites } from "../../../../core/interface/kv.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
-import { policyProblem } from "../../../../core/policy/policy.ts";
-import { notUtf8, withoutMark } from "../../../../core/json/text.ts";
-import { json, HttpError } from "../../exchange/answer.ts";
-import { ApiError } from "../../exchange/problem.ts";
+import { policyError } from "../../../../core/policy/policy.ts";
+import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
+import { json, HttpError } from "../../exchange/http-response.ts";
+import { ApiError } from "../../exchange/api-error.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { planKey } from "./import-plan.ts";
@@ -84,7 +84,7 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
   /** Only for a dry run. A real write checks the policy itself. */
   const checkPolicy = ({ key, values }: WantedKey): WantedKey => {
     const policy = policies.of(keyToBytes(key));
-    const problem = values.map((value) => policyProblem(policy, value)).find((one) => one !== undefined);
+    const problem = values.map((value) => policyError(policy, value)).find((one) => one !== undefined);
     if (problem !== undefined) throw new HttpError(400, problem);
     return { key, values };
   };
@@ -100,11 +100,11 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
     },
     headers: {},
     body: { [LINES_TYPE]: exportedLine },
-    answers: { 200: { description: "The number of lines with each outcome.", content: { "application/json": responseSchema } } },
-    problems: [400, 413, 503, 507],
+    responses: { 200: { description: "The number of lines with each outcome.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400, 413, 503, 507],
     example: `curl localhost:8001/v1/import -d '{"key":"session/9","value":"abc","ttl":60}'`,
     async handle({ query, incoming }) {
-      const lines = linesIn(withoutMark(await bodies.bytes(incoming, BODY_BYTES_MAX)));
+      const lines = linesIn(withoutBom(await bodies.bytes(incoming, BODY_BYTES_MAX)));
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));

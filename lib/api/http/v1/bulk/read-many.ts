@@ -5,10 +5,10 @@
  */
 import * as v from "valibot";
 import { validateJson } from "../../../../core/json/json.ts";
-import { json } from "../../exchange/answer.ts";
+import { json } from "../../exchange/http-response.ts";
 import { checkKey } from "../../exchange/value.ts";
 import { entry, entryText, PAGE_BYTES } from "../list.ts";
-import { ApiError, problemOf } from "../../exchange/problem.ts";
+import { ApiError, apiErrorOf } from "../../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
 import { sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
@@ -55,8 +55,8 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
     query: { r: v.optional(schemas.r, "1") },
     headers: {},
     body: { "application/json": body },
-    answers: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
-    problems: [400, 413, 503],
+    responses: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400, 413, 503],
     example: `curl localhost:8001/v1/read -d '{"keys":["hello","visits"]}'`,
     async handle({ query, incoming }) {
       const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
@@ -88,7 +88,7 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
         try {
           return kv.get(keys[position]!);
         } catch (error) {
-          const apiError = problemOf(error);
+          const apiError = apiErrorOf(error);
           throw apiError === undefined
             ? error
             : new ApiError(apiError.kind, apiError.message, { ...apiError.details, field: `keys[${position}]` });

@@ -5,8 +5,8 @@
  * passed are kept.
  */
 import * as v from "valibot";
-import { json } from "../../exchange/answer.ts";
-import { handedOver } from "../../../../net/listener/pipelining.ts";
+import { json } from "../../exchange/http-response.ts";
+import { markSubmitted } from "../../../../net/listener/pipelining.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -39,8 +39,8 @@ export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
       w: v.optional(schemas.w, "1"),
     },
     headers: {},
-    answers: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
-    problems: [400, 503, 507],
+    responses: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
+    errorStatuses: [400, 503, 507],
     example: "curl -X DELETE 'localhost:8001/v1/kv?prefix=session/'",
     async handle({ query: { prefix, cursor, w }, outgoing }) {
       const scope = `delete ${prefix}`;
@@ -56,7 +56,7 @@ export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
           page.entries.map(({ key }) => ({ key, value: undefined })),
           { copies: w },
         );
-        const receipt = await (after === undefined ? handedOver(outgoing, written) : written);
+        const receipt = await (after === undefined ? markSubmitted(outgoing, written) : written);
         deleted += receipt.changed.filter(Boolean).length;
         copies = Math.min(copies, receipt.copies);
       } while (after !== undefined && performance.now() < untilMs && !stopping.aborted && !outgoing.closed);

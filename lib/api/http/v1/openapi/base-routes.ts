@@ -37,7 +37,7 @@ function describe(
 ): Description {
   const answers = { [status]: { description, content: { [type]: schema } } };
   const query: Fields = {};
-  return { summary, query, headers: {}, problems: [], example: `curl ${example}`, answers, ...more };
+  return { summary, query, headers: {}, errorStatuses: [], example: `curl ${example}`, responses: answers, ...more };
 }
 
 const jsonBody = (schema: v.GenericSchema) => ({ "application/json": schema });
@@ -57,14 +57,14 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
         "Accepts a pair, an array of pairs, or one pair per line, in the format of GET /store. The response lists ignored fields.",
       query: { w, ttl, token },
       body: jsonBody(pairs),
-      problems: [400, 413, 503, 507],
+      errorStatuses: [400, 413, 503, 507],
     },
   ),
   "GET /store/key": describe(
     "Reads a value",
     "'localhost:8001/store/key?key=hello'",
     { description: "The value.", schema: shown },
-    { description: 'The key may also come as the body {"key":"hello"}.', query: { key: optional("The key.") }, problems: [400, 404] },
+    { description: 'The key may also come as the body {"key":"hello"}.', query: { key: optional("The key.") }, errorStatuses: [400, 404] },
   ),
   "DELETE /store/key": describe(
     "Deletes a key",
@@ -73,7 +73,7 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
     {
       description: 'The key may also come as the body {"key":"hello"}.',
       query: { key: optional("The key."), w, token },
-      problems: [400, 404, 503, 507],
+      errorStatuses: [400, 404, 503, 507],
     },
   ),
   "GET /store/hash": describe("A hash of all data", "localhost:8001/store/hash", {
@@ -84,25 +84,25 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
     "Stores pairs without pushing them to peers",
     `localhost:8001/replicate -d '{"key":"hello","value":"world"}'`,
     { description: "Stored.", schema: v.object({ message: v.string() }) },
-    { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), problems: [400, 413, 503] },
+    { description: "Nodes of the base protocol replicate with this request.", body: jsonBody(pairs), errorStatuses: [400, 413, 503] },
   ),
   "POST /key": describe(
     "Creates a key that does not exist yet",
     `localhost:8001/key -d '{"key1":"value1"}'`,
     { description: "The pair.", schema: oneMember },
-    { description: "409 when this node holds the key already.", body: jsonBody(oneMember), problems: [400, 413, 503, 507] },
+    { description: "409 when this node holds the key already.", body: jsonBody(oneMember), errorStatuses: [400, 413, 503, 507] },
   ),
   "GET /key/{key}": describe(
     "Reads a pair",
     "localhost:8001/key/key1",
     { description: "The pair.", schema: oneMember },
-    { problems: [404] },
+    { errorStatuses: [404] },
   ),
   "DELETE /key/{key}": describe(
     "Deletes a pair",
     "-X DELETE localhost:8001/key/key1",
     { description: "Deleted.", schema: v.object({ message: v.string() }) },
-    { problems: [404, 503, 507] },
+    { errorStatuses: [404, 503, 507] },
   ),
   "GET /ping": describe("Checks that the node responds", "localhost:8001/ping", {
     description: "The node is running.",
@@ -119,13 +119,13 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
       description: "The node is ready for clients.",
       schema: v.object({ ready: v.boolean(), attention: optional("A warning for the operator; GET /status has the details.") }),
     },
-    { problems: [503] },
+    { errorStatuses: [503] },
   ),
   "GET /health": describe(
     "Whether the node has stopped",
     "localhost:8001/health",
     { description: "The node is running.", schema: v.object({ status: v.string() }) },
-    { problems: [503] },
+    { errorStatuses: [503] },
   ),
   "GET /status": describe(
     "The status of the node and its peers",
@@ -155,20 +155,20 @@ export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
         dryRun: optional("true only compares the two nodes."),
         acceptRemovals: optional("true allows removing values even if the peer cannot prove that they were deleted."),
       },
-      problems: [400, 502, 503],
+      errorStatuses: [400, 502, 503],
     },
   ),
   "POST /backup": describe(
     "Takes a backup",
     "-fX POST localhost:8001/backup -o monday.backup",
     { description: "A snapshot of the node, for concord restore.", type: "application/octet-stream" },
-    { description: "concord restore detects a backup that was cut short.", problems: [503] },
+    { description: "concord restore detects a backup that was cut short.", errorStatuses: [503] },
   ),
   "POST /compact": describe(
     "Starts compacting the data file",
     "-X POST localhost:8001/compact",
     { status: 202, description: "Started. GET /status reports it under this number.", schema: v.object({ compaction: v.number() }) },
-    { problems: [503, 507] },
+    { errorStatuses: [503, 507] },
   ),
   "GET /": describe("The node's web page", "localhost:8001", {
     description: "The page, or example commands for clients that do not accept HTML.",

@@ -6,7 +6,7 @@
 import { toJsonSchema, type JsonSchema } from "@valibot/to-json-schema";
 import type { GenericSchema } from "valibot";
 import * as v from "valibot";
-import { PROBLEM_KINDS } from "../../exchange/problem.ts";
+import { PROBLEM_KINDS } from "../../exchange/api-error.ts";
 import type { ResponseSpec, Fields } from "../operation.ts";
 import type { Description } from "./base-routes.ts";
 
@@ -122,7 +122,7 @@ function describeRoute({ method, path, who, operation, errorField }: DescribedRo
     requestBody:
       operation.body === undefined ? undefined : { required: operation.isBodyOptional !== true, content: contentOf(operation.body) },
     responses: {
-      ...Object.fromEntries(Object.entries(operation.answers).map(([status, about]) => [status, responseOf(about)])),
+      ...Object.fromEntries(Object.entries(operation.responses).map(([status, about]) => [status, responseOf(about)])),
       ...problemsOf(operation, errorField),
     },
     security: who === "anybody" ? [] : needsToken ? [token] : [{}, token],
@@ -162,7 +162,7 @@ function problemsOf(operation: Description, errorField: DescribedRoute["errorFie
     errorField === undefined
       ? { "application/problem+json": { schema: { $ref: "#/components/schemas/Problem" } } }
       : { "application/json": { schema: schemaOf(v.object({ [errorField]: v.string() })) } };
-  const own = operation.problems.map((status) => [String(status), { description: titlesOf(status), content }]);
+  const own = operation.errorStatuses.map((status) => [String(status), { description: titlesOf(status), content }]);
   return { ...(Object.fromEntries(own) as Record<string, DocumentedResponse>), default: { description: "Any other problem.", content } };
 }
 

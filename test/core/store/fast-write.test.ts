@@ -53,12 +53,12 @@ test("both paths produce identical rows, notifications and recent removals", asy
           const [held] = store.read(key);
           if (before === "persist") await persist();
           if (before === "remove") store.remove(key, undefined, nowMs);
-          if (before === "renounce") store.renounceIncarnation();
+          if (before === "renounce") store.rotateIncarnation();
           if (before === "touch" && held !== undefined)
             store.put(key, { ...held, expiresAtMs: 0, observed: [held.dot], isStored: true, touches: [held] }, nowMs);
         }
         const expected = general.store.put(key, input, nowMs);
-        const got = fast.store.putPlain(key, input, nowMs);
+        const got = fast.store.putFast(key, input, nowMs);
         if (got === undefined) {
           declined++;
           fast.store.put(key, input, nowMs);
@@ -79,6 +79,6 @@ test("both paths produce identical rows, notifications and recent removals", asy
 
 test("many writes in one millisecond, with ticks of up to three bytes", async (t) => {
   const { store } = await openTestStore("n");
-  for (let i = 0; i <= 2 ** 14 + 1; i++) assert.equal(store.putPlain("a", json("1"), 1_000)?.after[0]?.stamp.tick, i);
+  for (let i = 0; i <= 2 ** 14 + 1; i++) assert.equal(store.putFast("a", json("1"), 1_000)?.after[0]?.stamp.tick, i);
   t.deepEqual(contradictions(store), []);
 });

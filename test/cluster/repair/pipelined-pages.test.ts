@@ -34,7 +34,7 @@ test("a large page is merged in slices, and the next page is requested before th
   const merged: MergeOutcome[] = [];
   t.is(pull.onAnswer(exchanged(pull.request(1), b), NOW, merged), undefined);
   t.is(merged.length, SLICE_ENTRIES_MAX);
-  t.deepEqual([pull.isBusy, pull.needsRequest, pull.hasAll], [true, true, false]);
+  t.deepEqual([pull.isBusy, pull.needsRequest, pull.hasLastPage], [true, true, false]);
   const second = exchanged(pull.request(2), b);
   t.true(Math.min(...second.entries.map(({ key }) => Number(key.slice(1)))) >= 500, "the dots of the first page are not requested again");
   pull.onAnswer(second, NOW, merged);
@@ -42,7 +42,7 @@ test("a large page is merged in slices, and the next page is requested before th
   t.deepEqual([pull.isBusy, pull.needsRequest], [true, false], "two pages are queued, so no third is requested");
   while (!pull.needsRequest) pull.advance(merged);
   pull.onAnswer(exchanged(pull.request(3), b), NOW, merged);
-  t.deepEqual([pull.hasAll, pull.needsRequest], [true, false], "no request follows the last page");
+  t.deepEqual([pull.hasLastPage, pull.needsRequest], [true, false], "no request follows the last page");
   let result: PullResult | undefined;
   while (result === undefined) {
     const before = merged.length;

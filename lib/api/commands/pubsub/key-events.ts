@@ -5,10 +5,10 @@
  * type (`set`, `hset`, `sadd`) or its removal (`del`, `expired`), not the command. Changes in one batch may be reported as one event. Each
  * node notifies its own subscribers, and only watches while it has any.
  */
-import type { KvEvent } from "../../core/interface/kv.ts";
+import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Channels } from "./channels.ts";
-import { Refused } from "../commands/reply.ts";
-import type { Values } from "../commands/values.ts";
+import { CommandError } from "../reply.ts";
+import type { Values } from "../values.ts";
 
 export interface KeyEvents {
   /** The value of `notify-keyspace-events`; "" disables notifications. */
@@ -33,13 +33,13 @@ export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
     const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(key, value)] : REMOVALS[kind];
     if (!flags.includes(flag)) return;
     const notify = (channel: string, message: string): void =>
-      void channels.tell({ channel: Buffer.from(channel, "utf8"), message: Buffer.from(message, "utf8") });
+      void channels.deliver({ channel: Buffer.from(channel, "utf8"), message: Buffer.from(message, "utf8") });
     if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@0__:${key}`, event);
     if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@0__:${event}`, key);
   };
 
   const updateWatch = (): void => {
-    const isWanted = /[KE]/.test(flags) && channels.isHeard("__key");
+    const isWanted = /[KE]/.test(flags) && channels.hasSubscribersFor("__key");
     if (isWanted) stop ??= values.kv.watch("", onEvent);
     else {
       stop?.();
@@ -54,7 +54,8 @@ export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
     },
     set flags(value) {
       const unknown = [...value].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
-      if (unknown !== undefined) throw new Refused(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
+      if (unknown !== undefined)
+        throw new CommandError(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
       flags = value.replaceAll("A", CLASSES);
       updateWatch();
     },

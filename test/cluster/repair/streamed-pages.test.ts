@@ -8,7 +8,7 @@ import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import { decodeEntriesSteps, encodeEntriesSteps, encodeFrame, finished } from "../../../lib/core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
-import { PageReader, mayGoOn, PageSender } from "../../../lib/core/wire/pages.ts";
+import { PageReader, canStream, PageSender } from "../../../lib/core/wire/pages.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
@@ -51,7 +51,7 @@ class Stream {
   }
 
   answer(asked: RepairRequest): RepairAnswer {
-    const goesOn = asked.goesOnFrom !== undefined && this.#sender !== undefined;
+    const goesOn = asked.continuesFrom !== undefined && this.#sender !== undefined;
     this.lastRequest = goesOn ? this.#sender!.nextRequest : read<RepairRequest>(encodeFrame(asked));
     assert.ok(!goesOn || this.lastRequest.seen.covers(asked.seen), "the initiator claims dots that no page has covered");
     const answered = answerRequest(this.#from, this.lastRequest);
@@ -71,7 +71,7 @@ class Stream {
   }
 
   #begin(request: RepairRequest, answer: RepairAnswer): RepairAnswer {
-    this.#sender = mayGoOn(request, answer) ? new PageSender(request, answer) : undefined;
+    this.#sender = canStream(request, answer) ? new PageSender(request, answer) : undefined;
     const first = read<RepairAnswer>(encodeFrame(answer));
     this.#receiver = new PageReader(first);
     return first;
@@ -105,20 +105,20 @@ test("a repeated or different request does not continue the stream", async (t) =
   const [a, b] = [(await openTestStore("a")).store, await createFilled("b")];
   const pull = new Pull(a, "delta", SMALL_PAGES, true);
   const first = pull.request(1);
-  t.is(first.goesOnFrom, undefined);
+  t.is(first.continuesFrom, undefined);
   pull.onAnswer(answerRequest(b, first), NOW, []);
-  t.is(pull.request(2).goesOnFrom, 1);
-  t.is(pull.request(3).goesOnFrom, undefined, "the second page did not come in time");
+  t.is(pull.request(2).continuesFrom, 1);
+  t.is(pull.request(3).continuesFrom, undefined, "the second page did not come in time");
 });
 
 test("a request for specific dots, with a sketch, or for a comparison gets a single page", async (t) => {
   const b = await createFilled("b");
   const answer = answerRequest(b, PLAIN);
-  t.true(mayGoOn(PLAIN, answer));
-  t.false(mayGoOn({ ...PLAIN, wanted: b.context }, answer));
-  t.false(mayGoOn({ ...PLAIN, sketch: new Uint8Array(12) }, answer));
-  t.false(mayGoOn({ ...PLAIN, bytesMax: 0 }, answer));
-  t.false(mayGoOn(PLAIN, answerRequest(b, { ...PLAIN, bytesMax: 100_000 })), "it is the last one");
+  t.true(canStream(PLAIN, answer));
+  t.false(canStream({ ...PLAIN, wanted: b.context }, answer));
+  t.false(canStream({ ...PLAIN, sketch: new Uint8Array(12) }, answer));
+  t.false(canStream({ ...PLAIN, bytesMax: 0 }, answer));
+  t.false(canStream(PLAIN, answerRequest(b, { ...PLAIN, bytesMax: 100_000 })), "it is the last one");
 });
 
 test("a responder that loses a write after the first page reports it, so that it does not look deleted", async (t) => {
@@ -216,7 +216,7 @@ test("the last page yields the responder's whole context, whatever the initiator
   for (const name of ["c", "d", "e"]) pullToEnd(b, await createFilled(name, 10));
   const line = new Stream(b);
   let answer = line.answer(PLAIN);
-  while (answer.more) answer = line.answer({ ...PLAIN, goesOnFrom: 1 });
+  while (answer.more) answer = line.answer({ ...PLAIN, continuesFrom: 1 });
   t.is(answer.context.from, "seen");
   t.true(absoluteOf(answer.context, PLAIN.seen).equals(b.context));
 });

@@ -1,8 +1,8 @@
 /** Pub/sub commands: PUBLISH, which every protocol can run, and the subscription commands of a Redis connection. */
-import { NO_KEYS, type Command } from "./command.ts";
-import { parseGlob } from "./glob.ts";
-import { Push, Refused, Several, type Reply } from "./reply.ts";
-import type { Channels, SubscriptionKind, Subscriptions } from "../redis/channels.ts";
+import { NO_KEYS, type Command } from "../command.ts";
+import { parseGlob } from "../glob.ts";
+import { Push, CommandError, MultiReply, type Reply } from "../reply.ts";
+import type { Channels, SubscriptionKind, Subscriptions } from "./channels.ts";
 
 export const PUBLISH: Command = {
   name: "PUBLISH",
@@ -18,7 +18,7 @@ export const PUBLISH: Command = {
 const REPLY_KINDS = { channel: ["subscribe", "unsubscribe"], pattern: ["psubscribe", "punsubscribe"] } as const;
 
 export function subscribe(subscriptions: Subscriptions, kind: SubscriptionKind, names: readonly Buffer[]): Reply {
-  return new Several(names.map((name) => new Push([REPLY_KINDS[kind][0], name, subscriptions.add(kind, name.toString("latin1"))])));
+  return new MultiReply(names.map((name) => new Push([REPLY_KINDS[kind][0], name, subscriptions.add(kind, name.toString("latin1"))])));
 }
 
 /** Without names, removes every subscription of this kind. */
@@ -26,14 +26,16 @@ export function unsubscribe(subscriptions: Subscriptions, kind: SubscriptionKind
   const args = names.length > 0 ? names : subscriptions.names(kind).map((name) => Buffer.from(name, "latin1"));
   const word = REPLY_KINDS[kind][1];
   if (args.length === 0) return new Push([word, null, subscriptions.count]);
-  return new Several(args.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
+  return new MultiReply(args.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
 }
 
-export function tellOfChannels(channels: Channels, word: string, args: readonly Buffer[]): Reply {
+export function runPubsub(channels: Channels, word: string, args: readonly Buffer[]): Reply {
   if (word === "NUMPAT" && args.length === 0) return channels.patterns();
-  if (word === "NUMSUB") return args.flatMap((name) => [name, channels.listenersOf(name.toString("latin1"))]);
+  if (word === "NUMSUB") return args.flatMap((name) => [name, channels.countSubscribers(name.toString("latin1"))]);
   if (word !== "CHANNELS" || args.length > 1)
-    throw new Refused(`ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`);
+    throw new CommandError(
+      `ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`,
+    );
   const glob = args.length === 0 ? undefined : parseGlob(args[0]!.toString("latin1"));
   return channels
     .channels()

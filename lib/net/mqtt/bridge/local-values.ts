@@ -10,36 +10,36 @@ import { dotsSeenIn } from "../../../core/policy/stored.ts";
 import type { Policies } from "../../../core/policy/names.ts";
 import type { StorageReader } from "../../../core/ports.ts";
 
-export interface HeldValue {
+export interface LocalValue {
   readonly text: string;
   /** Unix time in nanoseconds, later than that of every write that this one has seen. */
   readonly writtenNs: bigint;
   readonly sibling: Sibling;
 }
 
-export interface HeldKey {
+export interface LocalKey {
   /** Oldest first. */
-  readonly held: readonly HeldValue[];
+  readonly held: readonly LocalValue[];
   /** The value that a read returns; undefined if the key is absent. */
   readonly text: string | undefined;
 }
 
-export interface HeldOptions {
+export interface LocalValuesOptions {
   readonly storage: Pick<StorageReader, "get">;
   readonly policies: Policies;
   readonly digestKey: DigestKey;
   readonly nowMs: () => number;
 }
 
-export class HeldValues {
-  readonly #options: HeldOptions;
+export class LocalValues {
+  readonly #options: LocalValuesOptions;
 
-  constructor(options: HeldOptions) {
+  constructor(options: LocalValuesOptions) {
     this.#options = options;
   }
 
   /** Throws `damaged`. */
-  of(key: string): HeldKey {
+  of(key: string): LocalKey {
     const { storage, policies, nowMs } = this.#options;
     const now = nowMs();
     const bytes = keyToBytes(key);
@@ -51,7 +51,7 @@ export class HeldValues {
   }
 
   /** The token for a write that has seen exactly these values. */
-  tokenOf(key: string, seen: readonly HeldValue[]): string {
+  tokenOf(key: string, seen: readonly LocalValue[]): string {
     return encodeToken(this.#options.digestKey, keyToBytes(key), dotsSeenIn(seen.map(({ sibling }) => sibling)));
   }
 }

@@ -1,8 +1,8 @@
 /** Checks that opening a store finds the damage that was injected, and reports no other. */
 import type { Opened } from "../../core/store/store-open.ts";
-import type { Disk } from "./disk.ts";
+import type { Disk } from "../world/disk.ts";
 import type { DiskFate } from "../plan.ts";
-import type { World } from "./world.ts";
+import type { World } from "../world/world.ts";
 
 /** `wasHit`: bits flipped while the store was opening, so the damage may have been missed. */
 export function checkOpening(

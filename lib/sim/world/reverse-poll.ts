@@ -6,11 +6,11 @@ import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { Node } from "../../cluster/node/node.ts";
-import { Visits } from "../../cluster/node/reverse-poll.ts";
+import { ReversePolling } from "../../cluster/node/reverse-poll.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 
 /** Receives the result of a reverse poll: the peer's message, or undefined if it had none. */
-export type Heard = (polled: Message | undefined | "failed") => void;
+export type PollCallback = (polled: Message | undefined | "failed") => void;
 
 /** The machine that polls. */
 interface PollingMachine {
@@ -19,9 +19,9 @@ interface PollingMachine {
   whenAwake(happen: () => void): void;
 }
 
-interface VisitsDeps {
+interface ReversePollDeps {
   readonly machine: PollingMachine;
-  readonly network: { visit(from: string, to: string, message: Message, waits: boolean, onResult: Heard): void };
+  readonly network: { visit(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void };
   readonly transport: Transport;
   readonly replica: Replica;
   readonly node: () => Node;
@@ -32,11 +32,11 @@ interface VisitsDeps {
 /** The node that receives a message. */
 interface Recipient {
   readonly node: Node;
-  readonly visits: Visits | undefined;
+  readonly visits: ReversePolling | undefined;
 }
 
-export function createVisits({ machine, network, transport, replica, node, later }: VisitsDeps): Visits {
-  return new Visits({
+export function createReversePolls({ machine, network, transport, replica, node, later }: ReversePollDeps): ReversePolling {
+  return new ReversePolling({
     address: machine.name,
     transport,
     visit: (to, message, waits, onResult) => network.visit(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
@@ -51,7 +51,7 @@ export function createVisits({ machine, network, transport, replica, node, later
 }
 
 /** Delivers a peer's request, or the reply to a request of this node. */
-export function hearMessage(
+export function receiveMessage(
   { node, visits }: Recipient,
   from: string,
   message: Message,
@@ -62,7 +62,7 @@ export function hearMessage(
   else visits.request(from, message, reply);
 }
 
-export function hearVisit({ visits }: Recipient, from: string, message: Message, answer: Heard): void {
+export function receiveReversePoll({ visits }: Recipient, from: string, message: Message, answer: PollCallback): void {
   if (message.kind === "ping") visits?.wait(message, answer);
-  else answer(visits?.take(message) === true ? undefined : "failed");
+  else answer(visits?.acceptReply(message) === true ? undefined : "failed");
 }

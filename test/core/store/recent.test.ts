@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import { digestAfter, encodeSiblings, lastingTypeAt } from "../../lib/core/data/codec.ts";
-import { Context } from "../../lib/core/data/context.ts";
-import { formatDot, type Dot } from "../../lib/core/data/dot.ts";
-import { RecentDeletions } from "../../lib/core/store/recent.ts";
-import { RecentRemovals } from "../../lib/core/store/removals.ts";
-import { Ring } from "../../lib/core/data/ring-buffer.ts";
-import { holds } from "../support/property.ts";
-import { dots } from "../support/stores.ts";
+import { digestAfter, encodeSiblings, lastingTypeAt } from "../../../lib/core/data/codec.ts";
+import { Context } from "../../../lib/core/data/context.ts";
+import { formatDot, type Dot } from "../../../lib/core/data/dot.ts";
+import { RecentDeletions } from "../../../lib/core/store/recent.ts";
+import { RecentRemovals } from "../../../lib/core/store/removals.ts";
+import { Ring } from "../../../lib/core/data/ring-buffer.ts";
+import { holds } from "../../support/property.ts";
+import { dots } from "../../support/stores.ts";
 
 const [a1, a2, a3, a4, a5, a6] = dots("aaaaaaaa", 1, 2, 3, 4, 5, 6) as [Dot, Dot, Dot, Dot, Dot, Dot];
 
@@ -52,14 +52,14 @@ test("deletions: the list is incomplete for a peer that lacks an evicted or earl
   const before = Context.of([a1]);
   const deletions = new RecentDeletions(2, before);
   for (const dot of [a2, a3]) deletions.add(dot, "k");
-  t.false(deletions.namesAll(Context.of([a1, a3])));
-  t.true(deletions.namesAll(Context.of([a2, a3])));
+  t.false(deletions.listsAll(Context.of([a1, a3])));
+  t.true(deletions.listsAll(Context.of([a2, a3])));
   deletions.add(a4, "k");
-  t.false(deletions.namesAll(Context.of([a2, a3])));
-  t.true(deletions.namesAll(Context.of([a3, a4])));
+  t.false(deletions.listsAll(Context.of([a2, a3])));
+  t.true(deletions.listsAll(Context.of([a3, a4])));
   deletions.forget(Context.of([a6]));
-  t.false(deletions.namesAll(Context.of([a6])));
-  t.true(deletions.namesAll(new Context()));
+  t.false(deletions.listsAll(Context.of([a6])));
+  t.true(deletions.listsAll(new Context()));
   t.true(before.equals(Context.of([a1])), "the original context is unchanged");
 });
 
@@ -78,7 +78,7 @@ test("a ring keeps the last items, oldest first, and returns the evicted one", (
 });
 
 const stillHeld = (removals: RecentRemovals, theirs: readonly Dot[], ...except: string[]): string[] =>
-  removals.unheardBy(Context.of(theirs), new Set(except)).map(formatDot);
+  removals.stillHeldBy(Context.of(theirs), new Set(except)).map(formatDot);
 
 test("removals: a peer still holds the values that it has seen and whose removal it has not seen", (t) => {
   const removals = new RecentRemovals(10);
@@ -144,7 +144,7 @@ test("removals: packed removals behave like decoded ones, for any key and value 
         const resultsOf = (removals: RecentRemovals) => [
           removals.of(key),
           removals.keys(),
-          removals.unheardBy(peerContext, new Set(["k"])),
+          removals.stillHeldBy(peerContext, new Set(["k"])),
         ];
         assert.deepEqual(resultsOf(packed), resultsOf(plain));
       }

@@ -4,7 +4,7 @@
  * All kinds are listed in one table. A document's `type` links to its kind on the /docs page.
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
-import { answer, HttpError, errorAnswer, RETRY, type Answer } from "./answer.ts";
+import { httpResponse, HttpError, errorResponse, RETRY, type HttpResponse } from "./http-response.ts";
 
 export interface ProblemKind {
   readonly status: number;
@@ -77,15 +77,15 @@ export class ApiError extends Error {
   }
 }
 
-export function problemResponse({ kind, message, details }: ApiError): Answer {
+export function problemResponse({ kind, message, details }: ApiError): HttpResponse {
   const { status, title, hint } = PROBLEM_KINDS[kind];
   const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field: details.field });
   const headers = { ...(RETRYABLE.has(kind) ? RETRY : {}), ...details.headers, "content-type": "application/problem+json" };
-  return answer(text, headers, status);
+  return httpResponse(text, headers, status);
 }
 
 /** Undefined for an error that is not meant for the client. */
-export function problemOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): ApiError | undefined {
+export function apiErrorOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): ApiError | undefined {
   if (error instanceof ApiError) return error;
   if (error instanceof HttpError) return new ApiError(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
   if (!(error instanceof ConcordError)) return undefined;
@@ -96,8 +96,8 @@ export function problemOf(error: unknown, fieldOf: (operation: number) => string
 }
 
 /** An error raised before the handler runs, in the format that the path uses for errors. */
-export function errorResponseForPath(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): Answer {
-  if (!path.startsWith("/v1/")) return errorAnswer(status, text, headers);
+export function errorResponseForPath(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): HttpResponse {
+  if (!path.startsWith("/v1/")) return errorResponse(status, text, headers);
   return problemResponse(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
 }
 

@@ -2,7 +2,7 @@
  * Fast path for the most common write: a small value without a TTL that creates a key or replaces a similar value.
  *
  * Nothing has to be merged or compared, so the old record is not decoded, and the new one reuses bytes that are the same for most writes.
- * The rows are byte for byte those of the general path (Store.put); test/core/store/plain-write.test.ts checks this.
+ * The rows are byte for byte those of the general path (Store.put); test/core/store/fast-write.test.ts checks this.
  */
 import { Memory } from "../data/byte-views.ts";
 import { ByteWriter, putChars } from "../data/bytes.ts";
@@ -18,7 +18,7 @@ import type { Changed, LocalWrite } from "./change.ts";
 const VALUE_BYTES_MAX = 2_048;
 
 /** Whether the write has a small value and no options. */
-export function isPlain(input: LocalWrite): boolean {
+export function qualifiesForFastPath(input: LocalWrite): boolean {
   const more =
     input.observed ?? input.increment ?? input.increments ?? input.parts ?? input.writtenMs ?? input.touches ?? input.keptExpiryMs;
   return more === undefined && input.expiresAtMs === 0 && input.value.length <= VALUE_BYTES_MAX;
@@ -46,7 +46,7 @@ export interface EncodedValue extends StoredValue {
 }
 
 /** The result of a fast-path write. The siblings are built lazily, for watchers. */
-export class PlainChange implements Changed {
+export class FastChange implements Changed {
   readonly key: EntryKey;
   readonly dots: Dot;
   readonly #old: StoredValue | undefined;
@@ -82,7 +82,7 @@ export class PlainChange implements Changed {
 }
 
 /** Encodes the records of fast-path writes. The output equals that of `encodeSiblings`. */
-export class PlainRecords {
+export class FastRecordEncoder {
   readonly #writer: string;
   /** The last record. Its prefix is reused until the incarnation changes. */
   #memory = new Memory(Buffer.alloc(0));

@@ -6,13 +6,13 @@
  *
  * Names have one character per byte (latin1), so comparison and pattern matching work on bytes, as in Redis.
  */
-import { parseGlob, type Glob } from "../commands/glob.ts";
-import { encodeReplies, Push, Refused, type Protocol, type Reply } from "../commands/reply.ts";
+import { parseGlob, type Glob } from "../glob.ts";
+import { encodeReplies, Push, CommandError, type Protocol, type Reply } from "../reply.ts";
 
 /** A client's connection. */
-export interface Listener {
+export interface Subscriber {
   readonly protocol: Protocol;
-  tell(bytes: Buffer): void;
+  sendMessage(bytes: Buffer): void;
 }
 
 export interface Publication {
@@ -24,19 +24,19 @@ export interface Channels {
   /** Delivers locally and forwards to the other nodes. Returns the number of local subscribers. */
   publish(publication: Publication): number;
   /** Delivers to local subscribers only, and returns their number. */
-  tell(publication: Publication): number;
+  deliver(publication: Publication): number;
   /** How many local subscribers would receive a message on this channel. */
-  reach(channel: Uint8Array): number;
+  countReceivers(channel: Uint8Array): number;
   /** Creates the subscription set of one client. */
-  open(subscriber: Listener): Subscriptions;
+  open(subscriber: Subscriber): Subscriptions;
   /** Called when a channel or pattern gets its first subscriber or loses its last. */
   onChange(changed: () => void): void;
   /** The channels that have subscribers. */
   channels(): readonly string[];
-  listenersOf(channel: string): number;
+  countSubscribers(channel: string): number;
   patterns(): number;
   /** Whether any subscription could match a channel name with this prefix. */
-  isHeard(prefix: string): boolean;
+  hasSubscribersFor(prefix: string): boolean;
 }
 
 export type SubscriptionKind = "channel" | "pattern";
@@ -55,20 +55,20 @@ const SUBSCRIPTIONS_MAX = 10_000;
 
 interface Pattern {
   readonly glob: Glob;
-  readonly subscribers: Set<Listener>;
+  readonly subscribers: Set<Subscriber>;
 }
 
 /** `toPeers` forwards a published message to the other nodes. */
 export function createChannels(toPeers: (publication: Publication) => void): Channels {
-  const channels = new Map<string, Set<Listener>>();
+  const channels = new Map<string, Set<Subscriber>>();
   const patterns = new Map<string, Pattern>();
   const changed: (() => void)[] = [];
 
-  const subscribersAt = (kind: SubscriptionKind, name: string): Set<Listener> | undefined =>
+  const subscribersAt = (kind: SubscriptionKind, name: string): Set<Subscriber> | undefined =>
     kind === "channel" ? channels.get(name) : patterns.get(name)?.subscribers;
 
-  const register = (kind: SubscriptionKind, name: string): Set<Listener> => {
-    const subscribers = new Set<Listener>();
+  const register = (kind: SubscriptionKind, name: string): Set<Subscriber> => {
+    const subscribers = new Set<Subscriber>();
     if (kind === "channel") channels.set(name, subscribers);
     else patterns.set(name, { glob: parseGlob(name), subscribers });
     return subscribers;
@@ -82,7 +82,7 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
     return receivers;
   };
 
-  const open = (subscriber: Listener): Subscriptions => {
+  const open = (subscriber: Subscriber): Subscriptions => {
     const own = { channel: new Set<string>(), pattern: new Set<string>() };
     // `count` is a plain field because it is read before every command.
     const recount = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
@@ -91,7 +91,7 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
       add(kind, name) {
         if (own[kind].has(name)) return recount();
         if (recount() >= SUBSCRIPTIONS_MAX)
-          throw new Refused(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
+          throw new CommandError(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
         own[kind].add(name);
         const existing = subscribersAt(kind, name);
         (existing ?? register(kind, name)).add(subscriber);
@@ -115,7 +115,7 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
   };
 
   return {
-    tell: deliver,
+    deliver,
     open,
     publish(publication) {
       toPeers(publication);
@@ -123,14 +123,14 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
     },
     onChange: (callback) => void changed.push(callback),
     channels: () => [...channels.keys()],
-    listenersOf: (channel) => channels.get(channel)?.size ?? 0,
+    countSubscribers: (channel) => channels.get(channel)?.size ?? 0,
     patterns: () => patterns.size,
-    reach(channel) {
+    countReceivers(channel) {
       const name = latin1Of(channel);
       const all = [...patterns.values()].filter(({ glob }) => glob.matches(name));
       return all.reduce((sum, { subscribers }) => sum + subscribers.size, channels.get(name)?.size ?? 0);
     },
-    isHeard(prefix) {
+    hasSubscribersFor(prefix) {
       for (const name of channels.keys()) if (name.startsWith(prefix)) return true;
       for (const { glob } of patterns.values()) if (glob.prefix.startsWith(prefix) || prefix.startsWith(glob.prefix)) return true;
       return false;
@@ -138,14 +138,14 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
   };
 }
 
-function sendToAll(subscribers: ReadonlySet<Listener> | undefined, parts: readonly Reply[]): number {
+function sendToAll(subscribers: ReadonlySet<Subscriber> | undefined, parts: readonly Reply[]): number {
   if (subscribers === undefined) return 0;
   const encoded = new Map<Protocol, Buffer>();
   for (const subscriber of subscribers) {
     const { protocol } = subscriber;
     let bytes = encoded.get(protocol);
     if (bytes === undefined) encoded.set(protocol, (bytes = encodeReplies([new Push(parts)], protocol)));
-    subscriber.tell(bytes);
+    subscriber.sendMessage(bytes);
   }
   return subscribers.size;
 }

@@ -29,7 +29,7 @@ export interface Submitted {
   /** The dots of the token; undefined without one. */
   readonly observed: readonly Dot[] | undefined;
   /** An incarnation that the node must have abandoned before this operation. */
-  shunned?: Incarnation | undefined;
+  retiredIncarnation?: Incarnation | undefined;
   /** The write's condition: the key is absent, or holds exactly these dots. Undefined without a condition. */
   readonly demand?: "free" | readonly Dot[] | undefined;
   /** A touch rewrites each value with a new expiry. */
@@ -38,7 +38,7 @@ export interface Submitted {
   readonly records: WriteRecord[];
 }
 
-export class View {
+export class StoreObserver {
   readonly #world: World;
   readonly #node: string;
   readonly #clock: NodeClock;
@@ -96,23 +96,23 @@ export class View {
   }
 
   /** Called before each message, tick and sweep, so that a peer only counts as a time source if it was met before the decision. */
-  noteWhoWasMet(): void {
+  recordMetPeers(): void {
     if (this.#replica !== undefined) this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
   }
 
   /** Call this just before the client's operations reach the node. */
   submit(submitted: readonly Submitted[]): void {
-    for (const operation of submitted) operation.shunned = this.#shunned;
+    for (const operation of submitted) operation.retiredIncarnation = this.#shunned;
     this.#submitted.push(...submitted);
   }
 
   /** The node is about to learn that its incarnation is in use elsewhere. Later operations must get dots of a new incarnation. */
-  shun(incarnation: Incarnation): void {
+  expectRotation(incarnation: Incarnation): void {
     this.#shunned = incarnation;
   }
 
   /** Call this when the write batch is closed and submitted to the disk. */
-  endTurn(): BatchFate {
+  endBatch(): BatchFate {
     for (const { dot, key } of this.#ended) {
       if (this.#world.ledger.isSuperseded(dot, this)) continue;
       this.#fail("value-lost", `${this.#name(dot)} of ${key} is gone, but no write replaced or deleted it`);
@@ -175,7 +175,7 @@ export class View {
 
   #intercept(store: Store): void {
     const put = store.put.bind(store);
-    const putPlain = store.putPlain.bind(store);
+    const putPlain = store.putFast.bind(store);
     const remove = store.remove.bind(store);
     const sweep = store.sweep.bind(store);
     const merge = store.merge.bind(store);
@@ -184,7 +184,7 @@ export class View {
       this.#onPut(change, input);
       return change;
     };
-    store.putPlain = (key, input, nowMs) => {
+    store.putFast = (key, input, nowMs) => {
       const change = putPlain(key, input, nowMs);
       if (change !== undefined) this.#onPut({ key, before: change.before, after: change.after, dot: change.dots }, input);
       return change;
@@ -205,7 +205,7 @@ export class View {
       }
     };
     store.sweep = (expiredBeforeMs, limit, nowMs) => {
-      this.noteWhoWasMet();
+      this.recordMetPeers();
       this.#sweeping = true;
       try {
         return sweep(expiredBeforeMs, limit, nowMs);
@@ -261,7 +261,7 @@ export class View {
     const record = ledger.issue({ dot, key, node: this.#node, life: this, sibling, observed, isClients });
     if (record === undefined) return this.#fail("dot-issued-twice", `${this.#name(dot)} was issued before`);
     if (ledger.name(dot.incarnation, this.#node)) coverage.count("new-incarnation");
-    if (submitted.shunned === dot.incarnation)
+    if (submitted.retiredIncarnation === dot.incarnation)
       this.#fail("incarnation-kept", `${this.#name(dot)} uses an incarnation that is in use elsewhere`);
     submitted.records.push(record);
     this.#issued.push(record);
@@ -273,7 +273,7 @@ export class View {
     if (sibling !== undefined && sibling.touched === undefined) this.#checkStamp(sibling);
     if (sibling !== undefined) this.#world.lifetimes.issue(this.#node, sibling, this.#clock.now().wallMs);
     if (this.#sweeping) this.#checkSweep(before, siblings);
-    this.#world.say(() => {
+    this.#world.log(() => {
       const what = sibling === undefined ? (this.#sweeping ? "sweeps" : "deletes") : "writes";
       return `${this.#node} ${what} ${key} as ${this.#name(dot)}, having seen ${observed.map((seen) => this.#name(seen)).join(" ") || "nothing"}`;
     });

@@ -8,7 +8,7 @@ export function machineAt(address: string): string {
   return address.split("~", 1)[0]!;
 }
 
-export class Spelling {
+export class AddressAliases {
   /** The address used for each request, by exchange number. */
   readonly #requested = new Map<number, string>();
   /** The address last used for each machine. */

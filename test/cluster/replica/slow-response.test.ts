@@ -26,7 +26,7 @@ async function createRequesting(): Promise<{ readonly replica: Replica; readonly
 function minute(replica: Replica, exchange: number, heard: boolean): Output[] {
   const outputs: Output[] = [];
   for (let ms = 1_000; ms <= 4 * timeoutMs; ms += 1_000) {
-    replica.step({ type: "moving", to: "b", exchange, heard }, at(ms));
+    replica.step({ type: "moving", to: "b", exchange, isReceiving: heard }, at(ms));
     outputs.push(...replica.step({ type: "tick" }, at(ms)));
   }
   return outputs;

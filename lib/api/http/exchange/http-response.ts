@@ -5,7 +5,7 @@
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   /** Lower-case names. Content-Length is added when the response is sent. */
   readonly headers: Readonly<Record<string, string>>;
@@ -16,24 +16,24 @@ export interface Answer {
 const NO_HEADERS = {};
 const JSON_HEADERS = { "content-type": "application/json" };
 
-export function answer(body: Answer["body"], headers: Answer["headers"] = NO_HEADERS, status = 200): Answer {
+export function httpResponse(body: HttpResponse["body"], headers: HttpResponse["headers"] = NO_HEADERS, status = 200): HttpResponse {
   return { status, headers, body };
 }
 
-export function json(text: string | Uint8Array, status = 200): Answer {
+export function json(text: string | Uint8Array, status = 200): HttpResponse {
   return { status, headers: JSON_HEADERS, body: text };
 }
 
-export function withHeaders({ status, headers, body }: Answer, more: Answer["headers"]): Answer {
+export function withHeaders({ status, headers, body }: HttpResponse, more: HttpResponse["headers"]): HttpResponse {
   return { status, headers: { ...headers, ...more }, body };
 }
 
 /** Rejects a request with this status. */
 export class HttpError extends Error {
   readonly status: number;
-  readonly headers: Answer["headers"];
+  readonly headers: HttpResponse["headers"];
 
-  constructor(status: number, message: string, headers: Answer["headers"] = NO_HEADERS) {
+  constructor(status: number, message: string, headers: HttpResponse["headers"] = NO_HEADERS) {
     super(message);
     this.name = "HttpError";
     this.status = status;
@@ -48,7 +48,12 @@ export const CLOSE = { connection: "close" } as const;
 export const RETRY = { "retry-after": "1" } as const;
 
 /** `{"error":"…"}`. `name` replaces "error" as the field name. */
-export function errorAnswer(status: number, message: string, headers: Answer["headers"] = NO_HEADERS, name = "error"): Answer {
+export function errorResponse(
+  status: number,
+  message: string,
+  headers: HttpResponse["headers"] = NO_HEADERS,
+  name = "error",
+): HttpResponse {
   return { status, headers: { ...JSON_HEADERS, ...headers }, body: `{"${name}":${JSON.stringify(message)}}` };
 }
 

@@ -1,8 +1,8 @@
 /** Checks every few seconds that each queue and list is within its limit. */
-import { INBOX_MAX } from "../cluster/node/node.ts";
-import { REPLICA_DEFAULTS } from "../cluster/config.ts";
-import type { Machine } from "./world/machine.ts";
-import type { World } from "./world/world.ts";
+import { INBOX_MAX } from "../../cluster/node/node.ts";
+import { REPLICA_DEFAULTS } from "../../cluster/config.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
 
 export function checkLimits(world: World, machine: Machine): void {
   if (machine.life === undefined) return;

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "./request.ts";
 import { curlOf } from "./curl.ts";
-import type { Fingerprint } from "./print.ts";
+import type { Fingerprint } from "./fingerprint.ts";
 
 /** Shows a hash's fingerprint: its pattern and its word. */
 export function HashBadge({ print, isOld = false }: { readonly print: Fingerprint | undefined; readonly isOld?: boolean }) {

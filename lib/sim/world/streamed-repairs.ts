@@ -6,7 +6,7 @@
  * responses are requested page by page.
  */
 import type { Message, RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
-import { PageReader, mayGoOn, PageSender } from "../../core/wire/pages.ts";
+import { PageReader, canStream, PageSender } from "../../core/wire/pages.ts";
 
 interface OpenStream {
   readonly request: RepairRequest;
@@ -18,7 +18,7 @@ interface OpenStream {
   reader?: PageReader;
 }
 
-export class Onward {
+export class StreamedRepairs {
   readonly #onPage: () => void;
   /** Keyed by initiator and responder. */
   readonly #open = new Map<string, OpenStream>();
@@ -33,7 +33,7 @@ export class Onward {
     if (message.kind !== "repair-request" || message.bytesMax === 0) return message;
     const { exchange } = message;
     const open = this.#open.get(`${from} ${to}`);
-    if (open?.sender === undefined || message.goesOnFrom !== open.exchange) {
+    if (open?.sender === undefined || message.continuesFrom !== open.exchange) {
       this.#open.set(`${from} ${to}`, { request: message, exchange });
       return message;
     }
@@ -52,7 +52,7 @@ export class Onward {
   #replyOf(open: OpenStream, answer: RepairAnswer): RepairAnswer {
     const { request, sender, reader } = open;
     if (sender === undefined || reader === undefined) {
-      if (request.onePage !== true && mayGoOn(request, answer))
+      if (request.onePage !== true && canStream(request, answer))
         Object.assign(open, { sender: new PageSender(request, answer), reader: new PageReader(answer) });
       return answer;
     }
