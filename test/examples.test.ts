@@ -1,4 +1,7 @@
-/** The session of README.md, the programs of the look-up pages and the table of flags, held by machine. The lessons have files of their own (examples/). */
+/**
+ * Checks the session in README.md, the programs in the reference pages, and the table of flags. Each lesson has its own file in
+ * test/examples/.
+ */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
 import { takenBy } from "./released/flags.ts";
@@ -28,7 +31,7 @@ test("each page with commands has a test file, which runs it", (t) => {
 /** The pages whose programs are run. */
 const programs = ["lib/server/README.md", "lib/client/README.md"].map(readText).join("\n");
 
-/** Their block of that name, to be run in a clone. */
+/** Extracts the named code block and adapts its imports and ports to the clone. */
 function programIn(name: string, clone: Clone): string {
   const program = new RegExp(`\`\`\`ts ${name}\n([^]*?)\`\`\``).exec(programs)?.[1] ?? "";
   const local = program.replace(
@@ -40,7 +43,7 @@ function programIn(name: string, clone: Clone): string {
     .replace('from "concord"', `from "${moduleUrl("lib/index.ts")}"`);
 }
 
-test.serial("the pages: the programs that run a node, connect to one, embed one, and use the adapters", async (t) => {
+test.serial("the documented programs run: starting a node, connecting, embedding, and the adapters", async (t) => {
   const clone = await cloneFor(t, { compiles: false });
   const run = async (name: string, after = ""): Promise<string[]> => {
     clone.write(`${name}.mjs`, (await transform(`${programIn(name, clone)}\n${after}`, { loader: "ts", target: "es2023" })).code);

@@ -1,4 +1,4 @@
-/** The pages are found by their links: each one between them, and each path that they name, leads to something that is there. */
+/** Checks that all links and paths in the README pages exist, and that every page is linked. */
 import { existsSync, statSync } from "node:fs";
 import { posix } from "node:path";
 import test from "ava";
@@ -13,7 +13,7 @@ test("every relative link leads to a file and a heading that exist", (t) => {
   t.deepEqual(broken, []);
 });
 
-test("every path that a page names from the top of the project is there", (t) => {
+test("every repository path that a page mentions exists", (t) => {
   const names = (page: string) =>
     [...withoutFences(readText(page)).matchAll(/`((?:cmd|lib|test|examples)\/[\w./-]*)`/g)].map(([, path]) => path!);
   t.deepEqual(
@@ -30,7 +30,7 @@ test("every page is linked from another one", (t) => {
   );
 });
 
-test("what is wrong is found", (t) => {
+test("the link checker detects broken links and headings", (t) => {
   const text = [
     "[a](#two-words)",
     "[b](#three)",
@@ -50,7 +50,7 @@ test("what is wrong is found", (t) => {
 function brokenLinks(page: string, text: string): string[] {
   return linksIn(text).filter((link) => {
     const { path, heading } = resolve(page, link);
-    // What is not a part of the repository may lie about on this disk.
+    // A file that exists locally may not be part of the repository.
     if (!existsSync(`${root}/${path}`) || !readTopLevel().includes(path.split("/")[0]!)) return true;
     if (heading === undefined) return false;
     if (statSync(`${root}/${path}`).isDirectory()) return true;
@@ -68,7 +68,7 @@ function resolve(page: string, link: string): { readonly path: string; readonly 
   return { path: path === "" ? page : posix.join(posix.dirname(page), path), heading };
 }
 
-/** The names that GitHub gives to headings. */
+/** The anchors that GitHub generates for headings. */
 function headingsOf(text: string): string[] {
   const counts = new Map<string, number>();
   return [...withoutFences(text).matchAll(/^#+ (.*)$/gm)].map(([, heading]) => {

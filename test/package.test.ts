@@ -1,4 +1,4 @@
-/** What the package promises to programs that load it with require(), where Node itself cannot load modules that way: as in Jest. */
+/** Checks the installed size, and that require() works where it cannot load ES modules, as in Jest. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +14,7 @@ interface Manifest {
 const run = promisify(execFile);
 const manifest = JSON.parse(readFileSync("package.json", "utf8")) as Manifest;
 
-test("the client and the adapters are there for require(), with their types", async (t) => {
+test("the client and the adapters load with require() and have types", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "concord-"));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const built = join(folder, "dist/commonjs");
@@ -31,7 +31,7 @@ test("the client and the adapters are there for require(), with their types", as
   t.deepEqual([JSON.parse(stdout), stderr], [["KeyvConcord", "concordDriver", true, [1]], ""]);
   for (const name of ["client", "keyv", "unstorage"]) {
     const { types } = manifest.exports[`./${name}`]!.require!;
-    t.deepEqual(manifest.typesVersions["*"][name], [types], "older resolution reads no exports");
+    t.deepEqual(manifest.typesVersions["*"][name], [types], "older module resolution ignores exports");
     t.regex(readFileSync(join(folder, types), "utf8"), /^export /m);
   }
 });
@@ -59,5 +59,8 @@ test("the installed dependencies fit the size limit", (t) => {
 });
 
 function largest(folders: readonly string[], bytesIn: (folder: string) => number): string {
-  return folders.toSorted((a, b) => bytesIn(b) - bytesIn(a)).slice(0, 5).join(", "); // prettier-ignore
+  return folders
+    .toSorted((a, b) => bytesIn(b) - bytesIn(a))
+    .slice(0, 5)
+    .join(", ");
 }

@@ -1,27 +1,27 @@
 /**
- * On an idle cluster: how long after the answer to a write another node serves it. Beside it stands how long the write itself took: both are mostly
- * one disk making something durable. A first round does not count: code that has just begun to run is compiled meanwhile.
+ * Replication latency on an idle cluster: the time from a write's response until another node serves it. The write's own latency is shown
+ * for comparison; both are mostly one disk sync. The first round is JIT warm-up.
  */
 import { line } from "./measure.ts";
 import { pause, post, text, type Server } from "./servers.ts";
 
 const WRITES = 500;
-/** More than a batch or a ping of other writes could fill: each finds the cluster idle. */
+/** Long enough for each write to find the cluster idle. */
 const PAUSE_MS = 25;
 
 export async function arrivals(here: Server, there: Server): Promise<void> {
-  const [writes, ways]: [number[], number[]] = [[], []];
+  const [writes, latencies]: [number[], number[]] = [[], []];
   for (let i = 0; i < 2 * WRITES; i++) {
     await pause(PAUSE_MS);
     const beganMs = performance.now();
     await post(`${here.url}/store`, JSON.stringify({ key: `arrival${i}`, value: i }));
-    const answeredMs = performance.now();
+    const respondedMs = performance.now();
     while ((await text(`${there.url}/store/key?key=arrival${i}`)) !== `{"value":${i}}`);
     if (i < WRITES) continue;
-    writes.push(answeredMs - beganMs);
-    ways.push(performance.now() - answeredMs);
+    writes.push(respondedMs - beganMs);
+    latencies.push(performance.now() - respondedMs);
   }
-  line("a write on another node, after its 200, idle", shown(ways), `the write itself: ${shown(writes)}`);
+  line("replication latency after the 200, idle", shown(latencies), `the write itself: ${shown(writes)}`);
 }
 
 function shown(times: readonly number[]): string {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- serf`: how soon four of five nodes notice that the fifth was killed, and what their talk costs before that, beside serf on the
- * same machine. It needs `apt-get install serf`, and a loopback without other traffic, such as `unshare -rn` gives.
+ * `npm run bench -- serf`: compares failure detection with serf. Measures the idle traffic of five nodes, and how soon four notice that the
+ * fifth was killed. Requires `apt-get install serf` and an otherwise idle loopback interface, for example under `unshare -rn`.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -16,7 +16,7 @@ const ROUNDS = Number(process.argv[3] ?? 3);
 interface Kind {
   readonly name: string;
   start(at: number, folder: string): ChildProcess;
-  /** What the others write into their logs. */
+  /** The log line that reports the failure. */
   readonly down: RegExp;
 }
 
@@ -62,22 +62,22 @@ async function measure(kind: Kind): Promise<Record<string, string | number>> {
     await pause(QUIET_MS);
     const bytes = Math.round((loopbackBytes() - before) / (QUIET_MS / 1_000) / NODES);
     const others = children.slice(0, -1);
-    const noticed = Promise.all(others.map((child) => saying(child, down)));
+    const noticed = Promise.all(others.map((child) => waitForOutput(child, down)));
     const killedMs = performance.now();
     children.at(-1)!.kill("SIGKILL");
     await noticed;
-    return { name, "noticed by all after s": ((performance.now() - killedMs) / 1_000).toFixed(2), "bytes/s a node": bytes };
+    return { name, "detected by all (s)": ((performance.now() - killedMs) / 1_000).toFixed(2), "bytes/s per node": bytes };
   } finally {
     for (const child of children) child.kill("SIGKILL");
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-function saying({ stdout }: ChildProcess, what: RegExp): Promise<void> {
-  return new Promise((resolve) => stdout!.on("data", (text: Buffer) => void (what.test(text.toString()) && resolve())));
+function waitForOutput({ stdout }: ChildProcess, pattern: RegExp): Promise<void> {
+  return new Promise((resolve) => stdout!.on("data", (text: Buffer) => void (pattern.test(text.toString()) && resolve())));
 }
 
-/** With the headers of all layers. */
+/** Includes the headers of all network layers. */
 function loopbackBytes(): number {
   return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync("/proc/net/dev", "utf8"))?.[1]);
 }

@@ -1,4 +1,4 @@
-/** `npm run bench -- core`: writes through the store in memory and on disk, what digests cost, and how a large folder opens. */
+/** `npm run bench -- core`: store writes in memory and on disk, the cost of digests, and the time to open a large folder. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -115,12 +115,12 @@ async function onDisk(): Promise<void> {
   }
 }
 
-/** Keys in no order, as hashed names are. */
+/** Keys in scattered order, like hashed names. */
 function spread(i: number): string {
   return `key${(i * 7919) % 1_000_003}`;
 }
 
-/** Each of the writers does its next operation when its last one is durable. */
+/** Each writer starts its next write when the previous one is durable. */
 async function writers(operations: number, write: (i: number) => Promise<void>): Promise<void> {
   let next = 0;
   const writer = async () => {

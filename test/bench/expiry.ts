@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- expiry`: three nodes in this process, each on its own disk. One takes values in bulk that all expire at the same moment; then
- * they are removed. What either takes of the processors is compared: values have to go as fast as they come.
+ * `npm run bench -- expiry`: bulk-writes values that all expire at the same time, on one and on three in-process nodes with disk storage.
+ * Compares the CPU time of writing and of removing them: removal must be at least as fast.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -22,10 +22,10 @@ const PAIRS = 500;
 const VALUE = Buffer.from(JSON.stringify("x".repeat(80)));
 const TTL_MS = 3_600_000;
 const TICK_MS = 1_000;
-const PATIENCE_MS = 300_000;
+const TIMEOUT_MS = 300_000;
 
 const random = { uint32: () => Math.floor(Math.random() * 2 ** 32) };
-/** All values expire when the time is set forward. */
+/** Advancing this offset expires all values. */
 let aheadMs = 0;
 const clock = { now: () => ({ wallMs: Date.now() + aheadMs, monotonicMs: performance.now() }) };
 
@@ -50,9 +50,9 @@ async function sweep(folder: string, count: number): Promise<void> {
   const nodes = await Promise.all(names.map((name) => startNode(join(folder, name), name, names, network)));
   const ticking = setInterval(() => nodes.forEach(({ node }) => node.tick()), TICK_MS);
   const untilAll = async (keys: number): Promise<void> => {
-    const endMs = performance.now() + PATIENCE_MS;
+    const endMs = performance.now() + TIMEOUT_MS;
     while (nodes.some(({ node }) => node.replica.store.durable.keyCount !== keys)) {
-      if (performance.now() > endMs) throw new Error(`${keys} keys were expected in vain`);
+      if (performance.now() > endMs) throw new Error(`timed out waiting for ${keys} keys`);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   };
@@ -67,7 +67,7 @@ async function sweep(folder: string, count: number): Promise<void> {
   const swept = await costOf(() => untilAll(0));
   const ratio = swept.cpuUs / written.cpuUs;
   line(`${KEYS.toLocaleString("en")} values with a ttl, ${count} ${count === 1 ? "node" : "nodes"}: written`, textOf(written));
-  line("  removed when they have expired", textOf(swept), `${ratio.toFixed(2)} of the processors' time; aim: under 1`);
+  line("  removed when they have expired", textOf(swept), `${ratio.toFixed(2)} of the CPU time; aim: under 1`);
   clearInterval(ticking);
   for (const { node, storage } of nodes) {
     await node.stop();
@@ -81,7 +81,7 @@ async function startNode(folder: string, name: string, peers: readonly string[],
   const { store } = await openStore(storage, options);
   const replica = new Replica(store, { ...REPLICA_DEFAULTS, name, address: name, peers, pingEveryMs: 1_000 }, random, clock.now());
   const later = (afterMs: number, wake: () => void): void => void setTimeout(wake, afterMs);
-  const node = new Node({ replica, storage, clock, transport: network.transport(name), later, defer: (turn) => void setImmediate(turn) });
+  const node = new Node({ replica, storage, clock, transport: network.transport(name), later, defer: (work) => void setImmediate(work) });
   network.attach(name, node);
   return { node, kv: createKv({ node, storage, clock, name, address: name }), storage };
 }
@@ -100,5 +100,5 @@ async function costOf(work: () => Promise<void>): Promise<Cost> {
 }
 
 function textOf({ cpuUs, tookMs }: Cost): string {
-  return `${cpuUs.toFixed(1)} µs of processor each, ${Math.round(KEYS / (tookMs / 1_000)).toLocaleString("en")}/s`;
+  return `${cpuUs.toFixed(1)} µs CPU each, ${Math.round(KEYS / (tookMs / 1_000)).toLocaleString("en")}/s`;
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- files`: a million keys through `concord import` and `concord export`, beside the same keys loaded by a program in bulk; and the most memory that
- * these two processes took.
+ * `npm run bench -- files`: the speed and peak memory of `concord import` and `concord export` with a million keys, compared with a bulk
+ * load over HTTP.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,7 +12,7 @@ import { BULK_KEYS, bulkPair, load } from "./join.ts";
 import { line, perSecondText } from "./measure.ts";
 import { build, killAll, startNode, stop } from "./servers.ts";
 
-const LOOK_EVERY_MS = 50;
+const POLL_EVERY_MS = 50;
 
 export async function run(): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
@@ -22,12 +22,12 @@ export async function run(): Promise<void> {
     await writePairs(pairs);
     const loaded = await startNode([], ["--memory"]);
     const bulk = await load(loaded);
-    line(`load of ${BULK_KEYS.toLocaleString("en")} keys in bulk`, perSecondText(bulk), "in memory, as all of these");
+    line(`load of ${BULK_KEYS.toLocaleString("en")} keys in bulk`, perSecondText(bulk), "all in memory");
     await stop(loaded);
     const node = await startNode([], ["--memory"]);
     await report("import into an empty node", bulk, ["import", pairs, `--node=${node.url}`]);
     await report("export", bulk, ["export", `--out=${all}`, `--node=${node.url}`]);
-    await report("import of what is there already", bulk, ["import", all, `--node=${node.url}`]);
+    await report("import of existing keys", bulk, ["import", all, `--node=${node.url}`]);
     await stop(node);
   } finally {
     killAll();
@@ -48,16 +48,16 @@ async function writePairs(file: string): Promise<void> {
 async function report(what: string, bulk: number, argv: readonly string[]): Promise<void> {
   const startedMs = performance.now();
   const child = spawn(process.execPath, ["dist/cmd/main.js", ...argv], { stdio: "ignore" });
-  let mostKb = 0;
-  const looking = setInterval(() => (mostKb = memoryKb(child.pid) ?? mostKb), LOOK_EVERY_MS);
+  let peakKb = 0;
+  const polling = setInterval(() => (peakKb = memoryKb(child.pid) ?? peakKb), POLL_EVERY_MS);
   const [exitCode] = (await once(child, "exit")) as [number | null];
-  clearInterval(looking);
+  clearInterval(polling);
   if (exitCode !== 0) throw new Error(`concord ${argv.join(" ")} ended with ${exitCode}`);
   const rate = (BULK_KEYS / (performance.now() - startedMs)) * 1_000;
-  line(what, perSecondText(rate), `${(rate / bulk).toFixed(2)} of the load in bulk; ${Math.round(mostKb / 1_024)} MiB at most`);
+  line(what, perSecondText(rate), `${(rate / bulk).toFixed(2)} of the bulk load; peak ${Math.round(peakKb / 1_024)} MiB`);
 }
 
-/** The most that the process ever had; undefined when it has gone, and where the system does not say. */
+/** Peak resident memory. Undefined if the process has exited or /proc is unavailable. */
 function memoryKb(pid: number | undefined): number | undefined {
   try {
     return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) || undefined;

@@ -1,8 +1,9 @@
 /**
- * What the node is compared to, as a process of its own: bare hono and @hono/node-server over a Map or over lmdb, without any of
- * what makes a store of it. `node --import=tsx test/bench/http-server.ts map|map-native|lmdb PORT [FOLDER]`
+ * The baseline server: plain Hono over a Map or LMDB, without validation or replication.
  *
- * `map-native` leaves the global Request and Response alone, as a node does.
+ *   node --import=tsx test/bench/http-server.ts map|map-native|lmdb PORT [FOLDER]
+ *
+ * `map-native` does not override the global Request and Response, like a Concord node.
  */
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";

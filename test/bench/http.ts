@@ -1,6 +1,5 @@
 /**
- * `npm run bench -- http`: requests a second and latencies over real sockets, 50 connections, each figure beside bare hono in the same
- * run; then a bulk load of a million keys, and an empty node that joins them while the source answers reads.
+ * `npm run bench -- http`: throughput and latency over 50 real connections, compared with plain Hono in the same run. Also runs join.ts.
  * `npm run bench -- http reads` measures GET only.
  */
 import { spawn, spawnSync } from "node:child_process";
@@ -13,7 +12,7 @@ import { chooseGenerator, FIRST, type Figures, type Generator } from "./load.ts"
 import { line, median } from "./measure.ts";
 import { build, keep, killAll, post, start, startNode, status, stop, takePort, text, until, type Server } from "./servers.ts";
 
-/** A machine that others share has seconds in which everything takes twice as long: many short rounds say more than a few long ones. */
+/** A shared machine has slow periods, so many short rounds are more reliable than a few long ones. */
 const ROUNDS = 14;
 const KEYS = 10_000;
 const VALUE = "x".repeat(80);
@@ -93,7 +92,7 @@ async function durableWrites(folder: string, { load }: Generator): Promise<void>
   await stop(bare, ...cluster);
 }
 
-/** Where they are installed: Debian's etcd-server and redis-server. */
+/** Runs etcd and Redis if Debian's etcd-server and redis-server are installed. */
 async function others(folder: string, generator: Generator): Promise<void> {
   await etcd(folder, generator);
   redis(folder);
@@ -110,7 +109,7 @@ async function etcd(folder: string, { load }: Generator): Promise<void> {
   await until(async () => (await text(`${url}/health`).catch(() => "")).includes("true"), "etcd to be healthy");
   const base64 = (of: string) => Buffer.from(of).toString("base64");
   const value = base64(VALUE);
-  // Seven digits make it twelve characters, which is base64 as it stands.
+  // With seven digits the key has twelve characters, which is valid base64.
   const body = JSON.stringify({ key: "a2V5x%d", value });
   const { rate, p50, p99 } = await load(url, { method: "POST", path: "/v3/kv/put", body, stride: 7919, of: 1_000_003 });
   line("etcd, JSON put, one node", `${Math.round(rate).toLocaleString("en")} /s`, `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`);
@@ -133,10 +132,7 @@ function redis(folder: string): void {
   child.kill();
 }
 
-/**
- * Each side is first in every other round, so that neither always follows the other. A first round of both does not count: code that has just
- * begun to run is compiled meanwhile, by three nodes at once on the same processors.
- */
+/** The two sides alternate in going first. The first round is JIT warm-up and is not counted. */
 async function pairs(bare: () => Promise<Figures>, ours: () => Promise<Figures>): Promise<readonly (readonly [Figures, Figures])[]> {
   const rounds: (readonly [Figures, Figures])[] = [];
   await bare();
@@ -154,7 +150,7 @@ function report(what: string, bareName: string, ourName: string, rounds: readonl
   const of = (pick: (figures: Figures) => number) => median(rounds.map((round) => pick(round[1]))).toFixed(1);
   const ratios = rounds.map(([bare, node]) => node.rate / bare.rate).sort((a, b) => a - b);
   const [low, high] = [0.25, 0.75].map((part) => ratios[Math.floor(part * ratios.length)]!.toFixed(2));
-  const compared = `${median(ratios).toFixed(2)} of it (half of ${ROUNDS} rounds: ${low} to ${high})`;
+  const compared = `${median(ratios).toFixed(2)} of the baseline (middle half of ${ROUNDS} rounds: ${low} to ${high})`;
   line(`${what}, ${bareName}`, `${Math.round(rate(0)).toLocaleString("en")} /s`);
   line(
     `${what}, ${ourName}`,

@@ -1,9 +1,8 @@
 /**
- * `npm run bench -- join`, and a part of `http`: a million keys loaded by a client in bulk, an empty node that joins them on its own disk,
- * and an empty third that joins the second, disk to disk, while the source answers reads.
+ * `npm run bench -- join`, also part of `http`: bulk-loads a million keys into a memory node. An empty disk node joins it, and a third node
+ * joins the second. The source serves reads during each join.
  *
- * Then the same once more, for what the processes took of the processors and for their longest turns (turns.ts): to look at each millisecond takes
- * a part of it, which is not to count in the times.
+ * A second run measures CPU time and event loop stalls (turns.ts). It is separate because the instrumentation would distort the times.
  */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -17,18 +16,18 @@ import type { TurnFigures } from "./turns.ts";
 export const BULK_KEYS = 1_000_000;
 const BULK_PAIRS = 5_000;
 const VALUE = "x".repeat(80);
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 export function bulkPair(number: number): string {
   return `{"key":"key${number}","value":"${VALUE}"}`;
 }
 
-/** Read between two looks at whether the joiner has all; a read each five milliseconds. */
-const READS_PER_LOOK = 20;
+/** The number of reads between two checks of the joining node's hash. */
+const READS_PER_POLL = 20;
 const READ_EVERY_MS = 5;
 
 const PLAIN = { path: "/ping" };
-const WATCHED = { ...PLAIN, imports: ["./test/bench/turns.ts"] };
+const INSTRUMENTED = { ...PLAIN, imports: ["./test/bench/turns.ts"] };
 
 export async function run(): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
@@ -42,19 +41,29 @@ export async function run(): Promise<void> {
 }
 
 export async function joins(folder: string): Promise<void> {
-  for (const isWatched of [false, true]) {
-    const options = isWatched ? WATCHED : PLAIN;
+  for (const isInstrumented of [false, true]) {
+    const options = isInstrumented ? INSTRUMENTED : PLAIN;
     const first = await startNode([], ["--memory"], options);
     const loaded = await load(first);
-    if (!isWatched) line(`load of ${BULK_KEYS.toLocaleString("en")} keys in bulk, in memory`, perSecondText(loaded), "aim: 50,000");
-    const second = await joinOnDisk("an empty node on disk joins one in memory", first, join(folder, `second${isWatched}`), isWatched);
+    if (!isInstrumented) line(`load of ${BULK_KEYS.toLocaleString("en")} keys in bulk, in memory`, perSecondText(loaded), "aim: 50,000");
+    const second = await joinOnDisk(
+      "an empty node on disk joins one in memory",
+      first,
+      join(folder, `second${isInstrumented}`),
+      isInstrumented,
+    );
     await stop(first);
-    const third = await joinOnDisk("an empty node on disk joins one on disk", second, join(folder, `third${isWatched}`), isWatched);
+    const third = await joinOnDisk(
+      "an empty node on disk joins one on disk",
+      second,
+      join(folder, `third${isInstrumented}`),
+      isInstrumented,
+    );
     await stop(second, third);
   }
 }
 
-/** Returns the keys of a second. */
+/** Resolves with the keys written per second. */
 export async function load(node: Server): Promise<number> {
   const startedMs = performance.now();
   let next = 0;
@@ -70,25 +79,25 @@ export async function load(node: Server): Promise<number> {
   return (BULK_KEYS / (performance.now() - startedMs)) * 1000;
 }
 
-async function joinOnDisk(what: string, source: Server, folder: string, isWatched: boolean): Promise<Server> {
+async function joinOnDisk(what: string, source: Server, folder: string, isInstrumented: boolean): Promise<Server> {
   const hash = await text(`${source.url}/store/hash`);
   const startedMs = performance.now();
-  if (isWatched) source.child.send("begin");
-  const joiner = await startNode([Number(new URL(source.url).port)], [`--data=${folder}`], isWatched ? WATCHED : PLAIN);
-  if (isWatched) joiner.child.send("begin");
+  if (isInstrumented) source.child.send("begin");
+  const joiner = await startNode([Number(new URL(source.url).port)], [`--data=${folder}`], isInstrumented ? INSTRUMENTED : PLAIN);
+  if (isInstrumented) joiner.child.send("begin");
   const latencies: number[] = [];
   while ((await text(`${joiner.url}/store/hash`)) !== hash) {
-    for (let i = 0; i < READS_PER_LOOK; i++) {
-      const askedMs = performance.now();
+    for (let i = 0; i < READS_PER_POLL; i++) {
+      const sentMs = performance.now();
       await text(`${source.url}/store/key?key=key${(i * 7919) % BULK_KEYS}`);
-      latencies.push(performance.now() - askedMs);
+      latencies.push(performance.now() - sentMs);
       await pause(READ_EVERY_MS);
     }
-    if (performance.now() - startedMs > PATIENCE_MS) throw new Error("the empty node has not caught up in two minutes");
+    if (performance.now() - startedMs > TIMEOUT_MS) throw new Error("the empty node has not caught up in two minutes");
   }
   const seconds = (performance.now() - startedMs) / 1000;
-  if (isWatched) {
-    line(what, "", "once more, watched:");
+  if (isInstrumented) {
+    line(what, "", "second run, instrumented:");
     report("the source", await figuresOf(source.child));
     report("the joiner", await figuresOf(joiner.child));
     return joiner;
@@ -99,17 +108,17 @@ async function joinOnDisk(what: string, source: Server, folder: string, isWatche
   return joiner;
 }
 
-/** The program says things of its own to its parent as well: where it listens. */
+/** Skips the node's other IPC messages, such as its listening address. */
 async function figuresOf(child: ChildProcess): Promise<TurnFigures> {
   child.send("end");
   for (;;) {
-    const [said] = (await once(child, "message")) as [object];
-    if ("ownMaxMs" in said) return said as TurnFigures;
+    const [message] = (await once(child, "message")) as [object];
+    if ("ownMaxMs" in message) return message as TurnFigures;
   }
 }
 
 function report(side: string, { ownP99Ms, ownMaxMs, over20, gcMaxMs, cpuMs }: TurnFigures): void {
-  const cpu = `${((cpuMs * 1000) / BULK_KEYS).toFixed(1)} µs of processor an entry`;
-  const turns = `turns: p99 ${ownP99Ms.toFixed(0)} ms, longest ${ownMaxMs.toFixed(0)} ms, over 20: ${over20}, the collector's longest ${gcMaxMs.toFixed(0)} ms`;
+  const cpu = `${((cpuMs * 1000) / BULK_KEYS).toFixed(1)} µs CPU per entry`;
+  const turns = `event loop: p99 ${ownP99Ms.toFixed(0)} ms, longest ${ownMaxMs.toFixed(0)} ms, over 20: ${over20}, longest GC ${gcMaxMs.toFixed(0)} ms`;
   line(`  ${side}`, "", `${cpu}; ${turns}`);
 }

@@ -1,9 +1,9 @@
 // @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
- * Fifty connections' load and what it measured: by wrk where it is installed (Debian's package), else by autocannon.
+ * Generates load on fifty connections, with wrk if it is installed and otherwise with autocannon.
  *
- * On two processors the generator's own work is taken from what it measures: autocannon spends as much on a request as the server does,
- * wrk a tenth of that. Both sides of a ratio always have the same generator, and the output says which it was.
+ * On two cores the generator competes with the server: autocannon uses as much CPU per request as the server, and wrk a tenth of that. Both
+ * sides of a ratio use the same generator, and the output names it.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -14,10 +14,10 @@ import autocannon from "autocannon";
 const CONNECTIONS = 50;
 const SECONDS = 2;
 
-/** The numbers of requests begin here, so that all have seven digits. */
+/** Request numbers start here, so that all have seven digits. */
 export const FIRST = 1_000_000;
 
-/** Requests that differ by a number: FIRST and `stride · i modulo of` together stand where the text says %d. */
+/** A request template. In request `i`, %d is replaced by `FIRST + (i * stride) % of`. */
 export interface Calls {
   readonly method: "GET" | "POST";
   /** May hold %d. */
@@ -43,11 +43,11 @@ export interface Generator {
 
 export function chooseGenerator(folder: string): Generator {
   const version = /^wrk \S+/.exec(spawnSync("wrk", ["-v"], { encoding: "utf8" }).stdout ?? "")?.[0];
-  if (version === undefined) return { name: "autocannon (wrk is not installed: apt-get install wrk)", load: byAutocannon };
-  return { name: version, load: (url, calls) => byWrk(folder, url, calls) };
+  if (version === undefined) return { name: "autocannon (wrk is not installed: apt-get install wrk)", load: runAutocannon };
+  return { name: version, load: (url, calls) => runWrk(folder, url, calls) };
 }
 
-async function byAutocannon(url: string, { method, path, body, stride, of }: Calls): Promise<Figures> {
+async function runAutocannon(url: string, { method, path, body, stride, of }: Calls): Promise<Figures> {
   let sent = 0;
   const headers = { "content-type": "application/json" };
   const setupRequest = (earlier: autocannon.Request): autocannon.Request => {
@@ -56,21 +56,21 @@ async function byAutocannon(url: string, { method, path, body, stride, of }: Cal
     return body === undefined ? made : { ...made, body: body.replace("%d", number) };
   };
   const result = await autocannon({ url, connections: CONNECTIONS, duration: SECONDS, requests: [{ setupRequest }] });
-  if (result.non2xx > 0 || result.errors > 0) throw new Error(`${url}: ${result.non2xx} refused, ${result.errors} failed`);
+  if (result.non2xx > 0 || result.errors > 0) throw new Error(`${url}: ${result.non2xx} rejected, ${result.errors} failed`);
   return { rate: result.requests.average, p50: result.latency.p50, p99: result.latency.p99 };
 }
 
-async function byWrk(folder: string, url: string, calls: Calls): Promise<Figures> {
+async function runWrk(folder: string, url: string, calls: Calls): Promise<Figures> {
   const script = join(folder, "calls.lua");
   await writeFile(script, luaOf(calls));
   const flags = ["-t1", `-c${CONNECTIONS}`, `-d${SECONDS}s`, "--latency", "-s", script, url];
   const child = spawn("wrk", flags, { stdio: ["ignore", "pipe", "inherit"] });
-  let said = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => (said += text));
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   await once(child, "close");
-  const trouble = /^\s*(Non-2xx.*|Socket errors.*)$/m.exec(said)?.[1];
+  const trouble = /^\s*(Non-2xx.*|Socket errors.*)$/m.exec(output)?.[1];
   if (trouble !== undefined) throw new Error(`${url}: ${trouble}`);
-  return { rate: Number(found(said, /Requests\/sec:\s+([\d.]+)/)), p50: percentile(said, 50), p99: percentile(said, 99) };
+  return { rate: Number(found(output, /Requests\/sec:\s+([\d.]+)/)), p50: percentile(output, 50), p99: percentile(output, 99) };
 }
 
 function luaOf({ method, path, body, stride, of }: Calls): string {
@@ -89,15 +89,15 @@ function luaOf({ method, path, body, stride, of }: Calls): string {
 }
 
 /** In milliseconds. */
-function percentile(said: string, percent: number): number {
-  const [, number, unit] = new RegExp(`^\\s+${percent}%\\s+([\\d.]+)(us|ms|s) *$`, "m").exec(said) ?? [];
+function percentile(output: string, percent: number): number {
+  const [, number, unit] = new RegExp(`^\\s+${percent}%\\s+([\\d.]+)(us|ms|s) *$`, "m").exec(output) ?? [];
   const scale = { us: 0.001, ms: 1, s: 1000 }[unit ?? ""];
-  if (scale === undefined) throw new Error(`wrk said nothing of its ${percent}th percentile:\n${said}`);
+  if (scale === undefined) throw new Error(`wrk did not report its ${percent}th percentile:\n${output}`);
   return Number(number) * scale;
 }
 
-function found(said: string, what: RegExp): string {
-  const [, text] = what.exec(said) ?? [];
-  if (text === undefined) throw new Error(`wrk said something else than expected:\n${said}`);
+function found(output: string, what: RegExp): string {
+  const [, text] = what.exec(output) ?? [];
+  if (text === undefined) throw new Error(`unexpected output from wrk:\n${output}`);
   return text;
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- NAME`: the benches. Every figure is taken in one run with the thing it is compared to, because machines
- * differ and are noisy: quote the ratios, not the absolute numbers.
+ * `npm run bench -- NAME`: runs a benchmark. Each figure is measured in the same run as its baseline, because machines differ and are
+ * noisy. Quote the ratios, not the absolute numbers.
  */
 import { cpus, totalmem } from "node:os";
 

@@ -1,4 +1,4 @@
-/** The clock and the table of the benches. */
+/** Timing and output helpers for the benchmarks. */
 
 /** Runs the work `rounds` times and returns the median of operations per second. */
 export async function perSecond(operations: number, rounds: number, work: (round: number) => Promise<void> | void): Promise<number> {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- members`: how long it takes until all nodes of a cluster know that one has joined, died or left, what that costs, and how often a
- * node is taken for dead that is not. Real nodes, on a network and by a clock that are simulated, so that two hundred fit into one process.
+ * `npm run bench -- members`: how long all nodes take to learn of a join, a crash or a leave, the traffic, and the false positive rate of
+ * failure detection. The network and the clock are simulated, so that two hundred real nodes fit in one process.
  */
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
@@ -13,42 +13,42 @@ const STEP_MS = 100;
 const SECOND_MS = 1_000;
 const GIVE_UP_S = 120;
 
-/** Of the frames; and how long one is on its way. */
-interface Line {
+/** The fraction of frames lost, and their maximum delay. */
+interface Link {
   readonly loss: number;
   readonly delayMs: number;
 }
 
-const GOOD: Line = { loss: 0, delayMs: 0 };
+const GOOD: Link = { loss: 0, delayMs: 0 };
 
 export class Crowd {
   readonly nodes = new Map<string, TestNode>();
   readonly clock = createClock();
   readonly random = createRandom(7);
-  line: Line = GOOD;
+  link: Link = GOOD;
   bytes = 0;
-  /** Nodes that take nothing in until that moment. */
+  /** Paused nodes, with the time at which they resume. */
   readonly halted = new Map<string, number>();
-  /** Machines that are off say nothing; where only the process has ended, the machine refuses. */
+  /** A powered-off machine drops messages silently. If only the process has exited, connections are refused. */
   readonly off = new Set<string>();
   falseDeaths = 0;
   #nowMs = 0;
   readonly #due = new Map<number, (() => void)[]>();
 
   async add(name: string, peers: readonly string[]): Promise<void> {
-    const send = (to: string, message: Message): void => this.#carry(name, to, message);
+    const send = (to: string, message: Message): void => this.#transmit(name, to, message);
     const network = { transport: () => ({ send }), attach: () => undefined } as never;
     this.nodes.set(name, await createTestNode(name, { clock: this.clock, network, peers, joins: peers.length > 0 }));
   }
 
-  /** Runs until all have happened, or nobody waits any longer. Returns the seconds. */
-  async until(isSo: () => boolean, secondsMax = GIVE_UP_S): Promise<number> {
+  /** Runs until the condition holds or the time limit is reached. Returns the elapsed seconds. */
+  async until(condition: () => boolean, secondsMax = GIVE_UP_S): Promise<number> {
     const beganMs = this.#nowMs;
-    while (!isSo() && this.#nowMs - beganMs < secondsMax * SECOND_MS) await this.#step();
+    while (!condition() && this.#nowMs - beganMs < secondsMax * SECOND_MS) await this.#step();
     return (this.#nowMs - beganMs) / SECOND_MS;
   }
 
-  /** Whom the others take for up, though it is not, or the other way round. */
+  /** The number of other nodes that consider this node up. */
   countKnowing(name: string): number {
     const others = [...this.nodes].filter(([other]) => other !== name && !this.halted.has(other));
     return others.filter(([, { node }]) => node.replica.membership.members().some((member) => member.name === name && member.isUp)).length;
@@ -63,7 +63,7 @@ export class Crowd {
     });
   }
 
-  /** The process has ended: the machine closes its connections. */
+  /** Ends the process, which closes its connections. */
   kill(name: string): void {
     this.nodes.delete(name);
     for (const { node } of this.nodes.values()) {
@@ -72,14 +72,14 @@ export class Crowd {
     }
   }
 
-  #later(afterMs: number, happen: () => void): void {
+  #later(afterMs: number, action: () => void): void {
     const at = this.#nowMs + Math.max(STEP_MS, Math.ceil(afterMs / STEP_MS) * STEP_MS);
     const due = this.#due.get(at);
-    if (due === undefined) this.#due.set(at, [happen]);
-    else due.push(happen);
+    if (due === undefined) this.#due.set(at, [action]);
+    else due.push(action);
   }
 
-  #carry(from: string, to: string, message: Message): void {
+  #transmit(from: string, to: string, message: Message): void {
     this.bytes += encodeFrame(message).length;
     if (this.#isLost()) return;
     this.#later(this.#delayMs(), () => {
@@ -96,11 +96,11 @@ export class Crowd {
   }
 
   #isLost(): boolean {
-    return this.random.uint32() / 2 ** 32 < this.line.loss;
+    return this.random.uint32() / 2 ** 32 < this.link.loss;
   }
 
   #delayMs(): number {
-    return (this.line.delayMs * this.random.uint32()) / 2 ** 32;
+    return (this.link.delayMs * this.random.uint32()) / 2 ** 32;
   }
 
   async #step(): Promise<void> {
@@ -108,7 +108,7 @@ export class Crowd {
     this.clock.advance(STEP_MS);
     let at = 0;
     for (const [name, { node, events }] of this.nodes) {
-      // Each node's second begins at another moment.
+      // Stagger the nodes' ticks.
       if ((this.#nowMs / STEP_MS + at++) % (SECOND_MS / STEP_MS) === 0 && !this.halted.has(name)) node.tick();
       for (const event of events.splice(0)) {
         const isWrong = event.kind === "peer-down" && this.nodes.has(event.peer) && !this.halted.has(event.peer) && !this.halted.has(name);
@@ -118,7 +118,7 @@ export class Crowd {
     for (const [name, untilMs] of this.halted) if (untilMs <= this.#nowMs) this.halted.delete(name);
     const due = this.#due.get(this.#nowMs) ?? [];
     this.#due.delete(this.#nowMs);
-    for (const happen of due) happen();
+    for (const action of due) action();
     await quiet();
   }
 
@@ -154,16 +154,16 @@ async function measure(size: number): Promise<Record<string, string | number>> {
   await crowd.until(() => false, 20);
   const hours = (nodes: number, seconds: number): number => (nodes * seconds) / 3_600;
   const wrong: number[] = [];
-  for (const line of [
+  for (const link of [
     { loss: 0.3, delayMs: 0 },
     { loss: 0, delayMs: 4_000 },
   ]) {
-    crowd.line = line;
+    crowd.link = link;
     crowd.falseDeaths = 0;
     await crowd.until(() => false, 60);
     wrong.push(crowd.falseDeaths / hours(crowd.nodes.size, 60));
   }
-  crowd.line = GOOD;
+  crowd.link = GOOD;
   await crowd.until(() => false, 30);
   crowd.falseDeaths = 0;
   for (const name of [...crowd.nodes.keys()].slice(0, Math.ceil(size / 10))) crowd.halt(name, 10_000);
@@ -176,7 +176,7 @@ async function measure(size: number): Promise<Record<string, string | number>> {
     "killed s": killed,
     "left s": left,
     "off s": off,
-    "bytes/s a node": bytes,
+    "bytes/s per node": bytes,
     "false, 30 % lost": wrong[0]!.toFixed(1),
     "false, 4 s late": wrong[1]!.toFixed(1),
     "false, halted 10 s": halted,
@@ -189,6 +189,6 @@ export async function run(): Promise<void> {
   for (const size of sizes) rows.push(await measure(size));
   console.table(rows);
   console.log(
-    "until all nodes know it; pings every 10 s and a timeout of 15 s, the defaults. False: nodes taken for dead that were not, per node and hour; of the halted ones, at all",
+    "Seconds until all nodes know, with the default ping interval (10 s) and timeout (15 s). False: live nodes declared dead, per node and hour (a total for halted nodes).",
   );
 }

@@ -1,4 +1,4 @@
-/** Nodes as processes of their own, for a bench. Whatever was started is ended by its own process id. */
+/** Starts nodes as child processes for a benchmark. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 
@@ -11,7 +11,7 @@ const FIRST_PORT = 18_200;
 const running = new Set<ChildProcess>();
 let nextPort = FIRST_PORT;
 
-/** A node alone. Resolves when it serves. */
+/** Starts a node without peers, and resolves when it is ready. */
 export async function startNode(flags: readonly string[]): Promise<BenchNode> {
   const port = nextPort++;
   const argv = ["--import=tsx", "cmd/main.ts", "serve", `--port=${port}`, "--peers=", ...flags];
@@ -24,7 +24,7 @@ export async function startNode(flags: readonly string[]): Promise<BenchNode> {
   return { url, child };
 }
 
-/** It is ended at the latest when the bench is. */
+/** Registers the process for `stopAll`. */
 export function keep(child: ChildProcess): ChildProcess {
   running.add(child);
   child.once("exit", () => running.delete(child));
@@ -41,6 +41,6 @@ export function stopAll(): void {
 }
 
 async function isReady(url: string): Promise<boolean> {
-  const answer = await fetch(`${url}/readyz`).catch(() => undefined);
-  return answer?.ok === true;
+  const response = await fetch(`${url}/readyz`).catch(() => undefined);
+  return response?.ok === true;
 }

@@ -1,28 +1,28 @@
 /**
- * The load of the overload bench, as a process of its own: writes at a steady rate whatever the answers (an open loop), each on a connection that
- * waits for nothing, or on a new one while there may be more. A client that is told to come back later does so, after the second that it is
- * told to wait. Raw sockets and one prepared text, so that sending costs less than serving.
+ * The load generator of the overload benchmark, run as its own process. It sends writes at a fixed rate (open loop), on an idle connection
+ * or a new one up to a limit. After a 503 a client waits for Retry-After. Raw sockets and a prepared request keep sending cheaper than
+ * serving.
  */
 import { connect, type Socket } from "node:net";
 
 export interface LoadOrder {
   readonly port: number;
-  /** Requests a second; null sends the next as soon as an answer is there. */
+  /** Requests per second. With null, each connection sends its next request when the response arrives. */
   readonly rate: number | null;
   readonly socketsMax: number;
   readonly seconds: number;
 }
 
 export interface LoadResult {
-  /** Requests that were to be sent. */
+  /** The number of requests scheduled. */
   due: number;
   sent: number;
   stored: number;
   /** 503 with Retry-After. */
   refused: number;
-  /** Any other answer. */
+  /** Any other response. */
   other: number;
-  /** Connections that were closed or reset before an answer. */
+  /** Connections closed or reset before a response. */
   cut: number;
   seconds: number;
 }
@@ -35,9 +35,9 @@ const head = `POST /store HTTP/1.1\r\nHost: localhost\r\ncontent-type: applicati
 const { port, rate, socketsMax, seconds } = JSON.parse(process.argv[2] ?? "") as LoadOrder;
 const result: LoadResult = { due: 0, sent: 0, stored: 0, refused: 0, other: 0, cut: 0, seconds };
 const idle: Socket[] = [];
-/** Clients: connections, and those that wait before they connect again. */
+/** Open connections, plus clients waiting to reconnect. */
 let open = 0;
-let over = false;
+let isFinished = false;
 
 function send(socket: Socket): void {
   result.sent++;
@@ -65,7 +65,7 @@ function add(): void {
     } else result.other++;
     text = "";
     waits = false;
-    if (over || wasRefused) return;
+    if (isFinished || wasRefused) return;
     if (rate !== null) idle.push(socket);
     else [waits] = [true, send(socket)];
   });
@@ -73,10 +73,10 @@ function add(): void {
   socket.on("close", () => {
     if (wasRefused) setTimeout(() => open--, RETRY_AFTER_MS);
     else open--;
-    if (waits && !over) result.cut++;
+    if (waits && !isFinished) result.cut++;
     const at = idle.indexOf(socket);
     if (at >= 0) idle.splice(at, 1);
-    if (rate === null && !over) add();
+    if (rate === null && !isFinished) add();
   });
 }
 
@@ -85,7 +85,7 @@ if (rate === null) for (let i = 0; i < socketsMax; i++) add();
 const timer = setInterval(() => {
   const elapsed = (performance.now() - startedMs) / 1000;
   if (elapsed >= seconds) {
-    over = true;
+    isFinished = true;
     clearInterval(timer);
     result.seconds = elapsed;
     process.send?.(result, () => process.exit());

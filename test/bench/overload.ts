@@ -1,8 +1,9 @@
 /**
- * `npm run bench -- overload`: what a node does under five times what it can. First its peak (durable writes on 50 connections that never
- * wait), then five times as many writes a second as it then stored, from as many connections as that takes, and the peak once more.
- * Goodput is what is stored in a second. A ping goes out every fifty milliseconds, from a process that does nothing else, on a connection
- * of its own; those without an answer when the load ends are waited for, since they are the slow ones.
+ * `npm run bench -- overload`: measures peak durable writes on 50 connections, then offers five times that rate, then measures the peak
+ * again.
+ *
+ * Goodput is the number of writes stored per second. During the overload, this process pings every 50 ms on a new connection. It waits for
+ * the pings still pending at the end, because those are the slowest.
  */
 import { fork } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -26,7 +27,7 @@ export async function run(): Promise<void> {
     const node = await startNode([`--data=${join(folder, "node")}`]);
     const port = Number(new URL(node.url).port);
     const peak = (): Promise<LoadResult> => load({ port, rate: null, socketsMax: PEAK_SOCKETS, seconds: SECONDS });
-    // The first seconds go to the compiler.
+    // JIT warm-up.
     await peak();
     const before = await peak();
     const capacity = before.stored / before.seconds;
@@ -38,9 +39,13 @@ export async function run(): Promise<void> {
     report(`${TIMES} times as much`, crowd, capacity);
     report("peak after", after, capacity);
     const share = (100 * crowd.stored) / crowd.seconds / ((before.stored / before.seconds + after.stored / after.seconds) / 2);
-    line("goodput under overload, of the peak around it", `${share.toFixed(0)} %`, "aim: 80 % or more");
+    line("goodput under overload, relative to the peak", `${share.toFixed(0)} %`, "aim: 80 % or more");
     const [median, last] = [latencies[Math.floor(latencies.length / 2)], latencies[latencies.length - 1]];
-    line("ping meanwhile", `${last?.toFixed(0)} ms at most`, `median ${median?.toFixed(0)} ms of ${latencies.length}; aim: under 1,000 ms`);
+    line(
+      "ping during overload",
+      `${last?.toFixed(0)} ms at most`,
+      `median ${median?.toFixed(0)} ms of ${latencies.length}; aim: under 1,000 ms`,
+    );
     await stop(node);
   } finally {
     stopAll();
@@ -51,7 +56,7 @@ export async function run(): Promise<void> {
 function report(what: string, { due, sent, stored, refused, other, cut, seconds }: LoadResult, capacity: number): void {
   const rate = `${Math.round(stored / seconds).toLocaleString("en")} /s`;
   const offered = due === 0 ? "" : `offered ${(due / seconds / capacity).toFixed(1)} ×, `;
-  line(`stored, ${what}`, rate, `${offered}sent ${sent}, 503 ${refused}, other answers ${other}, cut ${cut}`);
+  line(`stored, ${what}`, rate, `${offered}sent ${sent}, 503 ${refused}, other responses ${other}, cut ${cut}`);
 }
 
 function load(order: LoadOrder): Promise<LoadResult> {
@@ -67,14 +72,14 @@ function startPings(url: string): { stop(): Promise<number[]> } {
   const pings: Promise<number>[] = [];
   const ping = (): void => {
     const startedMs = performance.now();
-    const answered = new Promise<number>((resolve) => {
-      const request = get(`${url}/ping`, { agent: false }, (answer) => {
-        answer.resume();
-        answer.on("end", () => resolve(answer.statusCode === 200 ? performance.now() - startedMs : Infinity));
+    const responded = new Promise<number>((resolve) => {
+      const request = get(`${url}/ping`, { agent: false }, (response) => {
+        response.resume();
+        response.on("end", () => resolve(response.statusCode === 200 ? performance.now() - startedMs : Infinity));
       });
       request.on("error", () => resolve(Infinity));
     });
-    pings.push(answered);
+    pings.push(responded);
   };
   const timer = setInterval(ping, PING_EVERY_MS);
   return {

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- redis`: the Redis protocol of a durable node beside redis-server, which syncs each write too, with redis-benchmark as the client of both.
- * Fifty clients, values of 80 bytes, keys drawn from a hundred thousand; one command at a time, and sixteen sent ahead. Processor time is that of each
- * server's main thread: on a busy machine it says more than the rates.
+ * `npm run bench -- redis`: compares a durable node with redis-server, which also syncs each write. redis-benchmark runs 50 clients with
+ * 80-byte values and 100,000 keys, with pipeline depths 1 and 16. The CPU time of each server's main thread is more reliable than the rates
+ * on a busy machine.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -18,32 +18,32 @@ const KEYS = 100_000;
 
 interface Measured {
   readonly command: "get" | "set";
-  /** Commands that each client sends before it waits. */
-  readonly ahead: number;
-  /** A fraction of a second: many short rounds say more than a few long ones. */
+  /** The pipeline depth. */
+  readonly pipeline: number;
+  /** A round lasts under a second, because many short rounds are more reliable than a few long ones. */
   readonly requests: number;
   readonly aim: number;
 }
 
 const MEASURED: readonly Measured[] = [
-  { command: "get", ahead: 1, requests: 20_000, aim: 0.9 },
-  { command: "set", ahead: 1, requests: 20_000, aim: 1 },
-  { command: "get", ahead: 16, requests: 100_000, aim: 0.5 },
-  { command: "set", ahead: 16, requests: 40_000, aim: 0.7 },
+  { command: "get", pipeline: 1, requests: 20_000, aim: 0.9 },
+  { command: "set", pipeline: 1, requests: 20_000, aim: 1 },
+  { command: "get", pipeline: 16, requests: 100_000, aim: 0.5 },
+  { command: "set", pipeline: 16, requests: 40_000, aim: 0.7 },
 ];
 
 interface Figures {
   readonly rate: number;
   readonly p50: number;
   readonly p99: number;
-  /** Microseconds of the processor for each command; NaN where the system does not tell. */
+  /** CPU microseconds per command, or NaN if /proc is unavailable. */
   readonly cpuUs: number;
 }
 
 export async function run(): Promise<void> {
   const missing = ["redis-server", "redis-benchmark"].filter((program) => spawnSync(program, ["--version"]).status !== 0);
   if (missing.length > 0) {
-    console.error(`${missing.join(" and ")} cannot be run here: on Debian, apt-get install redis-server redis-tools brings them`);
+    console.error(`${missing.join(" and ")} not found: on Debian, run apt-get install redis-server redis-tools`);
     process.exitCode = 1;
     return;
   }
@@ -52,10 +52,10 @@ export async function run(): Promise<void> {
   try {
     const redis = await startRedis(join(folder, "redis"));
     const node = await startNode([], [`--data=${join(folder, "node")}`]);
-    // The keys are there, and a node's journal has its full length.
+    // Create the keys, and let the node's WAL reach its full size.
     for (const server of [redis, node]) await load(server, { ...MEASURED[3]!, requests: 6 * KEYS });
     for (const measured of MEASURED) {
-      // The code for just this has run too.
+      // JIT warm-up for this command.
       for (const server of [node, redis]) await load(server, { ...measured, requests: 3 * measured.requests });
       report(measured, await rounds(measured, redis, node));
     }
@@ -72,11 +72,11 @@ async function startRedis(folder: string): Promise<Server> {
   const durable = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
   const child = spawn("redis-server", ["--port", String(port), "--bind", "127.0.0.1", "--dir", folder, ...durable], { stdio: "ignore" });
   keep(child);
-  await until(() => answers(port), "redis-server to listen");
+  await until(() => respondsToPing(port), "redis-server to listen");
   return { url: `redis://127.0.0.1:${port}`, child };
 }
 
-function answers(port: number): Promise<boolean> {
+function respondsToPing(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1", () => socket.write("PING\r\n"));
     socket.once("data", (bytes) => {
@@ -87,7 +87,7 @@ function answers(port: number): Promise<boolean> {
   });
 }
 
-/** Each side is first in every other round. */
+/** The two sides alternate in going first. */
 async function rounds(measured: Measured, redis: Server, node: Server): Promise<readonly (readonly [Figures, Figures])[]> {
   const found: (readonly [Figures, Figures])[] = [];
   for (let round = 0; round < ROUNDS; round++) {
@@ -98,19 +98,19 @@ async function rounds(measured: Measured, redis: Server, node: Server): Promise<
   return found;
 }
 
-async function load({ url, child: server }: Server, { command, ahead, requests }: Measured): Promise<Figures> {
+async function load({ url, child: server }: Server, { command, pipeline, requests }: Measured): Promise<Figures> {
   const where = ["-h", "127.0.0.1", "-p", new URL(url).port];
-  const what = ["-t", command, "-P", String(ahead), "-n", String(requests), "-c", "50", "-d", "80", "-r", String(KEYS), "--csv"];
+  const what = ["-t", command, "-P", String(pipeline), "-n", String(requests), "-c", "50", "-d", "80", "-r", String(KEYS), "--csv"];
   const beganUs = mainThreadUs(server.pid);
   const child = spawn("redis-benchmark", [...where, ...what], { stdio: ["ignore", "pipe", "ignore"] });
   keep(child);
-  let said = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => (said += text));
+  let output = "";
+  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   await once(child, "close");
-  // "SET","36000.00",average,least,p50,p95,p99,most: latencies in milliseconds.
-  const row = said.split("\n").find((text) => text.startsWith(`"${command.toUpperCase()}"`));
+  // Columns: command, rate, then the latencies average, min, p50, p95, p99 and max in milliseconds.
+  const row = output.split("\n").find((text) => text.startsWith(`"${command.toUpperCase()}"`));
   const [, rate, , , p50, , p99] = (row ?? "").replaceAll('"', "").split(",").map(Number);
-  if (!rate || p50 === undefined || p99 === undefined) throw new Error(`redis-benchmark said something else than expected:\n${said}`);
+  if (!rate || p50 === undefined || p99 === undefined) throw new Error(`unexpected output from redis-benchmark:\n${output}`);
   return { rate, p50, p99, cpuUs: (mainThreadUs(server.pid) - beganUs) / requests };
 }
 
@@ -124,17 +124,17 @@ function mainThreadUs(pid: number | undefined): number {
   }
 }
 
-function report({ command, ahead, aim }: Measured, found: readonly (readonly [Figures, Figures])[]): void {
-  const what = `${command === "set" ? "durable SET" : "GET"}${ahead === 1 ? "" : `, ${ahead} sent ahead`}`;
+function report({ command, pipeline, aim }: Measured, found: readonly (readonly [Figures, Figures])[]): void {
+  const what = `${command === "set" ? "durable SET" : "GET"}${pipeline === 1 ? "" : `, pipeline of ${pipeline}`}`;
   const of = (side: 0 | 1, pick: (figures: Figures) => number) => median(found.map((round) => pick(round[side])));
   const ratios = found.map(([redis, node]) => node.rate / redis.rate).sort((a, b) => a - b);
   const [low, high] = [0.25, 0.75].map((part) => ratios[Math.floor(part * ratios.length)]!.toFixed(2));
   const latencies = (side: 0 | 1) =>
-    `p50 ${of(side, (f) => f.p50).toFixed(1)} ms, p99 ${of(side, (f) => f.p99).toFixed(1)} ms, ${of(side, (f) => f.cpuUs).toFixed(1)} µs of the processor`;
+    `p50 ${of(side, (f) => f.p50).toFixed(1)} ms, p99 ${of(side, (f) => f.p99).toFixed(1)} ms, ${of(side, (f) => f.cpuUs).toFixed(1)} µs CPU`;
   line(`${what}, redis-server`, perSecondText(of(0, (f) => f.rate)), latencies(0));
-  // Both servers put off some work, which a few rounds then pay for: the median leaves that out.
+  // Both servers defer some work to a few rounds, which the median hides. Report the overall ratio too.
   const seconds = (side: 0 | 1) => found.reduce((sum, round) => sum + 1 / round[side].rate, 0);
   const together = (seconds(0) / seconds(1)).toFixed(2);
-  const compared = `${median(ratios).toFixed(2)} of it (half of ${ROUNDS} rounds: ${low} to ${high}; all together: ${together}; aim: ${aim})`;
+  const compared = `${median(ratios).toFixed(2)} of Redis (middle half of ${ROUNDS} rounds: ${low} to ${high}; overall: ${together}; aim: ${aim})`;
   line(`${what}, one node`, perSecondText(of(1, (f) => f.rate)), `${compared}; ${latencies(1)}`);
 }

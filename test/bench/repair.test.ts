@@ -1,4 +1,4 @@
-/** The side-by-side bench, small: every system ends with what it must hold, and the bench would notice if one did not. */
+/** Runs the repair benchmark on a small workload: every system must converge, and the benchmark must detect wrong contents. */
 import { existsSync } from "node:fs";
 import test from "ava";
 import { differenceOf, runCell, SYSTEMS, type CellResult } from "./repair/cell.ts";
@@ -10,7 +10,7 @@ const SMALL = { keys: 200, changes: 10, seed: 1 };
 const installed = SYSTEMS.filter((system) => system.startsWith("Concord") || existsSync("test/bench/node_modules"));
 
 for (const system of installed) {
-  test(`${system}: deletions on both sides reach the other and stay`, async (t) => {
+  test(`${system}: deletions on both sides replicate and are not undone`, async (t) => {
     const result = await new Promise<CellResult>((resolve, reject) => {
       runCell({ ...SMALL, system, shape: "deleted" }, (report) => report !== "ready" && resolve(report)).catch(reject);
     });
@@ -21,7 +21,7 @@ for (const system of installed) {
   });
 }
 
-test("a workload is the same for the same seed, and differs in as many keys as asked for", (t) => {
+test("a workload is deterministic and changes the requested number of keys", (t) => {
   for (const shape of SHAPES) {
     const workload = createWorkload({ ...SMALL, shape });
     t.deepEqual(workload, createWorkload({ ...SMALL, shape }));
@@ -37,7 +37,7 @@ test("a workload is the same for the same seed, and differs in as many keys as a
   }
 });
 
-test("a key that is missing, other or back is told", (t) => {
+test("missing, changed and resurrected keys are reported", (t) => {
   const wanted = new Map([
     ["a", "1"],
     ["b", "2"],

@@ -1,17 +1,16 @@
 /**
- * `npm run bench -- repair [--keys=10000] [--changes=100] [--seed=1]`: two stores that agreed and then differ are made to agree again,
- * by Concord and by others, each in the way that is usual for it. How many bytes, how many messages, how long.
+ * `npm run bench -- repair [--keys=10000] [--changes=100] [--seed=1]`: two synced stores diverge and are then reconciled, by Concord and by
+ * other systems in their usual way. Reports bytes, messages and time.
  *
- * Counted is the reconciliation alone: everything that both sides' sockets carry (repair/system.ts, a counting proxy between them), with
- * headers and handshakes, from the moment when the link is back until nothing more crosses. What both held before was synced before.
- * Afterwards the bench looks at every key on both sides, deleted ones too, and says so in the table when one is not what it must be.
+ * Only the reconciliation is measured: all socket traffic, including headers and handshakes, from reconnection until the link is idle.
+ * Afterwards every key is checked on both sides, including deleted ones.
  *
- * The systems do not do the same, and the figures must be read with that. What each is, how it is set up, and what of it cannot be
- * compared stands at the head of its file: repair/concord.ts, full-push.ts, tinybase.ts, okra.ts, pouchdb.ts. In short: Okra is a tree and a
- * walk without a network or a rule for who is right, and got the leanest ones here; PouchDB reads a log from a checkpoint, and compares no
- * states; TinyBase knows tables and cells; Concord's figures hold the pings in which the nodes find each other again. Both sides run in one
- * process over the loopback, so the time has no network's delays in it: Okra with its many round trips would lose most by a real
- * network. The CPU is that of both sides and the link. Bytes are nearly the same in each run; times are of one run, and orders of magnitude.
+ * The systems are not equivalent; each file in repair/ describes its setup. Okra has no transport or conflict rule, so it gets minimal
+ * ones. PouchDB reads a change log instead of comparing states. TinyBase has tables and cells. Concord's figures include the pings that
+ * detect the difference.
+ *
+ * Both sides run in one process over loopback, which favours Okra with its many round trips. CPU time covers both sides and the proxy. Byte
+ * counts are stable between runs; times show only the order of magnitude.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -20,10 +19,10 @@ import { parseArgs } from "node:util";
 import { SYSTEMS, type CellReport, type CellResult, type SystemName } from "./repair/cell.ts";
 import { createWorkload, SHAPES, type WorkloadOptions } from "./repair/workload.ts";
 
-/** What takes longer is no longer usable beside the others. */
+/** A slower system is not a useful comparison. */
 const CELL_MS_MAX = 120_000;
 
-/** To load and to sync a store for the first time is not what is measured, but must end. */
+/** The time limit for the initial load and sync, which are not measured. */
 const LOAD_MS_MAX = 300_000;
 
 const CELL = fileURLToPath(new URL("./repair/cell-process.ts", import.meta.url));
@@ -47,7 +46,9 @@ export async function run(): Promise<void> {
     }
   }
   const others = bad.failed === 0 ? "" : ` ${bad.failed} gave no result.`;
-  console.log(bad.wrong === 0 ? `\nAfter each, both sides held what they had to.${others}` : `\n${bad.wrong} ended WRONG.${others}`);
+  console.log(
+    bad.wrong === 0 ? `\nEvery run ended with the expected contents on both sides.${others}` : `\n${bad.wrong} ended WRONG.${others}`,
+  );
   if (bad.wrong > 0) process.exitCode = 1;
 }
 
@@ -56,12 +57,13 @@ function readOptions(): Omit<WorkloadOptions, "shape"> {
   const { values } = parseArgs({ args: process.argv.slice(3), options: { keys: text, changes: text, seed: text } });
   const whole = (name: "keys" | "changes" | "seed", fallback: number, least: number): number => {
     const number = Number(values[name] ?? fallback);
-    if (!Number.isSafeInteger(number) || number < least) throw new Error(`--${name}=${values[name]}: a whole number of ${least} or more`);
+    if (!Number.isSafeInteger(number) || number < least)
+      throw new Error(`--${name}=${values[name]}: must be an integer of at least ${least}`);
     return number;
   };
   const keys = whole("keys", 10_000, 2);
   const changes = whole("changes", 100, 1);
-  if (changes > keys / 2) throw new Error(`--changes=${changes}: half of the ${keys} keys at most`);
+  if (changes > keys / 2) throw new Error(`--changes=${changes}: must be at most half of the ${keys} keys`);
   return { keys, changes, seed: whole("seed", 1, 0) };
 }
 
@@ -77,18 +79,20 @@ function shown(outcome: Outcome, payloadBytes: number): string {
 async function runCell(system: SystemName, options: WorkloadOptions): Promise<Outcome> {
   const task = JSON.stringify({ ...options, system });
   const child = fork(CELL, [task], { execArgv: ["--import=tsx"], stdio: ["ignore", "ignore", "pipe", "ipc"] });
-  let said = "";
-  child.stderr?.setEncoding("utf8").on("data", (chunk: string) => (said += chunk));
+  let stderr = "";
+  child.stderr?.setEncoding("utf8").on("data", (chunk: string) => (stderr += chunk));
   const exited = once(child, "exit");
-  let outcome = await nextReport(child, LOAD_MS_MAX, "to load over");
+  let outcome = await nextReport(child, LOAD_MS_MAX, "loading took over");
   if (outcome === "ready") outcome = await nextReport(child, CELL_MS_MAX, "over");
   child.kill("SIGKILL");
   await exited;
-  if (outcome === "ready") return { failed: "it was ready twice" };
-  return "failed" in outcome && said !== "" ? { failed: `${outcome.failed}: ${said.trim().split("\n").slice(0, 8).join("\n")}` } : outcome;
+  if (outcome === "ready") return { failed: "the process reported ready twice" };
+  return "failed" in outcome && stderr !== ""
+    ? { failed: `${outcome.failed}: ${stderr.trim().split("\n").slice(0, 8).join("\n")}` }
+    : outcome;
 }
 
-/** What the cell says next; a failure when it ends, or says nothing for so long. */
+/** Resolves with the child's next report, or with a failure if it exits or times out. */
 async function nextReport(child: ChildProcess, waitMs: number, over: string): Promise<CellReport | { readonly failed: string }> {
   const controller = new AbortController();
   const { signal } = controller;
@@ -97,7 +101,7 @@ async function nextReport(child: ChildProcess, waitMs: number, over: string): Pr
     signal.addEventListener("abort", () => clearTimeout(timer));
   });
   const ended = once(child, "exit", { signal }).then(
-    () => ({ failed: "it ended without a result" }),
+    () => ({ failed: "the process exited without a result" }),
     () => ({ failed: "" }),
   );
   const reported = once(child, "message", { signal }).then(

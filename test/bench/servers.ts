@@ -1,4 +1,4 @@
-/** Nodes and other servers as processes, and requests to them, for the benches over sockets. */
+/** Starts server processes and sends requests to them, for the benchmarks that use sockets. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { Agent, get as httpGet, request } from "node:http";
@@ -17,7 +17,7 @@ export function takePort(): number {
   return nextPort++;
 }
 
-/** A process that must not outlive the bench. */
+/** Registers the process for `killAll`. */
 export function keep(child: ChildProcess): void {
   running.add(child);
 }
@@ -28,7 +28,7 @@ export function killAll(): void {
 
 export interface StartOptions {
   readonly port?: number;
-  /** What answers before clients are let in. */
+  /** The path to poll until the server responds. */
   readonly path?: string;
   /** Modules that are loaded before the program. */
   readonly imports?: readonly string[];
@@ -48,7 +48,7 @@ export function start(script: readonly string[], more: readonly string[] = []): 
 }
 
 async function launch(script: readonly string[], { port, path = "/store/key?key=none", imports = [] }: StartOptions): Promise<Server> {
-  // A node runs as its users run it; what is written in TypeScript needs tsx.
+  // Nodes run the compiled program, as in production. Only TypeScript files need tsx.
   const needsTsx = imports.length > 0 || script[0]!.endsWith(".ts");
   const flags = [...(needsTsx ? ["tsx"] : []), ...imports].map((module) => `--import=${module}`);
   const child = spawn(process.execPath, [...flags, ...script], { stdio: ["ignore", "ignore", "inherit", "ipc"] });
@@ -82,7 +82,7 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** What is measured is what is published. */
+/** Builds the package, so that the benchmark measures the published code. */
 export function build(): void {
   const built = spawnSync("npm", ["run", "--silent", "build"], { stdio: "inherit", shell: process.platform === "win32" });
   if (built.status !== 0) throw new Error("npm run build failed");
@@ -91,22 +91,22 @@ export function build(): void {
 const agent = new Agent({ keepAlive: true });
 
 export async function text(url: string): Promise<string> {
-  const asked = httpGet(url, { agent });
-  const [answer] = (await once(asked, "response")) as [AsyncIterable<Buffer>];
-  return read(answer);
+  const outgoing = httpGet(url, { agent });
+  const [response] = (await once(outgoing, "response")) as [AsyncIterable<Buffer>];
+  return read(response);
 }
 
 export async function post(url: string, body: string): Promise<string> {
-  const asked = request(url, { method: "POST", agent, headers: { "content-type": "application/json" } });
-  asked.end(body);
-  const [answer] = (await once(asked, "response")) as [AsyncIterable<Buffer> & { readonly statusCode?: number }];
-  const said = await read(answer);
-  if (answer.statusCode !== 200) throw new Error(`${url}: ${answer.statusCode} ${said}`);
-  return said;
+  const outgoing = request(url, { method: "POST", agent, headers: { "content-type": "application/json" } });
+  outgoing.end(body);
+  const [response] = (await once(outgoing, "response")) as [AsyncIterable<Buffer> & { readonly statusCode?: number }];
+  const responseText = await read(response);
+  if (response.statusCode !== 200) throw new Error(`${url}: ${response.statusCode} ${responseText}`);
+  return responseText;
 }
 
-async function read(answer: AsyncIterable<Buffer>): Promise<string> {
+async function read(response: AsyncIterable<Buffer>): Promise<string> {
   const parts: Buffer[] = [];
-  for await (const part of answer) parts.push(part);
+  for await (const part of response) parts.push(part);
   return Buffer.concat(parts).toString("utf8");
 }

@@ -1,9 +1,8 @@
 /**
- * `npm run bench -- sketch [trials]`: cells per difference from 1 to 10,000 differences, and microseconds a write and a decoded
- * difference, of processor time.
+ * `npm run bench -- sketch [trials]`: the cells needed per difference, for 1 to 10,000 differences, and the CPU time of writing and
+ * decoding.
  *
- * `fails` is the share of differences that cellsFor(d) cells do not decode: what it costs to ask for cellsFor(d) cells once.
- * A thousand trials (the default) take about two minutes, most of them for 10,000 differences.
+ * `fails` is the fraction of trials that cannot be decoded with `cellsFor(d)` cells. The default of 1,000 trials takes about two minutes.
  */
 import { cellsFor, createSketchTables, type SketchTables } from "../../lib/cluster/repair/sketch.ts";
 import { median } from "./measure.ts";
@@ -25,9 +24,9 @@ function printCells(trials: number): void {
   for (const dots of DIFFERENCES) {
     const needed = Array.from({ length: trials }, (_, seed) => cellsNeeded(seed, dots));
     const { mean, p50, p99, most } = statistics(needed);
-    const asked = cellsFor(dots);
-    const fails = needed.filter((cells) => cells > asked).length / trials;
-    const columns = [mean, p50, p99, most, asked].map((cells) => (cells / dots).toFixed(3).padStart(6));
+    const requested = cellsFor(dots);
+    const fails = needed.filter((cells) => cells > requested).length / trials;
+    const columns = [mean, p50, p99, most, requested].map((cells) => (cells / dots).toFixed(3).padStart(6));
     console.log(`${String(dots).padStart(11)} ${columns.slice(0, 4).join(" ")}    ${columns[4]}  ${(100 * fails).toFixed(1)} %`);
   }
 }
@@ -44,35 +43,35 @@ function printTimes(): void {
   console.log(`fold 65,536 cells to 8,192: ${foldTime(tables).toFixed(0)} µs`);
 }
 
-/** Microseconds a write. */
+/** Returns microseconds per write. */
 function writeAll(tables: SketchTables, incarnation: number, writes: number): number {
-  const before = processorMicroseconds();
+  const before = cpuMicroseconds();
   for (let counter = 0; counter < writes; counter++) tables.add(incarnation, counter);
-  return (processorMicroseconds() - before) / writes;
+  return (cpuMicroseconds() - before) / writes;
 }
 
-/** Microseconds a fold. */
+/** Returns microseconds per fold. */
 function foldTime(tables: SketchTables): number {
-  const before = processorMicroseconds();
+  const before = cpuMicroseconds();
   for (let i = 0; i < 200; i++) tables.take(8192);
-  return (processorMicroseconds() - before) / 200;
+  return (cpuMicroseconds() - before) / 200;
 }
 
-/** Microseconds a decoded difference, on average over some 200,000 of them. */
+/** Returns microseconds per decoded difference, averaged over about 200,000. */
 function decodeTime(dots: number): number {
   const rounds = Math.ceil(200_000 / dots);
   let spent = 0;
   for (let round = 0; round < rounds; round++) {
     const { sketch } = randomDifference(round, dots, cellsFor(dots));
-    const before = processorMicroseconds();
+    const before = cpuMicroseconds();
     sketch.decode({ dotsMax: dots });
-    spent += processorMicroseconds() - before;
+    spent += cpuMicroseconds() - before;
   }
   return spent / (rounds * dots);
 }
 
-/** Of this process: the machine may do other things meanwhile. */
-function processorMicroseconds(): number {
+/** CPU time, which is not affected by other processes. */
+function cpuMicroseconds(): number {
   const { user, system } = process.cpuUsage();
   return user + system;
 }

@@ -1,26 +1,26 @@
 /**
- * Loaded into a node that is measured (`--import`): how long the turns of its event loop are, and what they were spent on.
+ * Measures event loop stalls. Load it into a node with `--import`.
  *
- * A turn here is the time between two firings of a timer of a millisecond. What the garbage collector took of it is counted apart, and so is,
- * where Linux tells, the time in which the thread could have run and another process had the processor: on a shared machine most long
- * turns are that. No turn counts for more than this thread had of the processors meanwhile (or, where nobody tells that, the whole process),
- * so that a machine which stands still for all is left out too. What is left is ours. The bench says "begin" and "end"; the answer to "end" is TurnFigures. A bench without a channel sends
- * SIGUSR2: the figures go to stderr, and it begins anew, as it does when the node meets a peer: what came before is the start of the program.
+ * A turn is the time between two firings of a 1 ms timer. Garbage collection is reported separately. Time spent waiting for a CPU is
+ * subtracted on Linux, and a turn never counts for more than the CPU time used, so that other load on the machine is excluded.
+ *
+ * The parent sends "begin" and "end" over IPC, and receives `TurnFigures`. Without IPC, SIGUSR2 prints the figures to stderr and resets
+ * them. They are also reset when a peer comes up, to exclude startup.
  */
 import { openSync, readSync } from "node:fs";
 import { PerformanceObserver } from "node:perf_hooks";
 
 export interface TurnFigures {
-  /** Milliseconds of this node's own work in a turn; the 99th of a hundred turns of a millisecond or more, the 999th of a thousand, and the longest. */
+  /** The p99, p99.9 and maximum duration of a turn, without garbage collection. */
   readonly ownP99Ms: number;
   readonly ownP999Ms: number;
   readonly ownMaxMs: number;
-  /** The longest together with what the collector took of it. */
+  /** The longest turn, including garbage collection. */
   readonly allMaxMs: number;
-  /** Turns with more than twenty of them. */
+  /** The number of turns longer than 20 ms. */
   readonly over20: number;
   readonly gcMaxMs: number;
-  /** Processor time of the whole process since "begin", the storage's and the collector's threads included. */
+  /** The CPU time of all threads since "begin". */
   readonly cpuMs: number;
 }
 
@@ -29,14 +29,14 @@ interface Span {
   readonly endMs: number;
 }
 
-/** Shorter turns are not looked at. */
+/** Shorter turns are ignored. */
 const TURN_MS_MIN = 1;
 const LONG_MS = 20;
 
-/** What Linux says that a thread ran is at most so much behind (measured: half of it). */
+/** Linux reports a thread's run time with at most this lag (measured: half of it). */
 const BEHIND_MS = 1;
 
-/** What the line with the figures begins with. */
+/** The prefix of the output line. */
 const FIGURES = "turns ";
 
 const turns: (Span & { readonly ranMs: number })[] = [];
@@ -47,9 +47,9 @@ const buffer = Buffer.alloc(64);
 
 const observer = new PerformanceObserver((list) => note(list.getEntries()));
 observer.observe({ entryTypes: ["gc"] });
-process.on("message", (said) => {
-  if (said === "begin") begin();
-  else if (said === "end") process.send?.(figures());
+process.on("message", (message) => {
+  if (message === "begin") begin();
+  else if (message === "end") process.send?.(figures());
 });
 process.channel?.unref();
 process.on("SIGUSR2", () => {
@@ -77,7 +77,7 @@ function watch(lastMs: number, last: Thread, lastCpu: NodeJS.CpuUsage): void {
   }, 1).unref();
 }
 
-/** Milliseconds that this thread has run and has waited for a processor since it began; 0 where nobody tells. */
+/** This thread's total run time and time spent waiting for a CPU. Both are 0 without /proc. */
 interface Thread {
   readonly ranMs: number;
   readonly waitedMs: number;

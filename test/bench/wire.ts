@@ -1,9 +1,8 @@
 /**
- * `npm run bench -- wire [keys]`: what crosses the wire between two real nodes, counted by a proxy, with a million keys unless told
- * otherwise; and the turns of the event loop of either node meanwhile (turns.ts): those of its own work, and what the garbage collector
- * took, apart. On disk, and where a case can be made of them in memory.
+ * `npm run bench -- wire [keys]`: the traffic between two real nodes during repairs, with a million keys by default, and each node's event
+ * loop stalls (turns.ts). Runs on disk, and some cases also in memory.
  *
- * Protocol bytes are those of the frames less the entries; HTTP's headers stand beside them.
+ * Protocol bytes are frame bytes without the entries. HTTP headers are shown separately.
  */
 import { PINGS, sumOf } from "../support/reading-proxy.ts";
 import { Wire, type Counted } from "../support/wire.ts";
@@ -17,7 +16,7 @@ const KEYS = 1_000_000;
 /** A tenth of the keys is written twice, so that a rebuilt context is large. */
 const AGAIN_SHARE = 0.1;
 
-/** The nodes measure their turns. */
+/** Makes the nodes measure their event loop stalls. */
 const WRAP = ["env", "NODE_OPTIONS=--import=tsx --import=./test/bench/turns.ts"];
 
 export async function run(): Promise<void> {
@@ -27,7 +26,7 @@ export async function run(): Promise<void> {
     const wire = await Wire.create(scope, keys, { again: Math.round(AGAIN_SHARE * keys), wrap: WRAP });
     await warm(wire);
     console.log(`${keys} keys on both nodes, ${(await wire.stays.client.status()).incarnations} incarnations; bytes of both directions\n`);
-    console.log(columns(["case", "rung", "requests", "protocol", "+ headers", "entries", "everything", "seconds"]));
+    console.log(columns(["case", "strategy", "requests", "protocol", "+ headers", "entries", "everything", "seconds"]));
     await inSync(wire);
     for (const changed of [10, 1_000, 10_000, 100_000])
       await print(
@@ -88,7 +87,7 @@ async function inMemory(keys: number): Promise<void> {
   }
 }
 
-/** The first repair of a process is the slowest: its code is not compiled yet. */
+/** JIT warm-up: the first repair of a process is the slowest. */
 async function warm(wire: Wire): Promise<void> {
   await wire.outage(() => wire.write(0, 2_000));
 }
@@ -102,8 +101,8 @@ async function inSync(wire: Wire): Promise<void> {
   console.log(columns(["in sync, one ping or pong", "", "", each(protocolBytes), each(protocolBytes + headerBytes), "", "", ""]));
 }
 
-async function print(wire: Wire, what: string, happening: Promise<Counted>): Promise<void> {
-  const counted = await happening;
+async function print(wire: Wire, what: string, scenario: Promise<Counted>): Promise<void> {
+  const counted = await scenario;
   printCounted(what, counted);
   for (const node of [wire.stays, wire.returns]) printTurns(node.name, await turnsOf(node));
 }
@@ -115,15 +114,15 @@ function printCounted(what: string, { allBytes, repair, receipt, took }: Counted
 
 function printTurns(name: string, { ownP999Ms, ownMaxMs, over20, allMaxMs, gcMaxMs }: TurnFigures): void {
   const own = `p99.9 ${ownP999Ms.toFixed(1)} ms, longest ${ownMaxMs.toFixed(1)}, over 20: ${over20}`;
-  console.log(`    ${name}: ${own}; with the collector ${allMaxMs.toFixed(1)}, whose longest is ${gcMaxMs.toFixed(1)}`);
+  console.log(`    ${name}: ${own}; with GC ${allMaxMs.toFixed(1)}, longest GC ${gcMaxMs.toFixed(1)}`);
 }
 
 async function turnsOf(node: TestNode): Promise<TurnFigures> {
-  const said = (): string | undefined => node.lines.findLast((line) => line.startsWith("turns "));
-  const before = said();
+  const lastReport = (): string | undefined => node.lines.findLast((line) => line.startsWith("turns "));
+  const before = lastReport();
   process.kill(node.pid, "SIGUSR2");
-  for (let tries = 0; tries < 500 && said() === before; tries++) await pause(20);
-  return JSON.parse(said()?.slice("turns ".length) ?? "{}") as TurnFigures;
+  for (let tries = 0; tries < 500 && lastReport() === before; tries++) await pause(20);
+  return JSON.parse(lastReport()?.slice("turns ".length) ?? "{}") as TurnFigures;
 }
 
 function columns(cells: readonly string[]): string {
@@ -132,7 +131,7 @@ function columns(cells: readonly string[]): string {
 }
 
 async function together(): Promise<void> {
-  console.log("\nnodes that come back at once, a thousand keys written meanwhile: entries sent for each that had to be");
+  console.log("\nnodes restart together after 1,000 writes: entries sent per entry needed");
   for (const [nodes, away] of [
     [3, 1],
     [3, 2],
@@ -142,7 +141,7 @@ async function together(): Promise<void> {
     const scope = createScope();
     try {
       const { entries, needed } = await healTogether(scope, { nodes, away, keys: 10_000, changed: 1_000 });
-      console.log(`${nodes} nodes, ${away} of them away`.padEnd(32), (entries / needed).toFixed(2));
+      console.log(`${nodes} nodes, ${away} restarted`.padEnd(32), (entries / needed).toFixed(2));
     } finally {
       await scope.end();
     }
@@ -154,11 +153,11 @@ interface EndingScope extends Teardown {
 }
 
 function createScope(): EndingScope {
-  const works: (() => unknown)[] = [];
+  const steps: (() => unknown)[] = [];
   return {
-    teardown: (work: () => unknown) => void works.push(work),
+    teardown: (step: () => unknown) => void steps.push(step),
     async end() {
-      for (const work of works.reverse()) await work();
+      for (const step of steps.reverse()) await step();
     },
   };
 }

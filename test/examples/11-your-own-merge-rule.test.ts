@@ -1,4 +1,4 @@
 import { testLesson } from "./test-lesson.ts";
 
-// What somebody has written a moment ago is compiled by nothing but the real tsx.
+// The lesson writes a TypeScript file, so it needs tsx.
 testLesson("11-your-own-merge-rule", { compiles: true });

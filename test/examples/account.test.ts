@@ -1,4 +1,4 @@
-/** What crosses the wire of the ninth lesson and of the applications is told apart, wherever the network cuts it into pieces. */
+/** The traffic accounting of lesson 9 and the example applications works however the bytes are split into packets. */
 import { deepStrictEqual } from "node:assert";
 import test from "ava";
 import fc from "fast-check";
@@ -22,7 +22,7 @@ function inChunks(chunks: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from(`${HEAD}Transfer-Encoding: chunked\r\n\r\n`), ...framed, Buffer.from("0\r\n\r\n")]);
 }
 
-test("pings are counted as pings, pages that come in chunks as entries, and HTTP's own as its own", (t) => {
+test("pings, chunked pages of entries and HTTP headers are counted separately", (t) => {
   const requests = Buffer.concat([ping("ping", 1), Buffer.from("a question"), ping("ping", 2)].map(whole));
   const pages = [Buffer.alloc(70_000, "\r\n\r\n"), Buffer.alloc(20, "0\r\n")];
   const answers = [whole(ping("pong", 2)), inChunks(pages), whole(ping("pong", 2))];

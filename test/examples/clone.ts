@@ -1,6 +1,6 @@
 /**
- * Where a lesson runs: a folder that looks like a fresh clone, so that commands work as they are written and data/ is its own; and in it
- * the terminals, each a process group, of which none outlives the lesson.
+ * A temporary folder that looks like a fresh clone, so that a lesson's commands run as written and have their own data/. Each terminal is a
+ * process group that ends with the lesson.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -12,24 +12,24 @@ import { listenOn } from "../support/ports.ts";
 import { needTool } from "../torture/tools.ts";
 import { PORTS } from "./compare.ts";
 
-/** Four digits, so that columns are as wide as in the lessons; and below those that systems give to outgoing connections. */
+/** Four digits, so that columns are as wide as in the lessons, and below the ephemeral range. */
 const [PORT_MIN, PORT_MAX] = [3_000, 9_990];
-/** Of these, the ones that `fetch` refuses to ask, because other services have them. */
-const REFUSED_PORTS: readonly number[] = [3659, 4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697];
+/** The ports in that range that `fetch` blocks. */
+const BLOCKED_PORTS: readonly number[] = [3659, 4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697];
 const COMMAND_MS_MAX = 40_000;
 const STOP_MS_MAX = 10_000;
 
 export interface Terminal {
   /** All lines so far. */
   readonly lines: readonly string[];
-  /** As Ctrl-C does: to everything that runs in the terminal. */
+  /** Sends SIGINT to the process group, like Ctrl-C. */
   interrupt(): Promise<void>;
 }
 
 export interface Clone {
-  /** Of the nodes. Before it is that of the page which `npm start` serves. */
+  /** The first node's port. The page of `npm start` uses the port before it. */
   readonly firstPort: number;
-  /** Resolves with the lines that a command prints, when it has ended. The variables that it sets are there for the next one. */
+  /** Resolves with the command's output when it exits. Variables that it sets are kept for the next command. */
   run(command: string): Promise<string[]>;
   open(command: string): Terminal;
   write(file: string, text: string): void;
@@ -44,9 +44,9 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   const names = readdirSync(ROOT).filter((name) => !/^(\.git|data|.*\.log)$/.test(name));
   for (const name of names) symlinkSync(join(ROOT, name), join(folder, name));
   const adapt = compiles ? (command: string) => command : withCompiledProgram;
-  // curl draws its progress meter into pipes, not into terminals.
+  // curl prints a progress meter when its output is a pipe, which a reader at a terminal would not see.
   writeFileSync(join(folder, ".curlrc"), "no-progress-meter\n");
-  const ports = await takePorts();
+  const ports = await reservePorts();
   const firstPort = ports.first;
   const env = environment(folder, firstPort);
   const terminals: Terminal[] = [];
@@ -54,7 +54,7 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
     firstPort,
     run: (command) => runCommand(`[ -f .variables ] && . ./.variables\nset -a\n${adapt(command)}\nexport -p > .variables`, folder, env),
     open(command) {
-      // npm start takes its ports from here, and hands them on to its nodes.
+      // `npm start` derives the ports of its nodes from this variable.
       const own = command.startsWith("npm start") ? { ...env, CONCORD_PORT: String(firstPort) } : env;
       const terminal = openTerminal(spawnShell(adapt(command), folder, own));
       terminals.push(terminal);
@@ -101,7 +101,7 @@ async function runCommand(command: string, folder: string, env: NodeJS.ProcessEn
   const inTime = await Promise.race([ended, pause(COMMAND_MS_MAX)]);
   if (inTime === true) return linesOf(text());
   signalGroup(child, "SIGKILL");
-  throw new Error(`after ${COMMAND_MS_MAX / 1000} s this has not ended: ${command}\n${text()}`);
+  throw new Error(`the command timed out after ${COMMAND_MS_MAX / 1000} s: ${command}\n${text()}`);
 }
 
 function openTerminal(child: ChildProcess): Terminal {
@@ -131,7 +131,7 @@ function linesOf(text: string): string[] {
   return lines.at(-1) === "" ? lines.slice(0, -1) : lines;
 }
 
-/** A group whose leader has ended and been waited for may be anybody's by now. */
+/** After the leader has exited, its id may belong to another process group. */
 function signalGroup(child: ChildProcess, signal: NodeJS.Signals): void {
   if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   process.kill(-child.pid, signal);
@@ -142,12 +142,12 @@ interface Ports {
   release(): void;
 }
 
-/** The port before them stands for all of them while it is held: lessons that run side by side do not take each other's. */
-async function takePorts(): Promise<Ports> {
+/** Listening on the port before the range reserves the range, so that concurrent lessons do not collide. */
+async function reservePorts(): Promise<Ports> {
   const count = 1 + PORTS;
   for (;;) {
     const before = PORT_MIN + (1 + count) * Math.floor((Math.random() * (PORT_MAX - PORT_MIN)) / (1 + count));
-    if (REFUSED_PORTS.some((port) => port > before && port <= before + count)) continue;
+    if (BLOCKED_PORTS.some((port) => port > before && port <= before + count)) continue;
     const held = await listenOn(before);
     if (held === undefined) continue;
     held.unref();

@@ -1,12 +1,12 @@
 /**
- * Compares what a lesson says with what was printed. The lesson's ports stand for those of this run; its process numbers for
- * those that were met where it names them, each for one. What no two runs share is left out of the comparison: tokens, times, the identities in dots,
- * numbers of bytes, messages and requests, curl's own words, why a peer is down, from which of several peers a node has repaired, and whether it
- * then looked once more. Everything else is compared, hashes included, and of tokens and ETags the form.
+ * Compares a lesson's expected output with the actual output. Ports and process ids are mapped one-to-one to those of this run.
+ *
+ * Values that vary between runs are masked: tokens, times, incarnations, counts of bytes, messages and requests, curl's messages, why a
+ * peer is down, and details of the last repair. Everything else is compared, including hashes and the format of tokens and ETags.
  */
 const FIRST_LESSON_PORT = 8001;
 
-/** Those of the nodes: 8001 to 8004. The page has the one before them. */
+/** The nodes use 8001 to 8004, and the page uses 8000. */
 export const PORTS = 4;
 
 const VOLATILE: readonly (readonly [RegExp, string])[] = [
@@ -28,7 +28,7 @@ const VOLATILE: readonly (readonly [RegExp, string])[] = [
   [/^disk .*/, "disk …"],
   [/^last repair .*/, "last repair …"],
   [/^last sent .*/, "last sent …"],
-  // Columns are as wide as what is in them.
+  // Column widths depend on the contents.
   [/ {2,}/g, "  "],
 ];
 
@@ -40,11 +40,11 @@ export class Translation {
     this.#firstPort = firstPort;
   }
 
-  /** A command of the lesson as it has to be run. Throws when it would end a process that is not one of the lesson's. */
+  /** Maps ports and process ids in a command. Throws if it would kill a process that the lesson did not start. */
   command(line: string): string {
     const ported = this.#ports(line, FIRST_LESSON_PORT, this.#firstPort);
     return ported.replace(/\bkill (-\w+ )?([^;&|]*)/g, (all, signal: string | undefined, pids: string) => {
-      // Below data/ there are none but the lesson's.
+      // Pid files under data/ always belong to the lesson.
       if (/^\$\(cat data\/[\w-]+\/concord-pid\)\s*$/.test(pids)) return all;
       const real = pids
         .trim()
@@ -55,14 +55,14 @@ export class Translation {
     });
   }
 
-  /** What was printed, as the lesson would show it. */
+  /** Maps actual output to the lesson's ports and process ids. */
   output(line: string): string {
     const byReal = new Map(Array.from(this.#pids, ([lesson, real]) => [real, lesson]));
     const ported = this.#ports(line, this.#firstPort, FIRST_LESSON_PORT).trimEnd();
     return ported.replace(/\b(pid|kill|kill -9) (\d+)/g, (_all, word: string, pid: string) => `${word} ${byReal.get(pid) ?? pid}`);
   }
 
-  /** Remembers the processes that an equal line names. */
+  /** If the lines match, records the mapping of their process ids. */
   isSame(expected: string, printed: string): boolean {
     if (plain(expected) !== plain(this.output(printed))) return false;
     const [lesson, real] = [pidsIn(expected), pidsIn(printed)];

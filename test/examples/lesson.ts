@@ -1,21 +1,21 @@
 /**
- * A lesson is a Markdown file whose commands can be run. What counts:
+ * A lesson is a Markdown file whose commands can be run. These code blocks are recognised:
  *
- *   ```sh              commands, one a line, each for a shell of its own
- *   ```sh terminal 1   one command that stays, in that terminal; or ^C, which stops it
- *   ```text            what the commands above print, in full
+ *   ```sh              commands, one per line, each run in its own shell
+ *   ```sh terminal 1   a long-running command in that terminal; or ^C, which stops it
+ *   ```text            the complete output of the commands above
  *   ```text terminal 1 lines that this terminal prints, in any order and with others between them
- *   ```ts data/x.ts    what somebody writes into this file
- *   ```console         a transcript: commands after "$ ", and below each what it prints. One that ends in "&" stays, and prints other lines as well
+ *   ```ts data/x.ts    the contents to write to this file
+ *   ```console         a transcript: commands after "$ ", each followed by its output. With "&" it keeps running and may print more
  *
- * Commands without a text block below them print nothing. All other blocks are prose.
+ * Commands without a text block below them must print nothing. All other blocks are ignored.
  */
 export interface Step {
   readonly kind: "commands" | "start" | "stop" | "excerpt" | "file";
-  /** The terminal; "" for commands; the path of a file. */
+  /** The terminal's name, "" for commands, or the path of a file. */
   readonly terminal: string;
   readonly lines: readonly string[];
-  /** What commands print. */
+  /** The expected output. */
   readonly expected: readonly string[];
   /** The lines of the file that a new output replaces. */
   readonly place: Place;
@@ -23,7 +23,7 @@ export interface Step {
 
 interface Place {
   readonly from: number;
-  /** After the last. */
+  /** Exclusive. */
   readonly to: number;
   readonly hasFence: boolean;
 }
@@ -31,14 +31,14 @@ interface Place {
 interface Fence {
   readonly language: string;
   readonly terminal: string;
-  /** The path, when it is what somebody writes into a file. */
+  /** The path, if the block is the contents of a file. */
   readonly file: string | undefined;
   readonly lines: readonly string[];
   readonly from: number;
   readonly to: number;
 }
 
-/** `section`: only what stands below this heading. */
+/** With `section`, parses only the text under that heading. */
 export function parseLesson(text: string, section?: string): Step[] {
   const fences = readFences(text.split("\n"), section).filter(
     ({ language, file }) => /^(sh|text|console)$/.test(language) || file !== undefined,
@@ -79,7 +79,7 @@ function stepsOf({ lines, from }: Fence): Step[] {
   });
 }
 
-/** The text with new outputs in the places of these steps. */
+/** Replaces the expected output of these steps in the text. */
 export function replaceOutputs(text: string, outputs: ReadonlyMap<Step, readonly string[]>): string {
   const lines = text.split("\n");
   const byPlace = [...outputs].sort(([a], [b]) => b.place.from - a.place.from);
@@ -101,7 +101,7 @@ function readFences(lines: readonly string[], section: string | undefined): Fenc
     }
     const from = i + 1;
     const to = lines.indexOf("```", from);
-    if (to < 0) throw new Error(`line ${from}: the block has no end`);
+    if (to < 0) throw new Error(`line ${from}: the code block is not closed`);
     i = to;
     if (!inSection) continue;
     const [terminal = "", file] = [/^terminal (\w+)$/.exec(info)?.[1], /^data\/[\w.-]+$/.exec(info)?.[0]];
@@ -110,7 +110,7 @@ function readFences(lines: readonly string[], section: string | undefined): Fenc
   return fences;
 }
 
-/** A line that ends in a backslash goes on in the next. */
+/** Joins lines that end in a backslash. */
 function joined(lines: readonly string[]): string[] {
   return lines
     .join("\n")

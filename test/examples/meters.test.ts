@@ -1,7 +1,7 @@
 import test from "ava";
 import { meteredIn } from "./meters.ts";
 
-test("a curl whose answer does not go to the terminal draws a meter, unless it is told to be silent", (t) => {
+test("curl prints a progress meter when its output is redirected, unless it is silent", (t) => {
   for (const line of [
     "curl localhost:8001/kv -o /dev/null",
     "curl 'localhost:8001/kv?a=1&b=2' -o /dev/null -w '%{http_code}\\n'",

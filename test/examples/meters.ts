@@ -1,14 +1,14 @@
-/** On a terminal curl draws a progress meter when the answer goes elsewhere: into a file, a pipe or a variable. `-s` keeps it quiet. */
+/** On a terminal, curl prints a progress meter when its output goes to a file, a pipe or a variable. `-s` suppresses it. */
 
 const QUOTED = /'[^']*'|"(?:\\.|[^"\\])*"/g;
 const CURL = /(\$\()?\bcurl\b([^|;&)>]*)([|>]?)/g;
 
-/** Whether some curl of the line draws one. */
+/** Whether any curl command in the line prints a progress meter. */
 export function meteredIn(line: string): boolean {
-  // What stands in single quotes is no command; in double quotes there may be one.
+  // Quoted text is ignored unless it contains a command substitution.
   const commands = line.replace(QUOTED, (text) => (text.includes("$(") ? text.slice(1, -1) : "…"));
   return [...commands.matchAll(CURL)].some(([, inside, flags = "", after]) => {
-    const goesElsewhere = inside !== undefined || after !== "" || / (-o|--output) /.test(flags);
-    return goesElsewhere && !/ (-\w*s\w*|--silent|--no-progress-meter)(?= |$)/.test(flags);
+    const isRedirected = inside !== undefined || after !== "" || / (-o|--output) /.test(flags);
+    return isRedirected && !/ (-\w*s\w*|--silent|--no-progress-meter)(?= |$)/.test(flags);
   });
 }

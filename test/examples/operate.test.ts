@@ -5,7 +5,7 @@ import { readText, testPage } from "./test-lesson.ts";
 
 testPage("examples/operate/README.md", { section: "Rehearsal" });
 
-test("the files for three machines and for containers name flags and metrics that there are", (t) => {
+test("the deployment and container files use only flags and metrics that exist", (t) => {
   const variables = flagNames(SERVE_ARGS).map((name) => `CONCORD_${name.toUpperCase().replaceAll("-", "_")}`);
   for (const file of ["operate/node.env", "operate/rehearsal.env", "containers/compose.yaml"]) {
     const set = [...readText(`examples/${file}`).matchAll(/^ *(CONCORD_\w+)[=:]/gm)].map(([, name]) => name);

@@ -1,17 +1,17 @@
 /**
- * Runs a lesson: its steps in order, each checked before the next. A block that only reads is read again for some seconds until it says
- * what the lesson says, because nodes agree soon and not at once; a block that writes is run once.
+ * Runs a lesson's steps in order and checks each one. Replication is asynchronous, so a read-only block is polled for some seconds until
+ * its output matches. A block that writes runs once.
  */
 import { pause, type Clone, type Terminal } from "./clone.ts";
 import { Translation } from "./compare.ts";
 import type { Step } from "./lesson.ts";
 
-/** Nodes agree within some hundred milliseconds; on a machine that is busy otherwise a single command may take seconds. */
+/** Nodes converge in under a second, but on a busy machine a single command may take several. */
 const READ_AGAIN_MS = 15_000;
-/** Nodes start, and ping each other; on a slow machine all at once. */
+/** Allows several nodes to start and ping each other on a slow machine. */
 const PRINTED_WITHIN_MS = 40_000;
-const LOOK_EVERY_MS = 50;
-/** Commands are processes, which take from the nodes the time that they need to agree. */
+const POLL_EVERY_MS = 50;
+/** Polling backs off, because each command is a process that competes with the nodes for CPU. */
 const RUN_AGAIN_EVERY_MS_MAX = 1_000;
 
 export interface Difference {
@@ -21,7 +21,7 @@ export interface Difference {
 
 export interface Options {
   readonly clone: Clone;
-  /** Returns whether to go on. */
+  /** Returns whether to continue. */
   readonly onDifference: (difference: Difference) => boolean;
 }
 
@@ -34,13 +34,13 @@ export async function runSteps(steps: readonly Step[], { clone, onDifference }: 
   }
 }
 
-/** A terminal, and from which of its lines on nothing has been looked at. */
+/** A terminal and the number of its lines that are already matched. */
 interface Window {
   readonly terminal: Terminal;
   seen: number;
 }
 
-/** Returns the lines that were printed when they are not those of the lesson. */
+/** Returns the actual output if it differs from the expected output. */
 async function runStep(step: Step, clone: Clone, translation: Translation, windows: Map<string, Window>): Promise<string[] | undefined> {
   const { kind, lines, expected } = step;
   const window = windows.get(step.terminal);
@@ -64,7 +64,7 @@ async function runCommands(
 ): Promise<string[] | undefined> {
   const commands = lines.map((line) => translation.command(line));
   const untilMs = commands.every(onlyReads) ? performance.now() + READ_AGAIN_MS : 0;
-  for (let pauseMs = LOOK_EVERY_MS; ; pauseMs = Math.min(2 * pauseMs, RUN_AGAIN_EVERY_MS_MAX)) {
+  for (let pauseMs = POLL_EVERY_MS; ; pauseMs = Math.min(2 * pauseMs, RUN_AGAIN_EVERY_MS_MAX)) {
     const printed: string[] = [];
     for (const command of commands) printed.push(...(await clone.run(command)));
     if (translation.areSame(expected, printed)) return undefined;
@@ -78,21 +78,21 @@ function onlyReads(command: string): boolean {
   return isRequest || /^node --import=tsx cmd\/main\.ts (get|ls|status|conflicts|lesson) /.test(`${command} `);
 }
 
-/** Each expected line takes one of the terminal's. */
+/** Each expected line must match a different line of the terminal. */
 async function findLines(expected: readonly string[], window: Window, translation: Translation): Promise<string[] | undefined> {
   const untilMs = performance.now() + PRINTED_WITHIN_MS;
   for (;;) {
     const { lines } = window.terminal;
-    const taken = new Set<number>();
-    const areThere = expected.every((line) => {
-      const at = lines.findIndex((printed, i) => i >= window.seen && !taken.has(i) && translation.isSame(line, printed));
-      return at >= 0 && taken.add(at);
+    const matched = new Set<number>();
+    const allFound = expected.every((line) => {
+      const at = lines.findIndex((printed, i) => i >= window.seen && !matched.has(i) && translation.isSame(line, printed));
+      return at >= 0 && matched.add(at);
     });
-    if (areThere) {
-      window.seen = Math.max(window.seen, ...Array.from(taken, (at) => at + 1));
+    if (allFound) {
+      window.seen = Math.max(window.seen, ...Array.from(matched, (at) => at + 1));
       return undefined;
     }
     if (performance.now() >= untilMs) return lines.slice(window.seen);
-    await pause(LOOK_EVERY_MS);
+    await pause(POLL_EVERY_MS);
   }
 }

@@ -1,7 +1,6 @@
 /**
- * A lesson, an application or another page with commands as a test: every command is run against real nodes, and what it prints is compared
- * with what the page says (lesson.ts). Each page has a test file of its own, because files run side by side. To write new outputs into a page, and
- * then read the difference:
+ * Tests a page with commands (lesson.ts): runs each command against real nodes and compares its output with the page. Each page has its own
+ * test file, so that pages run in parallel. To update a page's output, run this and review the diff:
  *
  *   UPDATE_LESSONS=1 npx ava test/examples/1-three-nodes.test.ts
  */
@@ -18,17 +17,17 @@ import { runSteps } from "./run.ts";
 const root = pathToFileURL(`${ROOT}/`);
 const isUpdate = process.env.UPDATE_LESSONS === "1";
 
-/** A lesson takes ten seconds on a machine that does nothing else. */
+/** A lesson takes ten seconds on an idle machine. */
 const LESSON_MS_MAX = 120_000;
 
 export interface PageOptions {
-  /** Only this one of a longer text. */
+  /** Tests only the section with this heading. */
   readonly section?: string;
-  /** As it is for whoever has just cloned this repository. */
+  /** Runs the commands through npm and tsx, as in a fresh clone. */
   readonly compiles?: boolean;
 }
 
-/** `name`: the folder below examples/. */
+/** `name`: the folder in examples/. */
 export function testLesson(name: string, options: PageOptions = {}): void {
   testPage(`examples/${name}/README.md`, options);
 }
@@ -42,9 +41,9 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   const steps = parseLesson(text, section);
   t.true(steps.length > 3);
   const metered = steps.flatMap(({ kind, lines }) => (kind === "commands" ? lines.filter(meteredIn) : []));
-  t.deepEqual(metered, [], "curl draws a progress meter there, on a terminal: add -s");
+  t.deepEqual(metered, [], "these curl commands print a progress meter on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));
-  t.deepEqual(repairs, [], "which node repairs from which is chance, so that this line is not compared and grows old: leave it out");
+  t.deepEqual(repairs, [], "the direction of a repair is random, so these lines cannot be checked: remove them");
   t.timeout(LESSON_MS_MAX);
   const outputs = new Map<Step, readonly string[]>();
   const clone = await cloneFor(t, { compiles });
@@ -70,15 +69,16 @@ function comparePicture(t: ExecutionContext, path: string, name: string, drawn: 
   const shown = new URL(path.replace(/[^/]*$/, name), root);
   if (isUpdate) writeFileSync(shown, drawn);
   const kept = existsSync(shown) ? readFileSync(shown, "utf8") : "";
-  t.is(withoutFigures(drawn), withoutFigures(kept), `${path}: ${name} is not what the lesson draws: UPDATE_LESSONS=1 writes it anew`);
+  t.is(withoutFigures(drawn), withoutFigures(kept), `${path}: ${name} differs from what the lesson draws: update it with UPDATE_LESSONS=1`);
   const [figures, bytes] = [bytesIn(kept), bytesIn(drawn)];
   t.is(bytes.length, figures.length);
   for (const figure of figures) {
-    if (figure < FIGURE_MAX) t.true(readText(path).includes(figure.toLocaleString("en")), `${path} does not say the ${figure} of ${name}`);
+    if (figure < FIGURE_MAX)
+      t.true(readText(path).includes(figure.toLocaleString("en")), `${path} does not mention the figure ${figure} from ${name}`);
   }
 }
 
-/** What a picture says beyond it is for comparison, and need not be in the text. */
+/** Larger figures in a picture are only for comparison, and the text need not quote them. */
 const FIGURE_MAX = 100_000;
 
 function withoutFigures(picture: string): string {
@@ -91,7 +91,7 @@ function bytesIn(picture: string): number[] {
 
 function compare(t: ExecutionContext, path: string, { kind, terminal, lines, expected, place }: Step, printed: readonly string[]): void {
   const what =
-    kind === "excerpt" ? `terminal ${terminal} has not printed all of these lines` : `printed something else: ${lines.join("; ")}`;
+    kind === "excerpt" ? `terminal ${terminal} has not printed all of these lines` : `unexpected output from: ${lines.join("; ")}`;
   t.deepEqual(printed.map(plain), expected.map(plain), `${path}, line ${place.from}: ${what}`);
 }
 

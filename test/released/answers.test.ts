@@ -1,4 +1,4 @@
-/** What the routes of released versions answered, they answer today: with more perhaps, with nothing less. */
+/** HTTP responses are backward compatible: they may gain fields, but must not lose or change any. */
 import test from "ava";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
@@ -7,7 +7,7 @@ import { unmeant } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 import { losses } from "./seen.ts";
 
-test("what a client was answered, it is answered today", async (t) => {
+test("HTTP responses are compatible with those of every release", async (t) => {
   const alone = await startTestNode(t);
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [paired, peer] = await startCluster(t, 2);
@@ -18,7 +18,7 @@ test("what a client was answered, it is answered today", async (t) => {
   t.deepEqual(unmeant(lost, "."), []);
 });
 
-test("losses: what is missing, other, shorter or of another type; not what is new", (t) => {
+test("losses reports missing, changed, shortened and retyped fields, but not new ones", (t) => {
   const then = { status: 200, body: { list: [1, { a: "<string>" }], name: "<string>", fixed: "pong" } };
   t.deepEqual(losses(then, { status: 200, body: { list: [1, { a: "x", b: 1 }], name: "y", fixed: "pong", more: 1 }, headers: {} }), []);
   const cases: [now: object, place: string][] = [

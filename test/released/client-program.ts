@@ -1,4 +1,4 @@
-/** A program as somebody wrote it with `concord/client`, `concord/keyv` and `concord/unstorage` at a release: see node-program.ts. */
+/** Uses the released API of `concord/client`, `concord/keyv` and `concord/unstorage`. See node-program.ts. */
 import Keyv from "keyv";
 import { createStorage } from "unstorage";
 import { KeyvConcord, type KeyvConcordOptions } from "../../lib/client/adapters/keyv.ts";
@@ -66,7 +66,7 @@ export async function useStore(): Promise<string> {
     { op: "touch", key: "k", ttlMs: 5, ifAbsent: false },
   ];
   const results: readonly BatchResult[] = await store.batch(operations, { ...call, copies: 1 });
-  const told = results.map((result): [string, boolean, string, string | undefined] => [
+  const resultFields = results.map((result): [string, boolean, string, string | undefined] => [
     result.key,
     result.changed,
     result.token,
@@ -77,7 +77,7 @@ export async function useStore(): Promise<string> {
   await watch.opened;
   for await (const change of watch) readChange(change);
   watch.close();
-  return [dark, name, ...read, key, copies, etag, ...done, value, seen, ...told.flat()].join();
+  return [dark, name, ...read, key, copies, etag, ...done, value, seen, ...resultFields.flat()].join();
 }
 
 function readEntry({ key, value, contentType, bytes, siblings, expiresInMs = 0, etag = "", token = "" }: Entry<{ name: string }>): string {

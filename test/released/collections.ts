@@ -1,10 +1,10 @@
-/** Hashes, sets, counters and expiry written through the Redis protocol, which nodes speak since 0.2.0. */
+/** Hashes, sets, counters and expiry written through the Redis protocol, which was added in 0.2.0. */
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 
 /** Replies as redis-cli shows them, by command. */
 export type Replies = Readonly<Record<string, string>>;
 
-/** 2045-01-01 in seconds: a field lives twenty years at most. An absolute deadline reads the same on every run. */
+/** 2045-01-01 in seconds, because a field's TTL is limited to twenty years. An absolute deadline is the same in every run. */
 const DEADLINE = 2_366_841_600;
 
 /** Writes under keys that begin with `mark`, and changes some of the keys that begin with `before`. */

@@ -1,4 +1,4 @@
-/** Data folders of released versions open, and hold what they held. */
+/** Data folders written by released versions open with the same contents. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
@@ -12,9 +12,9 @@ const merge = readMerge("merge", MERGE);
 
 for (const release of releases) {
   for (const end of ["stopped", "killed"] as const) {
-    test(`${release}, ${end}: its data folder opens, takes writes, and opens again`, async (t) => {
+    test(`${release}, ${end}: its data folder opens, accepts writes, and opens again`, async (t) => {
       const recorded = readRecorded<Record<typeof end, DataSeen>>(release, "data.json")[end];
-      // A value had expired when it was killed: that is hidden from the first, and is in the hash until it may be removed.
+      // The killed node had an expired value. It is hidden immediately, but stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
       const seenAt = async (url: string): Promise<DataSeen> => ({ ...(await readData(url)), ...unhashed });
       const folder = await unpacked(t, release, `${end}.br`);

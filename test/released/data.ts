@@ -1,25 +1,25 @@
-/** One key of each kind that a store can hold, and what a node answers about them. */
+/** Writes one key of each kind, and reads them back in a comparable form. */
 import { send, type Answer } from "../support/http.ts";
 
 /** For `--merge`. */
 export const MERGE = "cart:=union,config:=fields,best:=max";
 
 const JSON_TYPE = { "content-type": "application/json" };
-/** So long that no test will see the end of it. */
+/** Long enough never to expire during a test. */
 const LONG_TTL = 3e9;
 
-/** Writes under keys that begin with `mark`, after what lies there already; deletes some again, and some of what `before` names. */
+/** Writes and deletes keys that begin with `mark`. Also changes and deletes some keys that begin with `before`. */
 export async function writeData(url: string, mark: string, before?: string): Promise<void> {
-  const ask = asking(url);
+  const request = requesterFor(url);
   const put = async (key: string, value: unknown, query = "") =>
-    (await ask("PUT", `/v1/kv/${key}${query}`, JSON.stringify(value), JSON_TYPE)).json.token as string;
+    (await request("PUT", `/v1/kv/${key}${query}`, JSON.stringify(value), JSON_TYPE)).json.token as string;
   const many = Array.from({ length: 40 }, (_, i) => ({ key: `${mark}/many/${i}`, value: { i, of: mark } }));
-  await ask("POST", "/store", JSON.stringify(many));
-  await ask("POST", "/store", `{"key":"${mark}/text","value":"1.0 stays 1.0 \\u0000 ünï 🙂"}`);
-  await ask("POST", "/store", `{"key":"${mark}/number","value":[1.0, 12345678901234567890, 1e400, {"__proto__":-0}]}`);
-  await ask("PUT", `/v1/kv/${mark}/picture`, Buffer.from([137, 80, 78, 71, 0, 255, 13, 10]), { "content-type": "image/png" });
-  await ask("PUT", `/v1/kv/${mark}/empty`, "", { "content-type": "text/plain; charset=utf-8" });
-  await ask("POST", "/store", JSON.stringify({ key: `${mark}/ключ 🙂\n%2f/../`, value: "an awkward key" }));
+  await request("POST", "/store", JSON.stringify(many));
+  await request("POST", "/store", `{"key":"${mark}/text","value":"1.0 stays 1.0 \\u0000 ünï 🙂"}`);
+  await request("POST", "/store", `{"key":"${mark}/number","value":[1.0, 12345678901234567890, 1e400, {"__proto__":-0}]}`);
+  await request("PUT", `/v1/kv/${mark}/picture`, Buffer.from([137, 80, 78, 71, 0, 255, 13, 10]), { "content-type": "image/png" });
+  await request("PUT", `/v1/kv/${mark}/empty`, "", { "content-type": "text/plain; charset=utf-8" });
+  await request("POST", "/store", JSON.stringify({ key: `${mark}/ключ 🙂\n%2f/../`, value: "an awkward key" }));
 
   const seen = await put(`${mark}/siblings`, "first");
   for (const value of ["second", { third: [3] }]) await put(`${mark}/siblings`, value, `?token=${seen}`);
@@ -32,21 +32,21 @@ export async function writeData(url: string, mark: string, before?: string): Pro
   await put(`config:${mark}`, { colour: "red", size: 2, old: true }, `?token=${red}`);
   const three = await put(`best:${mark}`, 3);
   for (const value of [7, 5]) await put(`best:${mark}`, value, `?token=${three}`);
-  for (const by of [5, -2, 40]) await ask("POST", `/v1/kv/${mark}/counter/increment`, JSON.stringify({ by }), JSON_TYPE);
+  for (const by of [5, -2, 40]) await request("POST", `/v1/kv/${mark}/counter/increment`, JSON.stringify({ by }), JSON_TYPE);
 
   await put(`${mark}/session`, "for long", `?ttl=${LONG_TTL}`);
   await put(`${mark}/renewed`, "for longer", "?ttl=60");
-  await ask("POST", `/v1/kv/${mark}/renewed/touch?ttl=${LONG_TTL}`);
+  await request("POST", `/v1/kv/${mark}/renewed/touch?ttl=${LONG_TTL}`);
   await put(`${mark}/kept`, "for good", "?ttl=60");
-  await ask("POST", `/v1/kv/${mark}/kept/touch?ttl=none`);
+  await request("POST", `/v1/kv/${mark}/kept/touch?ttl=none`);
 
   await put(`${mark}/again`, "before");
-  for (const key of ["again", "many/0", "many/39"]) await ask("DELETE", `/v1/kv/${mark}/${key}`);
+  for (const key of ["again", "many/0", "many/39"]) await request("DELETE", `/v1/kv/${mark}/${key}`);
   await put(`${mark}/again`, "after");
   if (before === undefined) return;
-  for (const key of ["many/1", "picture", "counter", "siblings", "session"]) await ask("DELETE", `/v1/kv/${before}/${key}`);
+  for (const key of ["many/1", "picture", "counter", "siblings", "session"]) await request("DELETE", `/v1/kv/${before}/${key}`);
   await put(`${before}/text`, `written anew by ${mark}`);
-  await ask("POST", `/v1/kv/${before}/number/touch?ttl=${LONG_TTL}`);
+  await request("POST", `/v1/kv/${before}/number/touch?ttl=${LONG_TTL}`);
 }
 
 export interface DataSeen {
@@ -59,29 +59,29 @@ export interface DataSeen {
   readonly values: Readonly<Record<string, unknown>>;
 }
 
-/** What lies there, as any client sees it. What depends on the time or on the node that is asked is left out. */
+/** Reads the data as a client does, omitting whatever depends on the time or on the node. */
 export async function readData(url: string): Promise<DataSeen> {
-  const ask = asking(url);
-  const list = (await ask("GET", "/v1/kv?limit=1000")).json as { entries: { key: string; siblings?: number }[] };
+  const request = requesterFor(url);
+  const list = (await request("GET", "/v1/kv?limit=1000")).json as { entries: { key: string; siblings?: number }[] };
   const values: Record<string, unknown> = {};
   for (const { key } of list.entries.filter((entry) => !/\/many\/|\n/.test(entry.key))) {
-    const { status, headers, text } = await ask("GET", `/v1/kv/${encodeURIComponent(key)}?siblings`);
+    const { status, headers, text } = await request("GET", `/v1/kv/${encodeURIComponent(key)}?siblings`);
     const expires = "concord-expires-in" in headers ? ", expires" : "";
     values[key] = [`${status} ${headers["content-type"]}${expires}`, status === 300 ? siblingsOf(text) : text];
   }
-  const { conflicts } = (await ask("GET", "/v1/conflicts?limit=1000")).json as {
+  const { conflicts } = (await request("GET", "/v1/conflicts?limit=1000")).json as {
     conflicts: { key: string; siblings: number; rule: string }[];
   };
   return {
     keys: list.entries.length,
-    hash: (await ask("GET", "/store/hash")).json.hash,
-    store: (await ask("GET", "/store")).text.split("\n").map(asFirstReleased),
+    hash: (await request("GET", "/store/hash")).json.hash,
+    store: (await request("GET", "/store")).text.split("\n").map(asFirstReleased),
     conflicts: conflicts.map(({ key, siblings, rule }) => `${key}: ${siblings} values, ${rule}`),
     values,
   };
 }
 
-/** The first release told no expiry here, which depends on the time anyway, and showed text of a media type as base64, as intended-changes.ts says. */
+/** Converts a line to the format of 0.1.0, which had no `ttl` and encoded typed text as base64 (intended-changes.ts). */
 function asFirstReleased(line: string): string {
   return line
     .replace(/,"ttl":[\d.]+(?=\}[,\]]?$)/, "")
@@ -95,11 +95,11 @@ function siblingsOf(text: string): unknown {
   return siblings.map(({ value, dot, node, time }) => ({ value, dot, node, time }));
 }
 
-/** Throws at what is refused: all of this is meant to be taken. */
-function asking(url: string) {
+/** Throws on an error response, because all these requests must succeed. */
+function requesterFor(url: string) {
   return async (method: string, path: string, body?: string | Uint8Array, headers: Record<string, string> = {}): Promise<Answer> => {
-    const answer = await send(url, method, path, { body, headers });
-    if (answer.status < 400) return answer;
-    throw new Error(`${method} ${path}: ${answer.status} ${answer.text}`);
+    const response = await send(url, method, path, { body, headers });
+    if (response.status < 400) return response;
+    throw new Error(`${method} ${path}: ${response.status} ${response.text}`);
   };
 }

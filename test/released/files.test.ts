@@ -1,4 +1,4 @@
-/** What releases since 0.2.0 left behind still works: hashes and sets, a folder in storage format 3, backups and exports. */
+/** Data written by 0.2.0 and later still works: hashes and sets, a folder in storage format 3, backups and exports. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";

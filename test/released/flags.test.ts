@@ -1,4 +1,4 @@
-/** Command lines that released versions took are taken today, and mean the same. */
+/** Command lines of released versions are still accepted and have the same meaning. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
@@ -8,7 +8,7 @@ import { flagsLost, takenBy, type Commands } from "./flags.ts";
 import { unmeant } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 
-test("every command, flag and default is still there, and nothing more is required", async (t) => {
+test("every released command, flag and default still exists, and no new argument is required", async (t) => {
   const today = await commandsOfToday();
   t.true(Object.keys(today).length >= 15, Object.keys(today).join(" "));
   t.deepEqual(
@@ -20,7 +20,7 @@ test("every command, flag and default is still there, and nothing more is requir
   );
 });
 
-test("flags: what is gone, means something else, or is asked for anew; not what may be left out", (t) => {
+test("flagsLost reports removed, changed and newly required arguments, but not optional ones", (t) => {
   const help = (flags: string, words = "KEY") =>
     `concord x: y\n\nUsage\n  concord x ${words} [flags]\n\nFlags\n${flags}\n  --help  Shows this.\n\nEach`;
   const port = "  --port=8001  The port. Default:\n               80.";
@@ -32,7 +32,7 @@ test("flags: what is gone, means something else, or is asked for anew; not what 
   const lost = (flags: string, words?: string) => flagsLost(then, { x: takenBy(help(flags, words)) });
   const json = "  --json  Prints JSON.";
   t.deepEqual(lost(`${port}\n${json}\n  --more=1  More.`, "KEY [VALUE]"), []);
-  t.deepEqual(lost(`${port}\n${json}`, "[KEY]"), [], "what may be left out can still be said");
+  t.deepEqual(lost(`${port}\n${json}`, "[KEY]"), [], "an argument may become optional");
   t.deepEqual(lost(port), ["concord x --json is gone"]);
   t.regex(lost(`  --port=8001  The port. Default: 81.\n${json}`).join(), /^concord x --port is .*81.* it was .*80/);
   t.deepEqual(lost(`${port}\n${json}\n  --id=a  The name. Required.`), ["concord x --id is required; it was not"]);

@@ -1,7 +1,7 @@
-/** What a command takes, read from its help: what its users see. */
+/** Extracts a command's arguments and flags from its help text. */
 
-export interface Taken {
-  /** What stands without a flag, such as KEY; in brackets where it may be left out. */
+export interface CommandSyntax {
+  /** Positional arguments, such as KEY. Optional ones are in brackets. */
   readonly words: readonly string[];
   readonly flags: Readonly<Record<string, Flag>>;
 }
@@ -9,15 +9,15 @@ export interface Taken {
 export interface Flag {
   readonly hasValue: boolean;
   readonly required: boolean;
-  /** Where it is a value, and not a sentence. */
+  /** Only set if the default is a literal value instead of a description. */
   readonly default?: string;
 }
 
-/** By the command's name. */
-export type Commands = Readonly<Record<string, Taken>>;
+/** Keyed by command name. */
+export type Commands = Readonly<Record<string, CommandSyntax>>;
 
 /** Reads citty's layout, and the layout of 0.1.0 and 0.2.0. */
-export function takenBy(help: string): Taken {
+export function takenBy(help: string): CommandSyntax {
   const [, usage = ""] = /^(?:Usage\n +|USAGE )concord \S+([^]*?)\n\n/m.exec(help) ?? [];
   const [, list = ""] = /^(?:Flags\n|OPTIONS\n\n)([^]*?)\n\n/m.exec(help) ?? [];
   // A flag starts near the margin, and its description continues further to the right.
@@ -36,7 +36,7 @@ function flagIn(text: string): [name: string, flag: Flag] {
   return [name, { hasValue: equals !== undefined, required, ...(value !== undefined && { default: value }) }];
 }
 
-/** What a command line that worked then would stumble over. */
+/** Lists the changes that would break a command line of the release. */
 export function flagsLost(then: Commands, now: Commands): string[] {
   return Object.entries(then).flatMap(([command, { words, flags }]) => {
     const today = now[command];

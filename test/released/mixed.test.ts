@@ -1,4 +1,4 @@
-/** Nodes of released versions and of today in one cluster: whatever each of them misses, the others bring it. */
+/** Released and current nodes in one cluster replicate and repair in both directions. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
@@ -11,7 +11,7 @@ import { releasedProgram, releases } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
-/** The released one, and today's; what each says of the other goes through a gate. */
+/** A released node and a current node, connected through gates. */
 async function pair(t: ExecutionContext, release: string) {
   const program = await releasedProgram(t, release);
   const ports = await freePorts(2);
@@ -32,7 +32,7 @@ async function agree(t: ExecutionContext, nodes: readonly TestNode[]): Promise<v
 }
 
 for (const release of releases) {
-  test(`${release} and today: both write, delete and merge while apart, and agree when they meet`, async (t) => {
+  test(`${release} and today: both write, delete and merge during a partition, and converge afterwards`, async (t) => {
     const { old, today, nodes, gates } = await pair(t, release);
     await Promise.all(nodes.map((node) => node.start({ extra })));
     await allUp(nodes);
@@ -47,7 +47,7 @@ for (const release of releases) {
     for (const gate of gates) gate.pass();
     await agree(t, nodes);
 
-    // What is counted inside of an object the released one cannot add up; it keeps it, also when it writes beside it.
+    // The released node cannot sum counters inside an object, but must preserve them when it writes other fields.
     const count = (by: number): Promise<string> => runRemoteCommand({ url: today.url }, `hincrby config:counted n ${by}`);
     t.is(await count(5), "(integer) 5");
     t.is(await count(3), "(integer) 8");
@@ -61,14 +61,14 @@ for (const release of releases) {
     t.deepEqual((await send(today.url, "GET", "/v1/kv/config:counted")).json, { n: 9, name: "hub" });
   });
 
-  test(`${release} and today: who was empty or away gets all that it has missed, deletions that nobody remembers included`, async (t) => {
+  test(`${release} and today: an empty or restarted node catches up, including on forgotten deletions`, async (t) => {
     const { old, today, nodes } = await pair(t, release);
     for (const [here, away] of [
       [old, today],
       [today, old],
     ] as const) {
       const mark = here.name;
-      // A full repair, then one by a sketch: who was started anew has forgotten what it had deleted.
+      // First a full repair, then one with a sketch, because a restarted node has forgotten its deletions.
       await away.end("SIGTERM");
       await rm(away.options.folder!, { recursive: true, force: true });
       await here.end("SIGTERM");
@@ -83,7 +83,7 @@ for (const release of releases) {
       await here.start({ extra });
       await away.start({ extra });
       await agree(t, nodes);
-      await waitFor("both to say so", async () => (await away.status())?.peers.every((peer) => peer.inSync === true), { nodes });
+      await waitFor("the peers to be in sync", async () => (await away.status())?.peers.every((peer) => peer.inSync === true), { nodes });
     }
   });
 }

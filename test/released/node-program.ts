@@ -1,6 +1,6 @@
 /**
- * A program as somebody wrote it with `concord` at a release: never run, but it has to go on compiling, which the types step of `npm test`
- * and every landing look at. All that was released is given and read once. Lines are added at a release, and none is changed or taken out.
+ * Uses every released export of `concord`. This file is never run, but the type check requires it to keep compiling. Add lines for each
+ * release, and never change or remove any.
  */
 import {
   ConcordError,
@@ -74,7 +74,7 @@ const serveOptions: ServeOptions = {
 export async function runNodes(): Promise<void> {
   const node: RunningNode = await startNode(serveOptions);
   await startNode({ port: 0, peers: [] });
-  const told: { name: string; address: string; url: string; port: number } = node;
+  const info: { name: string; address: string; url: string; port: number } = node;
   await node.ready;
   node.tick();
   await useKv(node.kv);
@@ -86,8 +86,8 @@ export async function runNodes(): Promise<void> {
   const answer: Response = await embedded.fetch(new Request("http://localhost:3000/kv/ping"));
   await useKv(embedded.kv);
   await embedded.stop();
-  log.write("info", `${told.name} ${failure.message} ${answer.status} ${typeof embedded.app} ${levels.length}`, {
-    port: told.port,
+  log.write("info", `${info.name} ${failure.message} ${answer.status} ${typeof embedded.app} ${levels.length}`, {
+    port: info.port,
     ok: true,
   });
 }
@@ -118,8 +118,8 @@ async function useKv(kv: Kv): Promise<void> {
     copies,
   }: { changed: readonly boolean[]; tokens: readonly string[]; tags: readonly string[]; copies: number } = receipt;
   const readOptions: KvReadOptions = { copies: 2, token: tokens[0] };
-  const asked: number = await kv.refresh("k", readOptions);
-  const listOptions: KvListOptions = { prefix: "", after: "a", limit: asked + copies, bytesMax: 1_000 };
+  const refreshed: number = await kv.refresh("k", readOptions);
+  const listOptions: KvListOptions = { prefix: "", after: "a", limit: refreshed + copies, bytesMax: 1_000 };
   const listing: KvListing = kv.list(listOptions);
   for (const entry of [...listing.entries, ...kv.conflicts({ limit: 1 }).entries]) readValue(entry.value);
   const rest: [string | undefined, readonly string[] | undefined] = [listing.cursor, listing.waiting];
@@ -163,12 +163,12 @@ function readStatus(status: NodeStatus): void {
   log.write("info", [...texts, ...numbers].join());
 }
 
-function readRepair(told: RepairReceipt | RepairUnderWay): void {
-  if ("underWay" in told) return log.write("info", `${told.peer} ${told.after}`);
-  const texts: string[] = [told.peer, told.kind, told.why, told.result];
-  const counts: number[] = [told.number, told.requests, told.differences, told.entriesIn, told.peerLacks, told.dropped];
-  const costs: number[] = [told.bytesIn, told.bytesOut, told.entryBytesIn, told.tookMs, told.endedMs];
-  const isWhole = told.result === "joined" && (told.kind === "delta" || told.kind === "sketch" || told.kind === "full");
+function readRepair(info: RepairReceipt | RepairUnderWay): void {
+  if ("underWay" in info) return log.write("info", `${info.peer} ${info.after}`);
+  const texts: string[] = [info.peer, info.kind, info.why, info.result];
+  const counts: number[] = [info.number, info.requests, info.differences, info.entriesIn, info.peerLacks, info.dropped];
+  const costs: number[] = [info.bytesIn, info.bytesOut, info.entryBytesIn, info.tookMs, info.endedMs];
+  const isWhole = info.result === "joined" && (info.kind === "delta" || info.kind === "sketch" || info.kind === "full");
   log.write("info", [...texts, ...counts, ...costs, isWhole].join());
 }
 

@@ -1,11 +1,11 @@
-/** Counters and TTLs in a cluster of a released node and one of today's: both show the same numbers. */
+/** A released node and a current node agree on counters and TTLs. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
 import { allUp, createCluster, sameHash, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 for (const release of releases)
-  test.serial(`${release} and today: resets, increments and TTLs merge to the same on both`, async (t) => {
+  test.serial(`${release} and today: resets, increments and TTLs merge identically on both`, async (t) => {
     const program = await releasedProgram(t, release);
     class FirstReleased extends TestNode {
       constructor(teardown: Teardown, port: number, options: NodeOptions) {

@@ -1,4 +1,4 @@
-/** Several files as one, compressed: a line of JSON with their names and lengths, and then their bytes. */
+/** A compressed archive: one line of JSON with the file names and lengths, followed by the contents. */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";

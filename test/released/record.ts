@@ -1,8 +1,8 @@
 /**
- * `npm run release:record`, or `npm run release:record -- COMMIT`: keeps of a released version what later ones are held to (releases.ts).
- * To be run once for each release, from a clone with its history.
+ * `npm run release:record [-- COMMIT]`: records the behaviour of a release for the compatibility tests (releases.ts). Run it once per
+ * release, in a clone with full history.
  *
- * The program is built from the commit and not from the files that lie here, and everything else is asked of that program.
+ * The program is built from the commit, not from the working tree, and all recordings come from that program.
  */
 import { execFileSync } from "node:child_process";
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
@@ -24,10 +24,10 @@ import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
 import { common, type Seen } from "./seen.ts";
 
-/** A node decides by `performance.now()` whether writes are a burst. Slowed down, it sees one on a busy machine too. */
+/** A node detects a burst with `performance.now()`. Slowing that timer lets a burst start on a busy machine too. */
 const SLOW_TIMER = "--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / 100;";
 
-/** In the order of their making; undone backwards. */
+/** Teardown steps, run in reverse order. */
 const undo: (() => unknown)[] = [];
 const t: Teardown = { teardown: (step) => void undo.push(step) };
 
@@ -48,7 +48,7 @@ async function record(commit: string): Promise<void> {
     killed: await recordFolder(program, "killed", folder),
   });
   await recordBurst(program, folder);
-  await writeJson(join(folder, "answers.json"), common(await answersOf(program, "one"), await answersOf(program, "two")));
+  await writeJson(join(folder, "answers.json"), common(await responsesOf(program, "one"), await responsesOf(program, "two")));
 }
 
 async function checkOut(commit: string): Promise<string> {
@@ -59,7 +59,7 @@ async function checkOut(commit: string): Promise<string> {
   return source;
 }
 
-/** Whatever a release exports is held from then on: by the programs that use it. */
+/** Checks that the two compile-only programs use every export of the release. */
 async function checkPrograms(source: string): Promise<void> {
   const programs = await Promise.all(["node-program.ts", "client-program.ts"].map((name) => readFile(join(RELEASED, name), "utf8")));
   const words = new Set(programs.join("\n").match(/\w+/g));
@@ -73,7 +73,7 @@ async function checkPrograms(source: string): Promise<void> {
   if (unused.length > 0) throw new Error(`use these exports in node-program.ts or client-program.ts first: ${unused.join(", ")}`);
 }
 
-/** One file without its libraries, and the package.json in which it finds its version. */
+/** Bundles the program without its dependencies, and adds the package.json from which it reads its version. */
 async function bundle(source: string): Promise<Files> {
   const { outputFiles } = await build({
     absWorkingDir: source,
@@ -100,12 +100,12 @@ async function packFolder(folder: string, to: string): Promise<void> {
   await writeFile(to, pack(new Map(await Promise.all(names.map(async (name) => [name, await readFile(join(folder, name))] as const)))));
 }
 
-/** Records a data folder, and returns what the node answered about it before it ended. */
+/** Records a data folder, and returns the data as read before the node ended. */
 async function recordFolder(program: readonly string[], end: "stopped" | "killed", into: string): Promise<unknown> {
   const { node, folder } = await startOnNewFolder(program);
   await writeData(node.url, "old");
   const written = await writeCollections(node.url, "old");
-  const answers = await readData(node.url);
+  const data = await readData(node.url);
   if (end === "stopped") {
     await writeJson(join(into, "collections.json"), { written, read: await readCollections(node.url, "old") });
     const files = await temporary();
@@ -118,7 +118,7 @@ async function recordFolder(program: readonly string[], end: "stopped" | "killed
   if (end === "stopped") await waitFor("the short value to be swept", async () => (await node.status())?.keys === keys);
   await node.end(end === "stopped" ? "SIGTERM" : "SIGKILL");
   await packFolder(folder, join(into, `${end}.br`));
-  return answers;
+  return data;
 }
 
 /** Writes until the write-ahead log is longer than format 2 allows, and kills the node. */
@@ -140,19 +140,23 @@ function run(program: readonly string[], ...argv: string[]): string {
   return execFileSync(process.execPath, [...program, ...argv], { cwd: ROOT, env: plainEnvironment(), encoding: "utf8" });
 }
 
-async function answersOf(program: readonly string[], name: string): Promise<Record<string, Seen>> {
+async function responsesOf(program: readonly string[], name: string): Promise<Record<string, Seen>> {
   const start = async (options: NodeOptions, extra: readonly string[] = []): Promise<TestNode> => {
     const [port = 0] = await freePorts(1);
     const node = new TestNode(t, port, { program, ...options });
     await node.launch({ extra });
-    const isReady = () => fetch(`${node.url}/readyz`).then(({ ok }) => ok, () => false); // prettier-ignore
+    const isReady = () =>
+      fetch(`${node.url}/readyz`).then(
+        ({ ok }) => ok,
+        () => false,
+      );
     await waitFor("a node to be ready", isReady, { nodes: [node] });
     return node;
   };
   const alone = await start({ name });
   const guarded = await start({}, [`--cluster-key-file=${await clusterKeyFile(t)}`, `--token-file=${await tokenFile(t)}`]);
   const peer = await start({ name: `${name}-peer` });
-  // By the address under which it names itself.
+  // The address that the peer advertises.
   const peerUrl = `http://localhost:${peer.port}`;
   const paired = await start({ peers: [peerUrl] });
   await allUp([paired]);

@@ -1,10 +1,10 @@
 /**
- * What is recorded of each release, in a folder named after its commit, by `npm run release:record` (record.ts):
+ * `npm run release:record` (record.ts) records these files for each release, in a folder named after its commit:
  *
- *   program.br        the program in one file, so that it can run beside today's
+ *   program.br        the program in one file, so that it can run alongside the current version
  *   flags.json        its commands and flags (flags.ts)
- *   answers.json      its answer to each kind of HTTP request (answers.ts)
- *   data.json         what it answered about the data in these two folders (data.ts):
+ *   answers.json      its response to each kind of HTTP request (answers.ts)
+ *   data.json         the data read from these two folders (data.ts):
  *   stopped.br          after a clean stop
  *   killed.br           after SIGKILL
  *
@@ -23,7 +23,7 @@ import { unpack, writeFiles } from "./pack.ts";
 
 export const RELEASED = join(ROOT, "test/released");
 
-/** Their commits. */
+/** The commits of the releases. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map((entry) => entry.name)
@@ -45,12 +45,12 @@ export async function unpacked(t: Teardown, commit: string, name: string): Promi
   return folder;
 }
 
-/** What node is given to run that version, with the libraries of today. */
+/** Node's arguments for running that release with the current dependencies. */
 export async function releasedProgram(t: Teardown, commit: string): Promise<readonly string[]> {
   return asProgram(await unpacked(t, commit, "program.br"));
 }
 
-/** The program finds its libraries where an installed package has them. */
+/** Links node_modules into the folder, so that the program finds its dependencies. */
 export async function asProgram(folder: string): Promise<readonly string[]> {
   await symlink(join(ROOT, "node_modules"), join(folder, "node_modules"), "junction");
   return [join(folder, "main.js")];

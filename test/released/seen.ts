@@ -1,6 +1,6 @@
 /**
- * What a client can rely on in an answer: its status, its headers, and the members of its body, each as it is or, where it is another one
- * each time or a sentence for people, by its type alone. An answer may grow and lose nothing.
+ * The parts of a response that clients can rely on: status, headers and body fields. Values that vary, and messages for people, are
+ * recorded by type only. A response may gain fields but must not lose any.
  */
 import type { Answer } from "../support/http.ts";
 
@@ -10,46 +10,46 @@ export interface Seen {
   readonly body: unknown;
 }
 
-/** Stands for any value of the type. */
+/** Placeholders that match any value of the type. */
 const TYPES: readonly unknown[] = ["<string>", "<number>", "<boolean>"];
 
-/** Of the connection, and of the moment. */
+/** Headers that depend on the connection or the time. */
 const HEADERS_LEFT_OUT = /^(date|connection|keep-alive|content-length|transfer-encoding)$/;
-/** Times, sizes, names and what clients hand back unread: they only happen to be the same twice. */
+/** Times, sizes, names and opaque tokens, which vary between runs. */
 const CHANGING = /(Ms|In|-in|policy|^bytes|^bytes\w+|Bytes\w+|^time|^address|^name|^node|^number|^version|^token|^cursor)$/;
-/** Written for people, who are to be told better where that is possible. */
-const SENTENCES = /^(title|detail|hint|because|why|description|summary)$/;
-/** But in the base protocol programs look at them, when a key is not there, or is there already. */
-const WORDED_PATHS = /^\/(ping|replicate|store\/key|key)\b/;
-const WORDED_STATUSES = new Set([200, 404, 409]);
+/** Messages for people, whose wording may improve. */
+const MESSAGE_FIELDS = /^(title|detail|hint|because|why|description|summary)$/;
+/** In the base protocol, programs depend on the exact messages, for example for a missing or existing key. */
+const FIXED_TEXT_PATHS = /^\/(ping|replicate|store\/key|key)\b/;
+const FIXED_TEXT_STATUSES = new Set([200, 404, 409]);
 
 export function seenOf(path: string, { status, headers, text, json }: Answer): Seen {
   const kept = Object.entries(headers).filter(([name]) => !HEADERS_LEFT_OUT.test(name));
   const shown = kept.map(([name, value]) => [name, CHANGING.test(name) ? typeNamed(value) : name === "allow" ? setOf(value) : value]);
-  return { status, headers: Object.fromEntries(shown), body: bodyOf(path, json ?? text, WORDED_STATUSES.has(status)) };
+  return { status, headers: Object.fromEntries(shown), body: bodyOf(path, json ?? text, FIXED_TEXT_STATUSES.has(status)) };
 }
 
-export function bodyOf(path: string, body: unknown, isWorded = true): unknown {
-  if (path === "/metrics") return typeof body === "string" ? metricsIn(body) : typedMembers(body, isWorded);
+export function bodyOf(path: string, body: unknown, hasFixedText = true): unknown {
+  if (path === "/metrics") return typeof body === "string" ? metricsIn(body) : typedMembers(body, hasFixedText);
   if (path === "/openapi.json") return operationsIn(body);
   if (path === "/docs") return "<string>";
-  // Counts and states of one moment.
+  // These responses describe the current state, so only their types are stable.
   if (["/status", "/v1/members", "/v1/cluster"].includes(path)) return typesIn(body);
-  return typedMembers(body, isWorded && WORDED_PATHS.test(path));
+  return typedMembers(body, hasFixedText && FIXED_TEXT_PATHS.test(path));
 }
 
-/** As an object, so that it may grow. */
+/** Uses an object, so that new names are allowed. */
 function setOf(names: unknown): Record<string, true> {
   const list = Array.isArray(names) ? names : String(names).split(", ");
   return Object.fromEntries(list.map((name: string) => [name, true]));
 }
 
-function typedMembers(value: unknown, isWorded: boolean, name = ""): unknown {
-  if (Array.isArray(value)) return value.map((element) => typedMembers(element, isWorded, name));
+function typedMembers(value: unknown, hasFixedText: boolean, name = ""): unknown {
+  if (Array.isArray(value)) return value.map((element) => typedMembers(element, hasFixedText, name));
   if (typeof value === "object" && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, typedMembers(member, isWorded, key)]));
+    return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, typedMembers(member, hasFixedText, key)]));
   }
-  const isSentence = typeof value === "string" && (SENTENCES.test(name) || (!isWorded && value.includes(" ")));
+  const isSentence = typeof value === "string" && (MESSAGE_FIELDS.test(name) || (!hasFixedText && value.includes(" ")));
   return isSentence || CHANGING.test(name) ? typeNamed(value) : value;
 }
 
@@ -63,12 +63,12 @@ function typeNamed(value: unknown): string {
   return `<${typeof value}>`;
 }
 
-/** Dashboards and alarms go by the names. */
+/** Dashboards and alerts depend on the metric names. */
 function metricsIn(text: string): Record<string, string> {
   return Object.fromEntries(Array.from(text.matchAll(/^# TYPE (\S+) (\S+)$/gm), ([, name, type]) => [name, type]));
 }
 
-/** Clients are generated from the document: by these names. */
+/** Generated clients depend on these names. */
 function operationsIn(document: unknown): Record<string, unknown> {
   const { paths } = document as { paths: Record<string, Record<string, Operation>> };
   const operations = Object.entries(paths).flatMap(([path, methods]) => {
@@ -86,7 +86,7 @@ interface Operation {
   readonly responses: Readonly<Record<string, unknown>>;
 }
 
-/** Two answers of the same version to one request, as one: what differs stays as its type. */
+/** Combines two responses of one version to the same request. Values that differ are replaced by their type. */
 export function common(one: unknown, other: unknown, place = ""): unknown {
   if (Object.is(one, other)) return one;
   if (Array.isArray(one) && Array.isArray(other) && one.length === other.length)
@@ -96,10 +96,10 @@ export function common(one: unknown, other: unknown, place = ""): unknown {
     return Object.fromEntries(keys.map((key) => [key, common(one[key], other[key], `${place}.${key}`)]));
   }
   if (typeof one === typeof other && !isObject(one) && !Array.isArray(one)) return typeNamed(one);
-  throw new Error(`two answers of one version have nothing in common at ${place}: ${JSON.stringify(one)} and ${JSON.stringify(other)}`);
+  throw new Error(`two responses of one version have nothing in common at ${place}: ${JSON.stringify(one)} and ${JSON.stringify(other)}`);
 }
 
-/** What is missing or other than it was, by its place. Members and headers that are new are no loss. */
+/** Lists missing and changed values with their paths. New fields and headers are allowed. */
 export function losses(then: unknown, now: unknown, place = ""): string[] {
   if (isObject(then) && isObject(now)) {
     return Object.keys(then).flatMap((key) => {

@@ -1,11 +1,11 @@
-/** What today's nodes make of touches is read, shown and held by released ones. */
+/** Released nodes can read and store the touches that current nodes write. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
 import { allUp, freePorts, sameHash, TestNode, waitFor } from "../e2e/support.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 for (const release of releases)
-  test(`${release} and today: touched values and lists in which something was taken out are the same on both`, async (t) => {
+  test(`${release} and today: touched values and lists with removed items are the same on both`, async (t) => {
     const program = await releasedProgram(t, release);
     const [first = 0, second = 0] = await freePorts(2);
     const urls = [first, second].map((port) => `http://127.0.0.1:${port}`) as [string, string];
@@ -26,11 +26,11 @@ for (const release of releases)
     await sameHash(nodes);
     await there.put("cart/1", ["milk", "tea"], { token: (await there.read("cart/1"))!.token });
     await there.put("cart/1", ["milk", "tea", "eggs"], { token });
-    // What crosses here is settled by today's node, with what the released one understands.
+    // The current node resolves these concurrent operations in a form that the released node understands.
     await Promise.all([here.delete("plain"), there.touch("plain", 3_600_000)]);
     await Promise.all([there.put("session", "new", { ttlMs: 60_000 }), here.touch("session", 7_200_000)]);
     await sameHash(nodes);
-    await waitFor("the released node to show all of it", async () => (await there.get("session")) === "new", { nodes });
+    await waitFor("the released node to have the new value", async () => (await there.get("session")) === "new", { nodes });
     for (const node of [there, here]) {
       t.is(await node.get("session"), "new");
       t.true(((await node.get("cart/1")) as string[]).includes("eggs"));

@@ -1,4 +1,4 @@
-/** A cluster that a release formed is upgraded one node at a time, under writes, and stays one cluster. */
+/** A rolling upgrade under writes keeps a released cluster together. */
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
@@ -7,7 +7,7 @@ import { contentOf, freePorts, putAll, sameData, sameHash, temporaryFolder, Test
 import { readCollections, writeCollections } from "./collections.ts";
 import { releasedProgram, releases, releasesWith } from "./releases.ts";
 
-/** The flags of each node, from the addresses of all. */
+/** Computes each node's flags from the addresses of all nodes. */
 type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
 
 const LISTED: Layout = (urls) => urls.map(() => ({ peers: urls }));
@@ -97,8 +97,8 @@ for (const release of sinceSecond) {
     t.deepEqual((await copy.status())?.peers, []);
 
     const joiner = await new NodeHere(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
-    const isTakenForMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
-    await waitFor("the released node to accept the joining one", isTakenForMember, { nodes });
+    const isAcceptedAsMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
+    await waitFor("the released node to accept the joining one", isAcceptedAsMember, { nodes });
     const written = await fetch(`${old.url}/v1/kv/pushed?w=3`, { method: "PUT", body: "1" });
     t.is(written.status, 503, "the joining node acknowledges nothing");
     t.deepEqual(Object.keys(await contentOf(joiner)), []);

@@ -3,6 +3,7 @@
  *
  * - hold: opens the folder, reports that, and waits to be killed.
  * - count: writes batches, and reports each acknowledgement.
+ * - three: like count, but stops writing after three batches and waits to be killed.
  * - compact: like count, while compacting continuously.
  * - burst: like count, with enough rows to make the WAL grow.
  * - fill: writes until the disk is full, then reports.
@@ -53,7 +54,16 @@ export async function main(what: string | undefined, folder: string, engine: Dis
     return;
   }
   say({ open: true });
-  if (what === "hold") {
+  if (what === "burst") {
+    // A burst starts only if a segment fills quickly. A frozen timer makes that independent of the machine's speed.
+    const frozenMs = performance.now();
+    performance.now = () => frozenMs;
+  }
+  if (what === "hold" || what === "three") {
+    for (let number = 0; what === "three" && number < 3; number++) {
+      await storage.write(countedBatch(number));
+      say({ acknowledged: number });
+    }
     setInterval(() => storage.get("a"), 1_000);
   } else if (what === "count" || what === "compact" || what === "burst") {
     if (what === "compact") void compactForEver(storage as DiskStorage);

@@ -22,7 +22,14 @@ test("data folder: a short write fails the storage and keeps acknowledged writes
   t.regex(report.message, /^the (storage in \S+data failed|disk that holds \S+data is full) \(.*\): .* start this node again/);
 });
 
-/** Kills a writing child after `batches` acknowledgements, and returns the number of the last acknowledged batch. */
+async function isWalLong(folder: string): Promise<boolean> {
+  return (await stat(join(folder, WAL_FILE))).size > SHORT_WAL_BYTES;
+}
+
+/**
+ * Kills a writing child after `batches` acknowledgements; for a burst, not before the WAL is long. Returns the number of the last acknowledged
+ * batch.
+ */
 async function killAfter(t: ExecutionContext, folder: string, batches: number, what = "count"): Promise<number> {
   const child = startChild(t, what, folder);
   t.deepEqual(await child.next(), { open: true });
@@ -30,7 +37,7 @@ async function killAfter(t: ExecutionContext, folder: string, batches: number, w
   for (let line = await child.next(); line !== undefined; line = await child.next()) {
     t.true("acknowledged" in line, JSON.stringify(line));
     if ("acknowledged" in line) acknowledged = line.acknowledged;
-    if (acknowledged === batches - 1) child.process.kill("SIGKILL");
+    if (acknowledged >= batches - 1 && (what !== "burst" || (await isWalLong(folder)))) child.process.kill("SIGKILL");
   }
   t.true(acknowledged >= batches - 1);
   return acknowledged;
@@ -56,22 +63,16 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
 }
 
 test("data folder: a kill during a burst leaves format 3 and loses nothing; reopening returns to format 2", async (t) => {
-  let folder: string;
-  let acknowledged: number;
-  const formOf = async (): Promise<unknown> => ({
+  const folder = join(await scratch(t), "data");
+  const acknowledged = await killAfter(t, folder, 200, "burst");
+  const formatOf = async (): Promise<unknown> => ({
     format: (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format,
-    isLong: (await stat(join(folder, WAL_FILE))).size > SHORT_WAL_BYTES,
+    isLong: await isWalLong(folder),
   });
-  // On a busy machine, a segment may fill too slowly to start a burst.
-  for (let tries = 3; ; tries--) {
-    folder = join(await scratch(t), "data");
-    acknowledged = await killAfter(t, folder, 200, "burst");
-    if (tries === 0 || (await stat(join(folder, WAL_FILE))).size > SHORT_WAL_BYTES) break;
-  }
-  t.deepEqual(await formOf(), { format: 3, isLong: true });
+  t.deepEqual(await formatOf(), { format: 3, isLong: true });
   const storage = await openDiskStorage({ folder });
   t.teardown(() => storage.close());
-  t.deepEqual(await formOf(), { format: 2, isLong: false });
+  t.deepEqual(await formatOf(), { format: 2, isLong: false });
   const last = Number(text(storage.get("last")));
   t.true(last >= acknowledged, `${last} is there, ${acknowledged} was acknowledged`);
   for (let number = last - 79; number <= last; number++) {
@@ -98,10 +99,8 @@ test("data folder: format 1 opens and is upgraded, so that older programs reject
 });
 
 test("data folder: a damaged or missing WAL is reported with recovery advice that works", async (t) => {
-  let folder: string;
-  // If the kill is slow, the first records may already be checkpointed.
-  do folder = join(await scratch(t), "data");
-  while ((await killAfter(t, folder, 3)) > 50);
+  const folder = join(await scratch(t), "data");
+  await killAfter(t, folder, 3, "three");
   const path = join(folder, WAL_FILE);
   const journal = await readFile(path);
   const damaged = Buffer.from(journal);

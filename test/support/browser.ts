@@ -1,13 +1,13 @@
 /**
- * A real browser for the tests of the page: Debian's Chromium, driven by playwright-core, which brings none of its own. TEST_BROWSER names another one. Where there is
- * none it is installed if that may be (torture/tools.ts), and otherwise the tests fail and say what to install.
+ * A real browser for the web page tests: Debian's Chromium, driven by playwright-core. Set TEST_BROWSER to use another executable. If there
+ * is none, test/torture/tools.ts installs it or fails with the name of the package.
  */
 import { spawnSync } from "node:child_process";
 import type { ExecutionContext } from "ava";
 import { chromium, type BrowserContext, type Page } from "playwright-core";
 import { needTool } from "../torture/tools.ts";
 
-/** It asks nobody on the network for anything by itself, and keeps no process ready that nobody asked for. */
+/** Disables background network traffic and spare processes. */
 const QUIET = [
   ...["background-networking", "component-update", "sync", "quic", "gpu", "software-rasterizer", "extensions"].map(
     (what) => `--disable-${what}`,
@@ -16,16 +16,16 @@ const QUIET = [
   "--renderer-process-limit=1",
 ];
 
-/** Only for what does not come about at all: a busy machine takes many times as long as an idle one. */
+/** Only catches a hang: a busy machine is many times slower than an idle one. */
 const WAIT_MS = 60_000;
 
 export interface OpenedPage {
   readonly page: Page;
-  /** What went wrong in it: errors, and what its policy has refused. */
+  /** Page errors and content security policy violations. */
   readonly faults: string[];
 }
 
-/** Of those tests that run side by side, the first opens the browser and the last closes it: to start one takes seconds. */
+/** Concurrent tests share one browser, because starting it takes seconds. The last one closes it. */
 let browser: Promise<BrowserContext> | undefined;
 let users = 0;
 
@@ -44,16 +44,16 @@ export async function openPage(t: ExecutionContext, url: string): Promise<Opened
   const faults: string[] = [];
   page.on("pageerror", (error) => faults.push(error.message));
   page.on("console", (message) => {
-    // The browser notes each answer over 399, and each node that is away: the page shows them.
+    // The browser logs every error response and unreachable node. The page handles those.
     if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) faults.push(message.text());
   });
   await page.goto(url);
   return { page, faults };
 }
 
-/** With one context for all pages: each would have processes of its own. The page under test stores nothing that another could find. */
+/** All pages share one context, because each context has its own processes. The page under test stores no state. */
 async function openBrowser(): Promise<BrowserContext> {
-  // Chromium does not run as root in its own sandbox.
+  // Chromium's sandbox does not work as root.
   const flags = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
   const started = await chromium.launch({ executablePath: findBrowser(), args: [...QUIET, "--no-first-run", ...flags], timeout: WAIT_MS });
   return started.newContext({
@@ -67,7 +67,7 @@ export function findBrowser(): string {
   const named = process.env["TEST_BROWSER"];
   if (named !== undefined) return named;
   const find = (): string | undefined => {
-    // The first is Chromium without its windows and menus, and takes less time to install and to run.
+    // Prefer the headless shell, which installs and runs faster.
     const names = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
     const found = spawnSync("sh", ["-c", names.map((name) => `command -v ${name}`).join(" || ")], { encoding: "utf8" });
     return found.status === 0 ? found.stdout.trim() : undefined;

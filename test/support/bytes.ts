@@ -1,6 +1,6 @@
 /** For tests that compare many bytes. */
 
-/** To be compared with `t.is`: `t.deepEqual` lists and sorts the index of each byte, which takes a second for a megabyte. */
+/** Compare the result with `t.is`. On bytes, `t.deepEqual` takes a second per megabyte. */
 export function hexOf(bytes: Uint8Array | undefined): string | undefined {
   return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("hex");
 }

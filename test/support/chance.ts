@@ -1,9 +1,7 @@
-/**
- * What a test gives a node instead of the world: dice that fall the same way for the same seed, and a clock that only a test moves.
- */
+/** Deterministic inputs for tests: a seeded random generator and a manual clock. */
 import type { Clock, Now, Random } from "../../lib/core/ports.ts";
 
-/** splitmix32. The seed is scattered first: seeds that follow each other would else give one sequence, shifted by one. */
+/** splitmix32. The seed is hashed first, or consecutive seeds would give the same sequence shifted by one. */
 export function createRandom(seed: number): Random {
   let state = scatter(seed ^ 0x5bf03635);
   return {
@@ -20,14 +18,14 @@ function scatter(bits: number): number {
   return (mixed ^ (mixed >>> 15)) >>> 0;
 }
 
-/** Gives these numbers first, then those of a seed. */
+/** Returns these numbers first, then seeded random ones. */
 export function createLoadedRandom(first: readonly number[]): Random {
   const rest = createRandom(1);
   let next = 0;
   return { uint32: () => first[next++] ?? rest.uint32() };
 }
 
-/** An instant of both clocks. The wall begins at some day of 2001, the monotonic one at 0. */
+/** A reading of both clocks. The wall clock starts in 2001, and the monotonic clock at 0. */
 export function at(elapsedMs: number): Now {
   return { wallMs: START_MS + elapsedMs, monotonicMs: elapsedMs };
 }

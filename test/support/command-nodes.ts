@@ -1,4 +1,4 @@
-/** Nodes that take Redis commands and exchange the state of one key only when a test says so. No sockets and no real time. */
+/** Nodes that run Redis commands and replicate one key only on request. They use no sockets and no real time. */
 import { createCommandRunner, type CommandRunner } from "../../lib/api/commands/runner.ts";
 import { dotsOf, type Siblings } from "../../lib/core/data/entry.ts";
 import { includesDot } from "../../lib/core/data/dot.ts";
@@ -33,7 +33,7 @@ export class CommandNodes {
     return this.#runners[at]!.run(name, given);
   }
 
-  /** Pushes all that one node knows of the key to another. */
+  /** Pushes one node's state of the key to another node. */
   async send(from: number, to: number): Promise<void> {
     if (from === to) return;
     const { store } = this.nodes[from]!.node.replica;
@@ -68,7 +68,7 @@ export class CommandNodes {
     return this.nodes[at]!.kv.get(KEY);
   }
 
-  /** What each node shows. */
+  /** The value on each node. */
   texts(): (string | undefined)[] {
     return this.nodes.map((_, at) => this.value(at)).map((found) => found && Buffer.from(found.value).toString());
   }

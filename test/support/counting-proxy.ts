@@ -1,8 +1,6 @@
 /**
- * A TCP proxy that counts: whatever connects to it is connected to the target, and every byte that passes is counted, headers and all.
- *
- * It counts what programs give to their sockets, not TCP's and IP's own headers. `up` is towards the target, `down` back from it. It
- * changes nothing, delays nothing on purpose, and half-closed connections stay half closed.
+ * A TCP proxy that counts the bytes it forwards, without TCP and IP headers. `up` is towards the target and `down` is back. It does not
+ * change or delay data, and it preserves half-closed connections.
  */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
@@ -13,42 +11,42 @@ export interface CountingProxy {
   bytes(): { up: number; down: number };
   /** Connections that were opened since the start or the last `reset`. */
   connections(): number;
-  /** All counts are 0 again; connections stay open. */
+  /** Resets the counts. Connections stay open. */
   reset(): void;
-  /** Ends the connections at once, as a cable does that is pulled out, and lets go of the port. */
+  /** Destroys all connections and releases the port. */
   close(): Promise<void>;
 }
 
-/** Sees what passes: on which connection, by its number, and which way. */
-export type Tap = (chunk: Buffer, connection: number, way: "up" | "down") => void;
+/** Observes each forwarded chunk, with its connection number and direction. */
+export type Tap = (chunk: Buffer, connection: number, direction: "up" | "down") => void;
 
-/** On this port, or any free one: closed and started again on the same port it is a network that was cut and has healed. */
+/** Port 0 picks a free port. Closing and restarting on the same port simulates a partition that heals. */
 export async function startCountingProxy(targetUrl: string, port = 0, tap?: Tap): Promise<CountingProxy> {
   const { hostname, port: targetPort } = new URL(targetUrl);
   const sockets = new Set<Socket>();
   const counts = { up: 0, down: 0, connections: 0 };
   let opened = 0;
-  const count = (way: "up" | "down", connection: number) => (chunk: Buffer) => {
-    counts[way] += chunk.length;
-    tap?.(chunk, connection, way);
+  const count = (direction: "up" | "down", connection: number) => (chunk: Buffer) => {
+    counts[direction] += chunk.length;
+    tap?.(chunk, connection, direction);
   };
   const keep = (socket: Socket): void => {
     socket.setNoDelay(true);
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
   };
-  const server = createServer({ allowHalfOpen: true }, (near) => {
+  const server = createServer({ allowHalfOpen: true }, (client) => {
     counts.connections++;
     const connection = opened++;
-    const far = connect({ port: Number(targetPort), host: hostname, allowHalfOpen: true });
-    keep(near);
-    keep(far);
-    far.on("data", count("down", connection));
-    // What is sent to somebody who is not there does not cross: without the proxy there would be no connection.
-    far.once("connect", () => near.on("data", count("up", connection)).pipe(far).pipe(near));
-    // One side's end is the other's, after what is still on its way: neither may wait for ever.
-    near.on("error", () => far.destroy()).on("close", () => far.destroySoon());
-    far.on("error", () => near.destroy()).on("close", () => near.destroySoon());
+    const upstream = connect({ port: Number(targetPort), host: hostname, allowHalfOpen: true });
+    keep(client);
+    keep(upstream);
+    upstream.on("data", count("down", connection));
+    // Count only after the target has accepted. Without the proxy, nothing would be sent to a target that is down.
+    upstream.once("connect", () => client.on("data", count("up", connection)).pipe(upstream).pipe(client));
+    // When one side closes, flush and close the other.
+    client.on("error", () => upstream.destroy()).on("close", () => upstream.destroySoon());
+    upstream.on("error", () => client.destroy()).on("close", () => client.destroySoon());
   });
   server.listen(port, "127.0.0.1");
   await once(server, "listening");

@@ -1,4 +1,4 @@
-/** Replicas and nodes for tests: driven by hand, with a clock that stands still and a storage that is durable when the test says so. */
+/** Replicas and nodes that a test drives by hand, with a manual clock and a storage whose writes complete on request. */
 import type { Message } from "../../lib/core/wire/message.ts";
 import { parsePolicyRule, Policies, type PolicyRule } from "../../lib/core/policy/names.ts";
 import type { Output, ReplicaEvent } from "../../lib/core/interface/output.ts";
@@ -13,15 +13,15 @@ import { at, createClock, createRandom, type ManualClock } from "./chance.ts";
 import { openTestStore } from "./stores.ts";
 
 export interface HeldStorage extends Storage {
-  /** Batches that were handed over, in order. */
+  /** All submitted batches, in order. */
   readonly batches: (readonly StorageChange[])[];
-  /** How many of them are neither durable nor failed. */
+  /** The number of pending batches. */
   readonly waiting: number;
-  /** The first waiting batch becomes durable. Resolves when all that follows from it has happened. */
+  /** Makes the first pending batch durable, and waits for the effects. */
   release(): Promise<void>;
   /** The first waiting batch fails. */
   fail(error: Error): Promise<void>;
-  /** From now on batches are durable at once. */
+  /** Releases all pending batches and stops holding new ones. */
   letGo(): Promise<void>;
 }
 
@@ -65,7 +65,7 @@ export function createHeldStorage(below: MemoryStorage = createMemoryStorage()):
   };
 }
 
-/** Resolves when every promise that can go on by itself has done so. No timer is involved. */
+/** Resolves after all pending microtasks have run. Uses no timer. */
 export function quiet(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
@@ -82,7 +82,7 @@ export async function createTestReplica(name: string, options: TestReplicaOption
   );
 }
 
-/** Two nodes that draw the same ids would take each other for themselves. */
+/** Nodes need different seeds, or they would generate the same id. */
 function seedOf(name: string): number {
   return [...name].reduce((seed, char) => (seed * 31 + char.charCodeAt(0)) >>> 0, 0);
 }
@@ -101,11 +101,11 @@ export interface TestNode {
 export interface TestNodeOptions extends TestReplicaOptions {
   readonly storage?: Storage;
   readonly clock?: ManualClock;
-  /** Without one, what the node sends goes nowhere. */
+  /** Without a network, sent messages are only recorded. */
   readonly network?: MemoryNetwork;
   readonly onWatcherError?: (error: unknown) => void;
   readonly timing?: Pick<NodeDeps, "defer" | "later">;
-  /** As --merge takes them. */
+  /** Rules in the syntax of `--merge`. */
   readonly merge?: readonly string[];
 }
 
@@ -153,7 +153,7 @@ export function policiesOf(merge: readonly string[]): Policies {
   return new Policies(merge.map((text) => parsePolicyRule(text) as PolicyRule));
 }
 
-/** Nodes on one network that know each other, all up. Ticks of the clock go to all of them. */
+/** Connected nodes on one in-memory network. `tick` advances the clock and ticks all of them. */
 export async function createCluster(
   names: readonly string[],
   options: TestReplicaOptions & Pick<TestNodeOptions, "merge"> = {},
@@ -170,7 +170,7 @@ export async function createCluster(
   return { nodes, network, tick };
 }
 
-/** What a step decided, in short: "send ping b", "reply push-ack", "changed k", "answer-client 1 ok", an event's name with its peer. */
+/** Summarises outputs as strings: "send ping b", "reply push-ack", "changed k", "answer-client 1 ok", or an event with its peer. */
 export function shownOutputs(outputs: readonly Output[]): string[] {
   return outputs.flatMap((output) => {
     switch (output.type) {
@@ -185,7 +185,7 @@ export function shownOutputs(outputs: readonly Output[]): string[] {
       case "arrived":
         return output.keys.map((key) => `changed ${key}`);
       case "event":
-        // Of interest to the data folder only.
+        // Only relevant to the data folder.
         if (output.event.kind === "members-changed") return [];
         return "peer" in output.event ? `${output.event.kind} ${output.event.peer}` : output.event.kind;
       case "again":
@@ -196,14 +196,14 @@ export function shownOutputs(outputs: readonly Output[]): string[] {
   });
 }
 
-/** A promise whose outcome can be looked at. */
+/** Exposes a promise's result for synchronous checks. */
 export function watched<T>(promise: Promise<T>): { value?: T } {
   const seen: { value?: T } = {};
   void promise.then((value) => (seen.value = value));
   return seen;
 }
 
-/** The peer has answered a ping, so that writes are pushed to it. */
+/** Makes the peer reply to a ping, so that the node pushes writes to it. */
 export function meet(held: TestNode, peer: string): void {
   held.node.tick();
   const { message } = held.sent.at(-1)!;
@@ -216,7 +216,7 @@ export function meet(held: TestNode, peer: string): void {
   });
 }
 
-/** The keys that a batch writes entries of, as they lie in the storage. */
+/** The storage keys of the entry rows in a batch. */
 export function entriesOf(batch: readonly StorageChange[]): string[] {
   return batch.map(({ key }) => key).filter((key) => key.startsWith("e"));
 }

@@ -1,4 +1,4 @@
-/** A small store with all that a store knows, and a peer that holds the same: what tests of damage begin with. */
+/** The fixture for damage tests: a small store with every kind of row, and a peer with the same data. */
 import assert from "node:assert/strict";
 import { MARK } from "../../lib/core/data/layout.ts";
 import { START_MS } from "./chance.ts";
@@ -7,7 +7,7 @@ import { pullToEnd } from "./world.ts";
 
 const NOW = START_MS;
 
-/** Two keys that are live, one of them to expire, one that was deleted, one with siblings. */
+/** A plain key, an expiring key, a deleted key, and a key with siblings. */
 export async function createFilled(name = "a"): Promise<TestStore> {
   const side = await openTestStore(name);
   side.store.put("k", json("1"), NOW);
@@ -20,7 +20,7 @@ export async function createFilled(name = "a"): Promise<TestStore> {
   return side;
 }
 
-/** A peer that holds the same. */
+/** A peer with the same data. */
 export async function peerOf({ store }: TestStore): Promise<TestStore> {
   const peer = await openTestStore("b");
   assert.equal(pullToEnd(peer.store, store), "joined");
@@ -28,7 +28,7 @@ export async function peerOf({ store }: TestStore): Promise<TestStore> {
   return peer;
 }
 
-/** Keys that wait for what the disk has lost. */
+/** The keys marked for repair after damage. */
 export function marked(side: TestStore): string[] {
   return [...rowsOf(side.store.reader, MARK)].map(([row]) => row.slice(MARK.length));
 }

@@ -1,6 +1,6 @@
 /**
- * A node that somebody else wrote from the table of the base protocol alone: strings in a map, last write wins, single pairs only, and a
- * hash of its own kind. It knows nothing of frames, contexts or deletions.
+ * An independent implementation of the base protocol: a map, last write wins, single pairs only, and its own hash. It has no frames,
+ * contexts or deletes.
  */
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
@@ -10,7 +10,7 @@ import type { ExecutionContext } from "ava";
 export interface ForeignNode {
   readonly url: string;
   readonly data: Map<string, unknown>;
-  /** Requests that it has had, as "METHOD path". */
+  /** The received requests, as "METHOD path". */
   readonly seen: string[];
   stop(): Promise<void>;
 }
@@ -22,7 +22,7 @@ export async function startForeignNode(t: ExecutionContext, port = 0): Promise<F
     createHash("md5")
       .update(JSON.stringify([...data].sort()))
       .digest("hex");
-  const answer = async (incoming: IncomingMessage): Promise<readonly [number, unknown]> => {
+  const respond = async (incoming: IncomingMessage): Promise<readonly [number, unknown]> => {
     const body = await bodyOf(incoming);
     switch (`${incoming.method} ${incoming.url}`) {
       case "GET /ping":
@@ -42,7 +42,7 @@ export async function startForeignNode(t: ExecutionContext, port = 0): Promise<F
   };
   const server = createServer((incoming, outgoing) => {
     seen.push(`${incoming.method} ${incoming.url}`);
-    void answer(incoming).then(([status, json]) =>
+    void respond(incoming).then(([status, json]) =>
       outgoing.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(json)),
     );
   });

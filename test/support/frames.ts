@@ -1,4 +1,4 @@
-/** Frames that no encoder makes: any body under a head and a checksum that are right. */
+/** Builds a frame with a valid header and checksum around an arbitrary body. */
 import { crc32 } from "node:zlib";
 import { PROTOCOL_VERSION } from "../../lib/core/wire/message.ts";
 

@@ -1,4 +1,4 @@
-/** Frames of two megabytes or so that become much more when they are decoded, if anybody lets them. */
+/** Frames of about two megabytes that would need far more memory if decoded without limits. */
 import { ByteWriter, writeDot } from "../../lib/core/data/codec.ts";
 import { framed } from "./frames.ts";
 

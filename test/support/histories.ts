@@ -1,4 +1,4 @@
-/** Random histories of a few stores: writes of every kind, messages that come late, twice or never, repairs that break off, restarts. */
+/** Random histories for a few stores: all kinds of writes, delayed, duplicated and lost messages, interrupted repairs, and restarts. */
 import fc from "fast-check";
 import type { World } from "./world.ts";
 
@@ -6,7 +6,7 @@ const KEYS = ["k", "l", "m", "n"] as const;
 
 export type Step = (world: World) => void | Promise<void>;
 
-/** A step, and how it is shown in a counterexample. */
+/** A step that prints its name and arguments in a counterexample. */
 function step<Parts extends unknown[]>(
   name: string,
   parts: { [K in keyof Parts]: fc.Arbitrary<Parts[K]> },
@@ -21,7 +21,7 @@ function step<Parts extends unknown[]>(
 export interface HistoryOptions {
   readonly sides: number;
   readonly steps: number;
-  /** Repairs too, or only writes and pushes. */
+  /** If false, histories contain only writes and pushes. */
   readonly repairs: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A peer that lies: an HTTP server that a node pings and repairs from, and that sends it frames of its own. It speaks the protocol through
- * the real codec and knows the real hashes, as whoever got hold of a node's program and key would; what it says is up to the test.
+ * A Byzantine peer: an HTTP server that a node pings and repairs from, and that can send frames to the node. It uses the real codec and
+ * hashes, like an attacker who has the program and the key. The test controls what it sends.
  */
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -14,18 +14,18 @@ import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest, Summary, WireEntry } from "../../lib/core/wire/message.ts";
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 
-/** Answers a repair request: with a message, with bytes, or by doing as it likes with the response. */
+/** Handles a repair request: returns a message or raw bytes, or writes to the response itself. */
 export type Lie = (request: RepairRequest, outgoing: ServerResponse) => Message | Buffer | undefined;
 
-/** What an answer says: parts of one, with a context that stands alone or is told against what the asker has seen. */
-type Said = Partial<Omit<RepairAnswer, "context">> & { readonly context?: Context | RelativeContext };
+/** Fields to override in a repair response. The context is absolute, or relative to the initiator's. */
+type ResponseFields = Partial<Omit<RepairAnswer, "context">> & { readonly context?: Context | RelativeContext };
 
-/** Asks for a page of all that is not in `seen`. */
+/** Requests a page of everything that is not in `seen`. */
 export function requestOf(seen: Context, more: Partial<RepairRequest> = {}): RepairRequest {
   return { kind: "repair-request", exchange: 1, seen, bytesMax: 1_000_000, count: 0, cells: 0, ...more };
 }
 
-/** The frame of a push, for one that is sent many times. */
+/** Encodes a push once, for sending it many times. */
 export function pushOf(entries: readonly WireEntry[], context = new Context()): Uint8Array {
   return encodeFrame({ kind: "push", exchange: 1, entries, context });
 }
@@ -36,15 +36,15 @@ export const EMPTY: Summary = { root: "\0".repeat(16), dotRoot: "\0".repeat(16),
 
 export class HostilePeer {
   readonly url: string;
-  /** What it says that it holds. */
+  /** The summary that it reports in pongs. */
   summary: () => Summary = () => EMPTY;
-  /** How it answers a repair request; undefined says nothing. */
+  /** Without a handler, repair requests get no response. */
   lie: Lie | undefined;
-  /** False breaks every connection off: the node takes it for gone. */
+  /** If false, it drops every connection, so the node considers it down. */
   isThere = true;
-  /** Repair requests that it has had. */
+  /** The number of repair requests received. */
   requests = 0;
-  /** What they all said that the node has seen: one that is not answered comes again as it was, and knows less than a newer one. */
+  /** The union of the contexts in all requests. A retried request may carry an older context than a newer request. */
   seen = new Context();
 
   private constructor(url: string) {
@@ -52,7 +52,7 @@ export class HostilePeer {
   }
 
   static async start(t: ExecutionContext): Promise<HostilePeer> {
-    const server = createServer((incoming, outgoing) => void peer.#answer(incoming, outgoing));
+    const server = createServer((incoming, outgoing) => void peer.#respond(incoming, outgoing));
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     t.teardown(() => server.close());
     t.teardown(() => server.closeAllConnections());
@@ -60,7 +60,7 @@ export class HostilePeer {
     return peer;
   }
 
-  async #answer(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  async #respond(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     if (!this.isThere) return void outgoing.destroy();
     const chunks: Buffer[] = [];
     for await (const chunk of incoming) chunks.push(chunk as Buffer);
@@ -72,15 +72,15 @@ export class HostilePeer {
     if (message.kind !== "repair-request") return void outgoing.writeHead(204).end();
     this.requests++;
     if (message.sketch === undefined && !message.seen.isEmpty) this.seen.join(message.seen);
-    const said = this.lie?.(message, outgoing);
-    if (said !== undefined) outgoing.end("kind" in said ? encodeFrame(said) : said);
+    const reply = this.lie?.(message, outgoing);
+    if (reply !== undefined) outgoing.end("kind" in reply ? encodeFrame(reply) : reply);
   }
 
   #pong(exchange: number): Message {
     return { kind: "pong", exchange, name: "hostile", address: this.url, instance: "hostile!", summary: this.summary() };
   }
 
-  /** Sends a frame, or what is none, to a node. */
+  /** Sends a message or raw bytes to a node. */
   send(to: string, message: Message | Uint8Array): Promise<{ readonly status: number; readonly reply: Message | undefined }> {
     const body = message instanceof Uint8Array ? message : encodeFrame(message);
     const headers = { "content-type": OCTETS, "content-length": body.length, from: this.url };
@@ -103,8 +103,8 @@ export class HostilePeer {
     return this.send(to, pushOf(entries, context));
   }
 
-  /** An answer that says: this is the last of it, I have seen all this, and I hold nothing. */
-  answer({ exchange }: RepairRequest, { context, ...more }: Said = {}): RepairAnswer {
+  /** By default, a final page which claims that the peer has seen everything and holds nothing. */
+  answer({ exchange }: RepairRequest, { context, ...more }: ResponseFields = {}): RepairAnswer {
     return {
       kind: "repair-answer",
       exchange,
@@ -119,7 +119,7 @@ export class HostilePeer {
   }
 }
 
-/** A sibling that is right in all respects but those that are given. */
+/** A valid sibling, except for the overridden fields. */
 export function siblingOf(key: string, text: string, dot: Dot, more: Partial<Sibling> = {}): Sibling {
   const value = Buffer.from(JSON.stringify(text));
   const digest = contentHash(DEFAULT_DIGEST_KEY, key, "", value);
@@ -130,7 +130,7 @@ export function entryOf(key: string, siblings: readonly Sibling[], gone: readonl
   return { key, record: siblings.length === 0 ? NO_RECORD : encodeSiblings(siblings), gone };
 }
 
-/** All that is in a context, up to the highest counter that there can be. */
+/** A context with every possible counter of the given context's incarnations. */
 export function everything(context: Context): Context {
   const all = new Context();
   for (const incarnation of context.incarnations()) all.addRange(incarnation, 1, 0xffff_ffff);

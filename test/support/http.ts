@@ -1,4 +1,4 @@
-/** Requests as they go over a socket: the path as it is given, a body also with GET. */
+/** A low-level HTTP client. It sends the path unchanged, and allows a body with GET. */
 import { request, type IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 
@@ -7,7 +7,7 @@ export interface Answer {
   readonly headers: IncomingHttpHeaders;
   readonly text: string;
   readonly bytes: Buffer;
-  readonly json: any; // eslint-disable-line @typescript-eslint/no-explicit-any -- tests look into answers of all shapes
+  readonly json: any; // eslint-disable-line @typescript-eslint/no-explicit-any -- tests inspect responses of any shape
 }
 
 export interface Sent {
@@ -42,7 +42,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Sends these bytes and collects what comes until the other side closes; the time is how long that took. */
+/** Sends raw text, and collects the response until the server closes the connection. */
 export function sendRaw(url: string, text: string): Promise<{ readonly text: string; readonly tookMs: number }> {
   const { hostname, port } = new URL(url);
   const startedMs = performance.now();

@@ -1,4 +1,4 @@
-/** Requests over HTTP/2, several on one connection. */
+/** An HTTP/2 client that sends several requests on one connection. */
 import { once } from "node:events";
 import { connect, type ClientHttp2Session, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
 import type { Teardown } from "../e2e/support.ts";
@@ -8,11 +8,11 @@ export interface Http2Client {
   readonly session: ClientHttp2Session;
   /** Rejects when the request or the connection breaks. */
   readonly ask: (method: string, path: string, sent?: Sent) => Promise<Answer>;
-  /** Begins one whose body is written by the caller. */
+  /** Starts a request whose body the caller writes. */
   readonly open: (method: string, path: string, headers?: Record<string, string>) => ClientHttp2Stream;
 }
 
-/** `ca`: over TLS, with the certificate of this authority. */
+/** With `ca`, connects over TLS and trusts that certificate. */
 export async function connectHttp2(t: Teardown, url: string, ca?: string): Promise<Http2Client> {
   const session = connect(url, { ca, servername: "localhost" });
   session.on("error", () => undefined);
@@ -33,14 +33,14 @@ export async function connectHttp2(t: Teardown, url: string, ca?: string): Promi
 }
 
 export async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
-  const answered = new Promise<IncomingHttpHeaders & { ":status"?: number }>((resolve, reject) => {
+  const responded = new Promise<IncomingHttpHeaders & { ":status"?: number }>((resolve, reject) => {
     stream.once("response", resolve).once("error", reject);
-    stream.once("close", () => reject(new Error(`the request ended without an answer, with code ${stream.rstCode}`)));
+    stream.once("close", () => reject(new Error(`the request ended without a response, with code ${stream.rstCode}`)));
   });
   const chunks: Buffer[] = [];
   stream.on("data", (chunk: Buffer) => chunks.push(chunk));
   const ended = new Promise((resolve) => stream.once("close", resolve));
-  const headers = await answered;
+  const headers = await responded;
   await ended;
   const bytes = Buffer.concat(chunks);
   const text = bytes.toString();

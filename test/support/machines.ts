@@ -1,6 +1,6 @@
 /**
- * Machines for tests of the time: each has a clock that may be wrong and may be set, sleeps, is halted, goes off and on again, and runs one node's time.
- * The world's own time is known to the test alone.
+ * Simulated machines for cluster time tests. Each runs one node's `ClusterTime`, has a clock that may be wrong, and can sleep, halt or
+ * reboot. Only the test knows the true time.
  */
 import { ClusterTime } from "../../lib/core/time/cluster-time.ts";
 import type { BootReading, Now } from "../../lib/core/ports.ts";
@@ -10,15 +10,15 @@ export const WORLD_MS = 1_800_000_000_000;
 
 export class TestMachine {
   readonly name: string;
-  /** What its clock shows, less the true time. */
+  /** The wall clock minus the true time. */
   offMs = 0;
-  /** How many parts in a million its oscillator is too fast. */
+  /** The oscillator's drift, in parts per million. */
   readonly ppm: number;
   time: ClusterTime | undefined;
   #kept: string | undefined;
-  #life = 0;
+  #run = 0;
   #boot = 1;
-  /** True time that its counters have missed: asleep, and halted with all it knows. */
+  /** The true time that its monotonic clock has missed while asleep and while halted. */
   #sleptMs = 0;
   #haltedMs = 0;
   #bootedMs = -1_000_000;
@@ -30,7 +30,7 @@ export class TestMachine {
   }
 
   get instance(): string {
-    return `${this.name}${this.#life}`;
+    return `${this.name}${this.#run}`;
   }
 
   #counted(trueMs: number): number {
@@ -42,19 +42,19 @@ export class TestMachine {
     return { id: `boot ${this.#boot}`, countedMs, uptimeMs: Math.round((countedMs + this.#sleptMs) / 10) * 10 };
   }
 
-  /** A halted machine's clock is behind until somebody sets it. */
+  /** After a halt, the wall clock is behind until it is set. */
   now(trueMs: number): Now {
     return { wallMs: WORLD_MS + trueMs + this.offMs, monotonicMs: this.#counted(trueMs) };
   }
 
   start(world: { readonly trueMs: number }): void {
-    this.#life++;
+    this.#run++;
     const kept = this.#kept === undefined ? undefined : decodeKept(this.#kept);
     const boot = () => this.#reading(world.trueMs);
     this.time = new ClusterTime({ now: this.now(world.trueMs), boot, kept, stampMs: 0, isEmpty: kept === undefined });
   }
 
-  /** Ends the process. `offMs`: the machine goes off as well, and comes back with that clock. */
+  /** Stops the process. With `offMs`, the machine also reboots with that clock offset. */
   stop(trueMs: number, offMs?: number): void {
     this.time = undefined;
     if (offMs === undefined) return;
@@ -72,7 +72,7 @@ export class TestMachine {
     this.offMs -= ms;
   }
 
-  /** By how much its node's time is later than the true one. */
+  /** The node's time minus the true time. */
   errorMs(trueMs: number): number {
     return this.time!.read(this.now(trueMs)).wallMs - WORLD_MS - trueMs;
   }
@@ -86,7 +86,7 @@ export class TestMachine {
 export interface World {
   trueMs: number;
   readonly machines: readonly TestMachine[];
-  /** Seconds pass: all running nodes tick, and ping each other every ten. */
+  /** Advances time. Running nodes tick every second and ping each other every ten. */
   run(seconds: number): void;
 }
 

@@ -1,4 +1,4 @@
-/** Arbitrary dots, contexts, siblings and messages: well-formed in every respect, and with nothing to do with each other. */
+/** Generators of well-formed but unrelated dots, contexts, siblings and messages. */
 import fc from "fast-check";
 import { encodeSiblings } from "../../lib/core/data/codec.ts";
 import { Context } from "../../lib/core/data/context.ts";
@@ -11,7 +11,7 @@ import { STAMP_MS_MAX } from "../../lib/core/data/time.ts";
 import { TRUST } from "../../lib/core/time/time-votes.ts";
 import type { TimeReport } from "../../lib/core/time/time-report.ts";
 
-/** Without null prototypes, which strict equality tells from plain objects. */
+/** Avoids null prototypes, which strict equality distinguishes from plain objects. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> => fc.record<T>(model, { noNullPrototype: true });
 
 const chars = (length: number): fc.Arbitrary<string> =>
@@ -41,7 +41,7 @@ const sibling: fc.Arbitrary<Sibling> = record({
   digest: chars(16),
 });
 
-/** At least one, sorted, each dot once. */
+/** Non-empty, sorted, and with unique dots. */
 export const anySiblings: fc.Arbitrary<Siblings> = fc
   .uniqueArray(sibling, { minLength: 1, maxLength: 5, comparator: (a, b) => compareDots(a.dot, b.dot) === 0 })
   .map((siblings) => siblings.toSorted((a, b) => compareDots(a.dot, b.dot)));
@@ -65,7 +65,7 @@ const entries = fc.array(entry, { maxLength: 5 });
 const exchange = fc.nat({ max: 0xffff_ffff });
 
 const flag = fc.boolean();
-/** The keys of one of these, or none of them. */
+/** Either a generated object or an empty one. */
 const optional = <T extends object>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | object> => fc.oneof(fc.constant({}), arbitrary);
 const bytes = fc.uint8Array({ maxLength: 60 }).map((some): Uint8Array => Buffer.from(some));
 
@@ -142,7 +142,7 @@ export const anyMessage: fc.Arbitrary<Message> = fc
   .tuple(plainMessage, optional(record({ extras: anyExtras })))
   .map(([message, more]) => ({ ...message, ...more }));
 
-/** A copy whose parts are comparable: bytes are plain Buffers, contexts are their ranges. */
+/** A copy for deep comparison: bytes become hex strings, and contexts become their ranges. */
 export function plain(value: unknown): unknown {
   if (value instanceof Context) return [...value.incarnations()].map((owner) => [owner, [...value.rangesOf(owner)]]);
   if (value instanceof Uint8Array) return Buffer.from(value).toString("hex");

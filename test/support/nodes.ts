@@ -1,4 +1,4 @@
-/** Nodes in this process, on free ports, with memory storage, a log that is kept, and time that is driven by hand. */
+/** In-process nodes on free ports, with memory storage, a captured log and manual ticks. */
 import type { ExecutionContext } from "ava";
 import type { Log } from "../../lib/core/ports.ts";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
@@ -10,10 +10,10 @@ export interface TestNode extends RunningNode {
   readonly lines: string[];
 }
 
-/** Pings at each tick, and repairs without waiting for chance. */
+/** Ping on every tick, and repair without a random delay. */
 const TUNING = { pingEveryMs: 1, jitterMs: 0 };
 
-/** Keeps the lines that a node would show. */
+/** Captures all log lines above debug level. */
 export function logInto(lines: string[]): Log {
   return { write: (level, line) => void (level === "debug" || lines.push(line)) };
 }
@@ -28,7 +28,7 @@ export async function startTestNode(t: ExecutionContext, options: Partial<ServeO
   return { ...node, lines };
 }
 
-/** Only for what does not come about at all: on a machine that is busy otherwise everything takes many times as long. */
+/** Only catches a hang: a busy machine is many times slower than an idle one. */
 const WAIT_MS = 60_000;
 
 /** Ticks the nodes until the condition holds. */
@@ -39,9 +39,9 @@ export async function until(
   nodes: readonly RunningNode[] = [],
 ): Promise<void> {
   const endMs = performance.now() + WAIT_MS;
-  // Less and less often: on a busy machine the pings of all nodes would keep each other from being answered.
+  // Back off, or the pings would starve each other on a busy machine.
   for (let waitMs = 20; !(await condition()); await pause((waitMs = Math.min(200, waitMs * 1.1)))) {
-    if (performance.now() > endMs) return t.fail(`in ${WAIT_MS / 1_000} s it did not come true: ${what}`);
+    if (performance.now() > endMs) return t.fail(`timed out after ${WAIT_MS / 1_000} s waiting for: ${what}`);
     for (const node of nodes) node.tick();
   }
 }
@@ -50,7 +50,7 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** As many nodes, each with all the others for peers. */
+/** Starts `count` nodes that list each other as peers. */
 export async function startCluster(t: ExecutionContext, count: number, options: Partial<ServeOptions> = {}): Promise<TestNode[]> {
   const ports = await freePorts(count);
   const peers = ports.map((port) => `http://localhost:${port}`);

@@ -1,6 +1,6 @@
 /**
- * Stores that tell each other of their changes as nodes do, key by key, when a test says so: for laws that must hold wherever a write arrives and
- * whenever it is heard of.
+ * Stores that push changes of one key to each other on request. Used for properties that must hold regardless of which node accepts a write
+ * and when it replicates.
  */
 import type { LocalWrite } from "../../lib/core/store/change.ts";
 import { includesDot, type Dot } from "../../lib/core/data/dot.ts";
@@ -18,15 +18,15 @@ export class Placement {
   readonly stores: readonly Store[];
   readonly #sides: TestStore[];
   readonly #policy: PolicyName;
-  /** What each has to tell each of the others; undefined when nothing. */
-  readonly #untold: (Dot[] | undefined)[][];
+  /** The removed dots of the pending push, by sender and receiver. Undefined if no push is pending. */
+  readonly #unsent: (Dot[] | undefined)[][];
   nowMs = 1_000_000;
 
   private constructor(sides: TestStore[], policy: PolicyName) {
     this.#sides = sides;
     this.#policy = policy;
     this.stores = sides.map(({ store }) => store);
-    this.#untold = sides.map(() => sides.map(() => undefined));
+    this.#unsent = sides.map(() => sides.map(() => undefined));
   }
 
   static async create(count: number, policy: PolicyName): Promise<Placement> {
@@ -35,7 +35,7 @@ export class Placement {
     return new Placement(await Promise.all(names.map((name) => openTestStore(name, { policies }))), policy);
   }
 
-  /** A client's operation at one of the nodes. Returns what its writer has seen then. */
+  /** Applies a client operation at one node. Returns the dots that the client has seen afterwards. */
   act(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
     const applied = applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
     if (applied === undefined) return [];
@@ -52,18 +52,18 @@ export class Placement {
   }
 
   tell(from: number, to: number): void {
-    const gone = this.#untold[from]![to];
+    const gone = this.#unsent[from]![to];
     if (gone === undefined) return;
-    this.#untold[from]![to] = undefined;
-    const [teller, hearer] = [this.stores[from]!, this.stores[to]!];
-    hearer.merge(teller.wireEntry(KEY, gone), teller.context.clone(), this.nowMs);
-    for (const { entry } of hearer.touches.unsent.splice(0)) this.#note(to, entry.gone);
+    this.#unsent[from]![to] = undefined;
+    const [sender, receiver] = [this.stores[from]!, this.stores[to]!];
+    receiver.merge(sender.wireEntry(KEY, gone), sender.context.clone(), this.nowMs);
+    for (const { entry } of receiver.touches.unsent.splice(0)) this.#note(to, entry.gone);
   }
 
-  /** Until nobody has anything to tell. */
+  /** Pushes until nothing is pending. */
   meet(): void {
-    for (let round = 0; this.#untold.flat().some((gone) => gone !== undefined); round++) {
-      if (round > 20) throw new Error("the nodes go on telling each other of changes");
+    for (let round = 0; this.#unsent.flat().some((gone) => gone !== undefined); round++) {
+      if (round > 20) throw new Error("the nodes keep sending changes to each other");
       for (let from = 0; from < this.stores.length; from++) for (let to = 0; to < this.stores.length; to++) this.tell(from, to);
     }
   }
@@ -74,7 +74,7 @@ export class Placement {
     (this.stores as Store[])[at] = this.#sides[at].store;
   }
 
-  /** What a reader has seen, for a write that goes by it. */
+  /** The dots that a read observes, for use in a later write. */
   sight(at: number): readonly Dot[] {
     return dotsSeenIn(this.stores[at]!.read(KEY));
   }
@@ -85,7 +85,7 @@ export class Placement {
   }
 
   #note(at: number, gone: readonly Dot[]): void {
-    this.#untold[at] = this.#untold[at]!.map((known, to) => {
+    this.#unsent[at] = this.#unsent[at]!.map((known, to) => {
       if (to === at) return undefined;
       return [...(known ?? []), ...gone.filter((dot) => !includesDot(known ?? [], dot))];
     });

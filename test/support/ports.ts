@@ -1,10 +1,10 @@
 /**
- * Ports for nodes in the process of a test. Nodes go on pinging a peer that was stopped: if the system gave its port to a node of another test, the two
- * clusters would meet and exchange their keys. So each process has a block of ports to itself, and goes through it in turn.
+ * Ports for in-process nodes. Nodes keep pinging a stopped peer, so if another test reused its port, the two clusters would merge. Each
+ * test process therefore cycles through its own block of ports.
  */
 import { createServer, type Server } from "node:net";
 
-/** Below those of the benches, of the nodes that are processes (test/e2e/support.ts), and of the system. */
+/** Below the ports of the benchmarks, of test/e2e/support.ts, and the ephemeral range. */
 const FIRST_PORT = 10_000;
 const BLOCK_PORTS = 500;
 const BLOCKS = 16;
@@ -34,7 +34,7 @@ export async function isFree(port: number): Promise<boolean> {
 async function claimBlock(): Promise<number> {
   for (let first = FIRST_PORT; first < FIRST_PORT + BLOCKS * BLOCK_PORTS; first += BLOCK_PORTS)
     if ((await listenOn(first))?.unref() !== undefined) return first;
-  throw new Error(`${BLOCKS} processes of tests run already`);
+  throw new Error(`all ${BLOCKS} port blocks are in use by other test processes`);
 }
 
 /** Undefined when the port is taken. */

@@ -1,6 +1,6 @@
 /**
- * Properties as tests. Inside a property use node:assert, not ava's `t`: ava takes the first failure of `t` as the test's own, so that
- * neither the shrunk counterexample nor the seed is ever seen. Here both are printed.
+ * Runs fast-check properties as tests, and prints the seed and the shrunk counterexample on failure. Inside a property, use node:assert: a
+ * failing assertion on ava's `t` would hide both.
  */
 import type { ExecutionContext } from "ava";
 import fc from "fast-check";
@@ -17,7 +17,7 @@ export async function holdsAsync<T>(t: ExecutionContext, property: fc.IAsyncProp
 
 const SURROGATES = { first: 0xd800, count: 0x800 };
 
-/** Any character that UTF-8 can carry, for `fc.string({ unit: anyCharacter })`: `unit: "binary"` takes a second of each process that asks for it. */
+/** Any Unicode scalar value, for `fc.string({ unit: anyCharacter })`. The built-in `unit: "binary"` takes a second to initialise. */
 export const anyCharacter: fc.Arbitrary<string> = fc.oneof(
   fc.integer({ min: 0, max: 0xff }).map((code) => String.fromCodePoint(code)),
   fc

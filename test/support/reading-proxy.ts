@@ -1,17 +1,17 @@
 /**
- * A counting proxy before a node that also reads: since nodes speak HTTP with frames in it, it tells which of the bytes were headers, what
- * each frame said beside its entries, and the entries themselves. What it cannot read is still counted as bytes.
+ * A counting proxy that parses the traffic between nodes, and splits its bytes into HTTP headers, protocol overhead and entries. Bytes that
+ * it cannot parse still count towards the total.
  */
 import { decodeEntriesSteps, decodeFrame, encodeFrame, finished } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead } from "../../lib/core/wire/pages.ts";
 import { startCountingProxy, type CountingProxy } from "./counting-proxy.ts";
 
-/** One request, answer, or page of an answer. */
+/** One request, response, or page of a response. */
 export interface Crossing {
   readonly kind: Message["kind"] | "none" | "unknown";
   readonly headerBytes: number;
-  /** The frame's, without its entries. */
+  /** The size of the frame without its entries. */
   readonly protocolBytes: number;
   readonly entryBytes: number;
   readonly entries: number;
@@ -23,9 +23,9 @@ export interface ReadingProxy {
   /** All bytes, both directions. */
   readonly bytes: number;
   readonly crossings: readonly Crossing[];
-  /** Forgets what was counted. */
+  /** Resets the counts. */
   reset(): void;
-  /** Nothing passes until `heal`: whoever connects is refused. */
+  /** Refuses all connections until `heal` is called. */
   cut(): Promise<void>;
   heal(): Promise<void>;
   close(): Promise<void>;
@@ -36,11 +36,11 @@ export async function openReadingProxy(targetPort: number): Promise<ReadingProxy
   let crossings: Crossing[] = [];
   const open = (port: number): Promise<CountingProxy> => {
     readers.clear();
-    return startCountingProxy(`http://127.0.0.1:${targetPort}`, port, (chunk, connection, way) => {
-      const name = `${connection} ${way}`;
+    return startCountingProxy(`http://127.0.0.1:${targetPort}`, port, (chunk, connection, direction) => {
+      const name = `${connection} ${direction}`;
       let reader = readers.get(name);
       if (reader === undefined) readers.set(name, (reader = new HttpReader((crossing) => crossings.push(crossing))));
-      reader.take(chunk);
+      reader.push(chunk);
     });
   };
   let proxy = await open(0);
@@ -71,23 +71,23 @@ export async function openReadingProxy(targetPort: number): Promise<ReadingProxy
   };
 }
 
-/** Reads one direction of a connection: head, body of the length that the head says or in chunks, the next head. */
+/** Parses the HTTP messages in one direction of a connection. */
 class HttpReader {
   readonly #onCrossing: (crossing: Crossing) => void;
   #waiting = Buffer.alloc(0);
-  /** A body in chunks, of which some parts are still to come. */
+  /** The chunked body that is being read. */
   #open: { parts: Buffer; headerBytes: number } | undefined;
 
   constructor(onCrossing: (crossing: Crossing) => void) {
     this.#onCrossing = onCrossing;
   }
 
-  take(chunk: Buffer): void {
+  push(chunk: Buffer): void {
     this.#waiting = Buffer.concat([this.#waiting, chunk]);
     while (this.#open === undefined ? this.#readHead() : this.#readChunk(this.#open));
   }
 
-  /** With its body, when it says how long that is. Returns false when not all of it is here. */
+  /** Also reads a body with a Content-Length. Returns false if more bytes are needed. */
   #readHead(): boolean {
     const headEnd = this.#waiting.indexOf("\r\n\r\n") + 4;
     if (headEnd < 4) return false;
@@ -100,7 +100,7 @@ class HttpReader {
     return true;
   }
 
-  /** Among nodes only an answer of several pages comes in chunks. What HTTP adds to it counts as headers. */
+  /** Between nodes, only multi-page responses are chunked. The chunk framing counts as headers. */
   #readChunk(open: { parts: Buffer; headerBytes: number }): boolean {
     const lineEnd = this.#waiting.indexOf("\r\n") + 2;
     const length = Number.parseInt(this.#waiting.toString("latin1", 0, lineEnd), 16);
@@ -125,7 +125,7 @@ class HttpReader {
   }
 }
 
-/** A page is entries, their checksum and their length, and all of that is counted as entries. */
+/** The whole page counts as entries, including its length and checksum. */
 function pageCrossingOf(headerBytes: number, page: Buffer): Crossing {
   const entries = finished(decodeEntriesSteps(page));
   const entryBytes = PART_HEAD_BYTES + page.length;
@@ -157,7 +157,7 @@ export interface Sums {
   readonly entries: number;
 }
 
-/** The sums over crossings of some kinds, of which the first is that of the requests. */
+/** Sums the messages of the given kinds. The first kind must be the request. */
 export function sumOf(crossings: readonly Crossing[], kinds: readonly Crossing["kind"][]): Sums {
   const chosen = crossings.filter(({ kind }) => kinds.includes(kind));
   const sum = (of: (crossing: Crossing) => number): number => chosen.reduce((total, crossing) => total + of(crossing), 0);

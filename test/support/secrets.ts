@@ -1,4 +1,4 @@
-/** Keys, tokens and certificates for tests, in folders that are gone afterwards. */
+/** Keys, tokens and certificates for tests, in temporary folders. */
 import { copyFile, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -30,13 +30,13 @@ export const tokenFile = (t: Teardown): Promise<string> => secretFile(t, TOKEN_L
 
 export interface Certificates {
   readonly folder: string;
-  /** Of the host, as a node takes them. */
+  /** The host's files, as a node's TLS options. */
   paths(host: string): TlsPaths;
 }
 
 export interface CertificateOptions {
   readonly days?: number;
-  /** When they are made. */
+  /** The creation time. */
   readonly nowMs?: number;
   /** The CA that signs them; a new one by default. */
   readonly ca?: Certificates;

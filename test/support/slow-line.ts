@@ -1,13 +1,13 @@
-/** A slow line to a node: a TCP proxy that passes on so many bytes a second of all its answers together, and keeps little waiting. */
+/** A TCP proxy that limits the total bandwidth of a node's responses, with a small buffer. */
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import type { ExecutionContext } from "ava";
 
-const TURN_MS = 20;
+const INTERVAL_MS = 20;
 
-/** What may wait here of one connection, as in a router. */
+/** The buffer size per connection, as in a router. */
 const WAITING_BYTES_MAX = 16 * 1024;
 
-/** Gives the line's port. */
+/** Resolves with the proxy's port. */
 export async function openSlowLine(t: ExecutionContext, port: number, bytesPerSecond: number): Promise<number> {
   const waiting = new Map<Socket, { readonly node: Socket; bytes: Buffer }>();
   const server = createServer((caller) => {
@@ -22,16 +22,16 @@ export async function openSlowLine(t: ExecutionContext, port: number, bytesPerSe
     for (const socket of [caller, node]) socket.on("error", () => undefined).on("close", () => void (caller.destroy(), node.destroy()));
     caller.on("close", () => waiting.delete(caller));
   });
-  const turn = (): void => {
+  const forward = (): void => {
     const busy = [...waiting].filter(([, { bytes }]) => bytes.length > 0);
     for (const [caller, held] of busy) {
-      const share = Math.ceil((bytesPerSecond * TURN_MS) / 1_000 / busy.length);
+      const share = Math.ceil((bytesPerSecond * INTERVAL_MS) / 1_000 / busy.length);
       caller.write(held.bytes.subarray(0, share));
       held.bytes = held.bytes.subarray(share);
       if (held.bytes.length <= WAITING_BYTES_MAX) held.node.resume();
     }
   };
-  const timer = setInterval(turn, TURN_MS);
+  const timer = setInterval(forward, INTERVAL_MS);
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   t.teardown(() => {
     clearInterval(timer);

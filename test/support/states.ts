@@ -1,7 +1,6 @@
 /**
- * Whole states (entries and context), made as replicas make them: by writes that have seen something, and by merges of whole states. The
- * laws of merging hold for these. They do not hold for entries and contexts that were thrown together: a context that knows a dot and an
- * entry that should hold it and does not is a deletion.
+ * Replica states (entries and context) built from real writes and merges. The merge laws hold only for such states. In an arbitrary
+ * combination, a dot that is in the context but not in its entry would mean a delete.
  */
 import fc from "fast-check";
 import { Context } from "../../lib/core/data/context.ts";
@@ -26,7 +25,7 @@ export function mergeStates(a: State, b: State): State {
   return { entries, context };
 }
 
-/** In a form in which equal states are equal. */
+/** A canonical form for comparison. */
 export function shownState({ entries, context }: State): unknown {
   return {
     entries: [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, siblings]) => [key, siblings.map(({ dot }) => formatDot(dot))]),
@@ -66,7 +65,7 @@ export const anyHistory: fc.Arbitrary<readonly State[]> = fc.array(step, { maxLe
 function changed({ entries, context }: State, incarnation: string, key: string, what: string): State {
   const siblings = entries.get(key) ?? NO_SIBLINGS;
   const dot = { incarnation, counter: context.highest(incarnation) + 1 };
-  // A blind write has seen none of the siblings: so siblings come about within one replica too.
+  // A blind write has seen no siblings, so a single replica can create siblings too.
   const observed = what === "write blindly" ? [] : dotsOf(siblings);
   const after = what === "delete" ? remove(siblings, observed) : write(siblings, observed, createSibling(dot));
   const seen = context.clone();

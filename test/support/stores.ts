@@ -1,6 +1,4 @@
-/**
- * Stores over a memory storage, and what a test asks of them: to write, to say all that they hold, and to contradict themselves nowhere.
- */
+/** Stores on memory storage, with helpers to write, dump their state, and check their consistency. */
 import { decodeSiblings } from "../../lib/core/data/codec.ts";
 import type { LocalWrite } from "../../lib/core/store/change.ts";
 import { DEFAULT_DIGEST_KEY, Digest, dotHash } from "../../lib/core/data/digest.ts";
@@ -16,9 +14,9 @@ import { createRandom } from "./chance.ts";
 export interface TestStore {
   readonly store: Store;
   readonly storage: MemoryStorage;
-  /** Makes the changes so far durable, as a node does at the end of a turn. Gives the keys of the batch. */
+  /** Makes pending changes durable, as a node does after a write batch. Resolves with the written storage keys. */
   readonly persist: () => Promise<string[]>;
-  /** The same folder in a new process: what was not persisted is gone, and so is whatever was only in memory. */
+  /** Simulates a restart: unpersisted changes and in-memory state are lost. */
   readonly reopen: () => Promise<TestStore>;
   readonly rebuilt: string | undefined;
   readonly healed: string | undefined;
@@ -48,7 +46,7 @@ export async function openTestStore(name: string, options: TestStoreOptions = {}
   };
 }
 
-/** A folder copied file by file; what is damaged stays behind. */
+/** Copies all readable rows, skipping damaged ones. */
 export async function copyOf(storage: MemoryStorage): Promise<MemoryStorage> {
   const copy = createMemoryStorage();
   await copy.write([...rowsOf(storage, "")].map(([key, value]) => ({ key, value })));
@@ -63,7 +61,7 @@ export function damage({ records }: MemoryStorage, key: string, bit = 0): void {
   records.set(key, record.slice(0, at) + String.fromCharCode(record.charCodeAt(at) ^ (1 << (bit & 7))) + record.slice(at + 1));
 }
 
-/** A put's input: JSON text that never expires, unless told otherwise. */
+/** The input of a put: JSON text, by default without expiry. */
 export function json(text: string, more: Partial<LocalWrite> = {}): LocalWrite {
   return { contentType: "", value: Buffer.from(text), expiresAtMs: 0, ...more };
 }
@@ -72,7 +70,7 @@ export function textsOf(store: Store, key: string): string[] {
   return store.read(key).map(({ value }) => Buffer.from(value).toString());
 }
 
-/** All that a store holds and has seen, in a form that a test can compare: two that agree give equal ones. */
+/** A store's entries and context in a comparable form. Converged stores give equal results. */
 export function stateOf(store: Store): { readonly entries: Record<string, string>; readonly context: Record<string, readonly number[]> } {
   const entries: Record<string, string> = {};
   for (const [row, record] of rowsOf(store.reader, ENTRY)) entries[row.slice(ENTRY.length)] = Buffer.from(record).toString("hex");
@@ -85,7 +83,7 @@ export function liveDots(store: Store): string[] {
   return [...rowsOf(store.reader, ENTRY)].flatMap(([, record]) => decodeSiblings(record).map(({ dot }) => formatDot(dot))).sort();
 }
 
-/** Everything that can be computed from the entries, computed from the entries. Empty when the store agrees with all of it. */
+/** Recomputes all derived state from the entries and returns the inconsistencies. */
 export function contradictions(store: Store): string[] {
   const found: string[] = [];
   const [root, dotRoot] = [new Digest(), new Digest()];
@@ -114,7 +112,8 @@ export function contradictions(store: Store): string[] {
     .filter(([, record]) => decodeSiblings(record).length > 1)
     .map(([row]) => row.slice(ENTRY.length));
   const listed = [...rowsOf(store.reader, SEVERAL)].map(([row]) => row.slice(SEVERAL.length));
-  if (several.join("\n") !== listed.join("\n")) found.push(`with several siblings are ${several.join()}, and listed ${listed.join()}`);
+  if (several.join("\n") !== listed.join("\n"))
+    found.push(`the keys with several siblings are ${several.join()}, but the index lists ${listed.join()}`);
   found.push(...indexContradictions(store, live), ...expiryContradictions(store, expiring));
   return found;
 }
@@ -128,14 +127,14 @@ function indexContradictions(store: Store, live: ReadonlyMap<string, string>): s
 function expiryContradictions(store: Store, expiring: ReadonlySet<string>): string[] {
   const rows = new Set([...rowsOf(store.reader, EXPIRY)].map(([row]) => dotAtEnd(row)));
   const missing = [...expiring].filter((dot) => !rows.has(dot)).map((dot) => `${shown(dot)} is never swept`);
-  return [...missing, ...[...rows].filter((dot) => !expiring.has(dot)).map((dot) => `${shown(dot)} is swept and not there`)];
+  return [...missing, ...[...rows].filter((dot) => !expiring.has(dot)).map((dot) => `${shown(dot)} has an expiry row but does not expire`)];
 }
 
 function shown(dot: string): string {
   return formatDot(dotOfKey(dot));
 }
 
-/** Rows that begin with this and can be read, in order; all of them for "". */
+/** The readable rows with this prefix, in order. */
 export function* rowsOf(reader: StorageReader, prefix: string): Generator<[key: string, value: Uint8Array]> {
   const end = prefix === "" ? "\xff" : prefixEnd(prefix);
   for (let from: string | undefined = prefix; from !== undefined;) {

@@ -1,21 +1,21 @@
-/** Several real nodes, each behind a counting proxy, of which some come back at once: how often is each entry sent? */
+/** Measures how often each entry is sent when several real nodes restart at the same time. */
 import { join } from "node:path";
 import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { openReadingProxy, sumOf, type ReadingProxy } from "./reading-proxy.ts";
 
 export interface ManyOptions {
   readonly nodes: number;
-  /** How many of them go, and come back at once. */
+  /** The number of nodes that stop and restart together. */
   readonly away: number;
   readonly keys: number;
-  /** Keys that are written meanwhile, spread over the nodes that stay. */
+  /** The number of keys written during the outage, spread over the remaining nodes. */
   readonly changed: number;
-  /** What the nodes are; processes by default. */
+  /** The node implementation. Default: child processes. */
   readonly Node?: typeof TestNode;
 }
 
 export interface Streamed {
-  /** Entries that crossed the wire, and those that had to: every change once to each node that was away. */
+  /** The entries sent, and the minimum needed: each change once per restarted node. */
   readonly entries: number;
   readonly needed: number;
   readonly allBytes: number;
@@ -48,12 +48,12 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
   const share = Math.ceil(changed / kept.length);
   for (const [i, node] of kept.entries()) await putAll(node, pairs(Math.min(share, changed - i * share), i * share, "changed"));
   await sameHash(kept);
-  // A repair among those that stay may have crossed a push. What it still brings is not for those that come back.
+  // A repair among the remaining nodes may have raced with a push. Wait for it, so that its traffic is not counted.
   const isQuiet = async (node: TestNode): Promise<boolean> => {
     const { repairingWith, peers } = await node.client.status();
     return repairingWith === undefined && peers.every(({ status, inSync }) => status === "dead" || inSync === true);
   };
-  await waitFor("those that stay to be quiet", async () => (await Promise.all(kept.map(isQuiet))).every(Boolean), { nodes: kept });
+  await waitFor("the remaining nodes to be idle", async () => (await Promise.all(kept.map(isQuiet))).every(Boolean), { nodes: kept });
   for (const proxy of proxies) proxy.reset();
   await Promise.all(gone.map((node) => node.launch()));
   await sameHash(nodes);

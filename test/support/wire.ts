@@ -1,6 +1,6 @@
 /**
- * Two real nodes that know each other under the addresses of counting proxies, and the cases whose bytes are counted: by
- * test/e2e/wire.test.ts with small stores, by test/bench/wire.ts with large ones.
+ * Two real nodes connected through counting proxies, and the scenarios whose traffic is measured. test/e2e/wire.test.ts uses small stores,
+ * and test/bench/wire.ts large ones.
  */
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,39 +11,41 @@ import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor,
 import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type Crossing, type Sums } from "./reading-proxy.ts";
 
 export interface Counted {
-  /** Every byte, both directions, from the return of the node that was away until both hashes are the same. */
+  /** All bytes in both directions, from reconnection until the hashes match. */
   readonly allBytes: number;
   readonly pings: Sums;
-  /** What the returning node asked for and was answered. */
+  /** The repair initiated by the returning node. */
   readonly repair: Sums;
-  /** The same the other way round. */
+  /** The repair initiated by the other node. */
   readonly repairBack: Sums;
   readonly receipt: RepairReceipt;
   readonly took: number;
 }
 
-/** Values of a hundred bytes: what the cases say does not depend on it, as entries are counted apart. */
+/** 100 bytes as JSON. The size does not affect the results, because entries are counted separately. */
 const VALUE = "v".repeat(98);
 
-/** Pairs of one request. */
-const LOAD_TOGETHER = 20_000;
+/** The number of pairs per request. */
+const PAIRS_PER_REQUEST = 20_000;
 
-/** Deletions under way at once. */
-const DELETES_TOGETHER = 32;
+/** The number of concurrent deletes. */
+const CONCURRENT_DELETES = 32;
 
 export interface WireOptions {
-  /** So many of the keys are written twice. */
+  /** The number of keys that are written twice. */
   readonly again?: number;
-  /** Neither has a folder: whoever starts again is empty. */
+  /** Uses memory storage, so a restarted node is empty. */
   readonly memory?: boolean;
-  /** A program before node. */
+  /** The prefix for the nodes' command line. */
   readonly wrap?: readonly string[];
-  /** What the nodes are; processes by default. */
+  /** The node implementation. Default: child processes. */
   readonly Node?: typeof TestNode;
 }
 
 async function alone(node: TestNode): Promise<void> {
-  await waitFor(`${node.name} to miss its peer`, async () => (await node.status())?.peers[0]?.status === "dead", { nodes: [node] });
+  await waitFor(`${node.name} to report its peer as dead`, async () => (await node.status())?.peers[0]?.status === "dead", {
+    nodes: [node],
+  });
 }
 
 export class Wire {
@@ -67,7 +69,7 @@ export class Wire {
     this.#wrap = wrap;
   }
 
-  /** Two nodes that hold so many keys. */
+  /** Starts two nodes with the same `keys` keys. */
   static async create(
     t: Teardown,
     keys: number,
@@ -89,16 +91,16 @@ export class Wire {
     const wire = new Wire([node(0, "stays"), node(1, "returns")], proxies, home, wrap);
     await wire.start(wire.stays);
     await wire.write(0, keys);
-    for (let n = 0; n < again; n += LOAD_TOGETHER) {
-      // Spread over the whole store, so that the context of its entries has gaps everywhere.
-      await wire.write(0, Math.min(LOAD_TOGETHER, again - n), (i) => Math.floor(((n + i) * keys) / again));
+    for (let n = 0; n < again; n += PAIRS_PER_REQUEST) {
+      // Spread over the whole store, so that a context rebuilt from the entries has gaps everywhere.
+      await wire.write(0, Math.min(PAIRS_PER_REQUEST, again - n), (i) => Math.floor(((n + i) * keys) / again));
     }
     if (memory) {
       await wire.start(wire.returns);
       await wire.same(600_000);
       return wire;
     }
-    // The other begins as a copy: to join takes half a minute with a million keys.
+    // Copy the folder, because joining takes half a minute with a million keys.
     await wire.stays.end("SIGTERM");
     await cp(join(home, "stays"), join(home, "returns"), { recursive: true });
     await wire.start(wire.stays);
@@ -110,25 +112,25 @@ export class Wire {
     await node.start({ wrap: this.#wrap });
   }
 
-  /** Writes keys of the node that stays, new values each time. */
+  /** Writes new values on the node that stays. */
   async write(from: number, count: number, keyOf = (i: number): number => from + i): Promise<void> {
     const round = this.#writes++;
-    for (let done = 0; done < count; done += LOAD_TOGETHER) {
-      const size = Math.min(LOAD_TOGETHER, count - done);
+    for (let done = 0; done < count; done += PAIRS_PER_REQUEST) {
+      const size = Math.min(PAIRS_PER_REQUEST, count - done);
       const pairs = Array.from({ length: size }, (_, i) => ({ key: `key-${keyOf(done + i)}`, value: `${round}${VALUE}` }));
       await putAll(this.stays, pairs);
     }
   }
 
-  /** Deletes keys of the node that stays. */
+  /** Deletes keys on the node that stays. */
   async remove(count: number, keyOf: (i: number) => number): Promise<void> {
-    for (let done = 0; done < count; done += DELETES_TOGETHER) {
-      const keys = Array.from({ length: Math.min(DELETES_TOGETHER, count - done) }, (_, i) => `key-${keyOf(done + i)}`);
+    for (let done = 0; done < count; done += CONCURRENT_DELETES) {
+      const keys = Array.from({ length: Math.min(CONCURRENT_DELETES, count - done) }, (_, i) => `key-${keyOf(done + i)}`);
       await Promise.all(keys.map((key) => this.stays.client.delete(key)));
     }
   }
 
-  /** The network between them fails, this happens, it heals: as `outage`, and both are the same processes as before. */
+  /** Like `outage`, but with a network partition instead of a restart. */
   async split(meanwhile: () => Promise<void>): Promise<Counted> {
     const links = [this.toStays, this.toReturns];
     await Promise.all(links.map((link) => link.cut()));
@@ -143,9 +145,9 @@ export class Wire {
     return this.counted(performance.now() - startedMs, since);
   }
 
-  /** One node goes, this happens, it comes back: what crosses the wire until both hold the same. */
+  /** Stops one node, runs `meanwhile`, restarts the node, and measures the traffic until both converge. */
   async outage(meanwhile: () => Promise<void>): Promise<Counted> {
-    // The node that stays has to see the other go. Else it pushes what is written, and a push that comes late leaves nothing to repair.
+    // The remaining node must notice the outage. Otherwise it pushes the writes, and a late push leaves nothing to repair.
     await allUp([this.stays, this.returns]);
     await this.returns.end("SIGTERM");
     await alone(this.stays);
@@ -166,18 +168,18 @@ export class Wire {
     await sameHash([this.stays, this.returns], withinMs);
   }
 
-  /** Both know that they are: nothing but pings is to be said. */
+  /** Waits until both nodes report that they are in sync, so that only pings follow. */
   async inSync(): Promise<void> {
     const nodes = [this.stays, this.returns];
     const knows = async (node: TestNode): Promise<boolean> => (await node.status())?.peers[0]?.inSync === true;
-    await waitFor("both to know that they hold the same", async () => (await Promise.all(nodes.map(knows))).every(Boolean), {
+    await waitFor("both nodes to report that they are in sync", async () => (await Promise.all(nodes.map(knows))).every(Boolean), {
       nodes,
       withinMs: 60_000,
     });
     this.reset();
   }
 
-  /** `since`: when the last repair before this one ended. */
+  /** `since`: the end time of the previous repair. */
   async counted(took: number, since = 0): Promise<Counted> {
     const crossings: readonly Crossing[] = [...this.toStays.crossings, ...this.toReturns.crossings];
     const allBytes = this.toStays.bytes + this.toReturns.bytes;
@@ -195,7 +197,7 @@ export class Wire {
     return { allBytes, pings, repair, repairBack, receipt, took };
   }
 
-  /** The node that stays starts again: it remembers no deletion. */
+  /** Restarts the node that stays, so that it forgets its recent deletions. */
   async forget(): Promise<void> {
     await this.stays.end("SIGTERM");
     await this.start(this.stays);
@@ -204,12 +206,12 @@ export class Wire {
     });
   }
 
-  /** The node that is away loses its own record, and with it its context: it will rebuild both from its entries. */
+  /** Removes the stopped node's metadata, including its context. It rebuilds both from its entries. */
   async loseContext(): Promise<void> {
     await this.#loseRecord("returns");
   }
 
-  /** The same happens to the node that stays, which starts again. */
+  /** Like `loseContext`, and also restarts the other node without its metadata. */
   async loseBothContexts(): Promise<void> {
     await this.loseContext();
     await this.stays.end("SIGTERM");
@@ -223,7 +225,7 @@ export class Wire {
     await storage.close();
   }
 
-  /** The node that is away loses everything. */
+  /** Deletes the stopped node's data folder. */
   async empty(): Promise<void> {
     await rm(join(this.#home, "returns"), { recursive: true });
   }

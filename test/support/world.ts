@@ -1,8 +1,8 @@
 /**
- * A few stores, what happens to them, and the truth: which writes must be live once they have all talked to each other.
+ * A few stores and an independent model of which writes must be live after they converge.
  *
- * The truth is known without any of the code under test. A write is gone when some write or deletion that was acknowledged anywhere
- * had observed it, and else it stays: so nothing acknowledged may be lost, and nothing deleted may come back.
+ * In the model, a write is removed only if an acknowledged write or delete had observed it. Comparing with it detects lost and resurrected
+ * values.
  */
 import assert from "node:assert/strict";
 import type { Change, LocalWrite } from "../../lib/core/store/change.ts";
@@ -26,17 +26,17 @@ export const PULL_OPTIONS: PullOptions = {
   firstCells: 96,
 };
 
-/** Pages that hold an entry or two, so that small stores are sent in many. */
+/** Pages of one or two entries, so that even a small store needs many. */
 export const SMALL_PAGES: PullOptions = { ...PULL_OPTIONS, answerBytesMax: 100 };
 
-/** Of an entry or two: between the turns in which a page is made anything may happen. */
+/** Builds each page in steps of one or two entries, so that other operations can interleave. */
 const SMALL_STEPS = { ...SMALL_PAGES, answerBytesMax: 300, answerStepMax: 2 };
 
 interface Session {
   readonly from: number;
   readonly pull: Pull;
-  /** The answer that the other side is making. */
-  making?: { readonly by: Store; readonly answering: EntriesAnswer } | undefined;
+  /** The response that the peer is building. */
+  building?: { readonly by: Store; readonly answering: EntriesAnswer } | undefined;
 }
 
 export class World {
@@ -46,10 +46,10 @@ export class World {
   readonly issued: string[] = [];
   readonly #written = new Map<string, Set<string>>();
   readonly #observed = new Set<string>();
-  /** What readers were told, to be given back with later writes, to whichever node. */
+  /** The tokens of earlier reads, for later writes on any node. */
   readonly #tokens: { readonly key: string; readonly dots: readonly Dot[] }[] = [];
   readonly #queues: PushQueue[][];
-  readonly #mail: { readonly to: number; readonly frame: Buffer }[] = [];
+  readonly #inFlight: { readonly to: number; readonly frame: Buffer }[] = [];
   readonly #sessions: (Session | undefined)[];
   #exchange = 0;
 
@@ -76,7 +76,7 @@ export class World {
     return change.dot;
   }
 
-  /** With what some reader of this key was told; a write that has seen nothing when there was none. */
+  /** Writes with the token of an earlier read of this key, or with an empty token if there was none. */
   putWithToken(side: number, key: string, choice: number): Dot {
     return this.put(side, key, { observed: this.#token(key, choice) });
   }
@@ -101,35 +101,35 @@ export class World {
     }
   }
 
-  /** The next batch of writes leaves for a peer: it may arrive at any time, or never, or twice. */
+  /** Sends the next push. It may be delivered at any time, twice, or never. */
   push(from: number, to: number): void {
     const queue = this.#queues[from]![to]!;
     const push = queue.next(this.store(from), () => ++this.#exchange, 0);
     if (push === undefined) return;
     queue.finish(push.exchange);
-    this.#mail.push({ to, frame: Buffer.from(encodeFrame(push)) });
+    this.#inFlight.push({ to, frame: Buffer.from(encodeFrame(push)) });
   }
 
   deliver(choice: number, keep: boolean): void {
-    if (this.#mail.length === 0) return;
-    const at = choice % this.#mail.length;
-    const { to, frame } = this.#mail[at]!;
-    if (!keep) this.#mail.splice(at, 1);
+    if (this.#inFlight.length === 0) return;
+    const at = choice % this.#inFlight.length;
+    const { to, frame } = this.#inFlight[at]!;
+    if (!keep) this.#inFlight.splice(at, 1);
     const push = read<Push>(frame);
     for (const entry of push.entries) this.store(to).merge(entry, push.context, this.nowMs);
   }
 
-  /** So many steps of a repair: a page or a slice of work each. One that was under way with another peer is given up. */
-  pull(by: number, from: number, steps: number, kind: "delta" | "full" = "delta", patient = true): PullResult | undefined {
+  /** Runs `steps` steps of a repair, each a page or a slice of work. Aborts a running repair with another peer. */
+  pull(by: number, from: number, steps: number, kind: "delta" | "full" = "delta", mayWait = true): PullResult | undefined {
     let session = this.#sessions[by];
     if (session?.from !== from) {
       session?.pull.stop();
-      session = { from, pull: new Pull(this.store(by), kind, SMALL_STEPS, patient) };
+      session = { from, pull: new Pull(this.store(by), kind, SMALL_STEPS, mayWait) };
       this.#sessions[by] = session;
     }
     const { pull } = session;
     for (let step = 0; step < steps; step++) {
-      const result = pull.isBusy ? pull.advance([]) : this.#answer(session);
+      const result = pull.isBusy ? pull.advance([]) : this.#respond(session);
       if (result === undefined) continue;
       this.#sessions[by] = undefined;
       return result;
@@ -137,17 +137,17 @@ export class World {
     return undefined;
   }
 
-  /** One turn of the other side; what it made in an earlier life is lost. */
-  #answer(session: Session): PullResult | undefined {
+  /** One step of the peer. If the peer has restarted, its partial response is lost. */
+  #respond(session: Session): PullResult | undefined {
     const { pull, from } = session;
     const by = this.store(from);
-    if (session.making?.by !== by) {
+    if (session.building?.by !== by) {
       const request = read<RepairRequest>(encodeFrame(pull.request(++this.#exchange)));
-      session.making = { by, answering: new EntriesAnswer(by, request, undefined, SMALL_STEPS) };
+      session.building = { by, answering: new EntriesAnswer(by, request, undefined, SMALL_STEPS) };
     }
-    const answer = session.making.answering.step();
+    const answer = session.building.answering.step();
     if (answer === undefined) return undefined;
-    session.making = undefined;
+    session.building = undefined;
     return pull.onAnswer(read<RepairAnswer>(encodeFrame(answer)), this.nowMs, []);
   }
 
@@ -160,7 +160,7 @@ export class World {
     await this.sides[side]!.persist();
   }
 
-  /** A new process over what was durable: caches, sessions and queues are gone. */
+  /** Persists and reopens the store. Caches, sessions and queues are lost. */
   async restart(side: number): Promise<void> {
     await this.persist(side);
     this.giveUpPull(side);
@@ -169,7 +169,7 @@ export class World {
     assert.equal(this.sides[side].rebuilt, undefined);
   }
 
-  /** Everybody repairs from everybody until nothing changes any more. */
+  /** Repairs between all pairs until nothing changes. */
   converge(rounds = 8): void {
     for (let side = 0; side < this.sides.length; side++) this.giveUpPull(side);
     const behind = new Map<string, number>();
@@ -179,25 +179,25 @@ export class World {
       for (const [by] of this.sides.entries()) {
         for (const [from] of this.sides.entries()) {
           if (by === from) continue;
-          // As the puller does: a peer that is behind is given time, and then no more.
-          const patience = behind.get(`${by}${from}`) ?? 2;
-          const result = this.pull(by, from, 10_000, "delta", patience > 0);
-          behind.set(`${by}${from}`, result === "behind" ? patience - 1 : 2);
+          // Like the puller, wait only a limited time for a peer that is behind.
+          const waitsLeft = behind.get(`${by}${from}`) ?? 2;
+          const result = this.pull(by, from, 10_000, "delta", waitsLeft > 0);
+          behind.set(`${by}${from}`, result === "behind" ? waitsLeft - 1 : 2);
           results.push(`${by} from ${from}: ${result}`);
         }
       }
       if (before === JSON.stringify(this.sides.map(({ store }) => stateOf(store))) && results.every((one) => one.endsWith("joined")))
         return;
-      assert.ok(round < rounds, `no end after ${round} rounds: ${results.join(", ")}`);
+      assert.ok(round < rounds, `no convergence after ${round} rounds: ${results.join(", ")}`);
     }
   }
 
-  /** What must hold at any time, of any store. */
+  /** Checks the invariants that hold at all times. */
   checkStores(): void {
     for (const { store } of this.sides) assert.deepEqual(contradictions(store), []);
   }
 
-  /** What must hold when all have repaired from all. */
+  /** Checks the invariants that hold after convergence. */
   checkConverged(): void {
     this.checkStores();
     const states = this.sides.map(({ store }) => stateOf(store));
@@ -206,7 +206,7 @@ export class World {
     assert.deepEqual(liveDots(this.store(0)), this.truth());
   }
 
-  /** The dots that are live once everything is known everywhere. */
+  /** The dots that must be live after convergence. */
   truth(): string[] {
     return [...this.#written.values()].flatMap((dots) => [...dots].filter((dot) => !this.#observed.has(dot))).sort();
   }
@@ -223,21 +223,21 @@ export class World {
   }
 }
 
-/** A whole repair in one go: `by` asks `from`, page by page, and does what follows. */
-export function pullToEnd(by: Store, from: Store, kind: "delta" | "full" = "delta", options = PULL_OPTIONS, patient = true): PullResult {
-  const pull = new Pull(by, kind, options, patient);
+/** Runs a complete repair of `by` from `from`. */
+export function pullToEnd(by: Store, from: Store, kind: "delta" | "full" = "delta", options = PULL_OPTIONS, mayWait = true): PullResult {
+  const pull = new Pull(by, kind, options, mayWait);
   for (;;) {
     const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(exchanged(pull.request(1), from), START_MS, []);
     if (result !== undefined) return result;
   }
 }
 
-/** What a store answers, both ways through bytes. */
+/** A store's response to a request, with both encoded and decoded. */
 export function exchanged(request: RepairRequest, from: Store): RepairAnswer {
   return read<RepairAnswer>(encodeFrame(answerRequest(from, read<RepairRequest>(encodeFrame(request)))));
 }
 
-/** Through bytes, so that nothing is shared. */
+/** Decodes a frame, so that sender and receiver share no objects. */
 export function read<T extends Message>(frame: Uint8Array): T {
   const decoded = decodeFrame(frame);
   assert.ok(decoded.ok, decoded.ok ? "" : decoded.problem);

@@ -1,6 +1,8 @@
 /**
- * Backups of a node that is written as fast as it takes it: each is restored, and held against what was acknowledged before it was begun, and what was sent
- * before it ended. Meanwhile its data file is made smaller, and at times the node is killed in the middle: then there is no file, and the node has everything.
+ * Backups of a node under full write load. Each backup is restored and must contain every write acknowledged before it started, and no
+ * write sent after it ended.
+ *
+ * Some rounds also compact the data file or kill the node. A failed backup must leave no file, and the node must keep all its data.
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -25,29 +27,29 @@ export interface BackupFigures {
   kills: number;
   compactions: number;
   acknowledged: number;
-  /** Keys of all restored folders that were held against the writes. */
+  /** The number of keys checked in all restored folders. */
   checked: number;
   readonly broken: string[];
 }
 
 const WRITERS = 6;
-const KEYS_OF_WRITER = 60;
+const KEYS_PER_WRITER = 60;
 const VALUE_BYTES_MAX = 60_000;
 const MS_PER_S = 1_000;
 const MIB = 2 ** 20;
 
-/** What a writer has done with one of its keys, one operation after the other. */
+/** The sequence of operations on one key. */
 interface History {
-  /** Whether each put a value. The first stands for the time before: no value. */
+  /** For each operation, true for a put and false for a delete. Index 0 is the initial state: no value. */
   readonly puts: boolean[];
-  /** The last that was acknowledged; those before it are done as well. */
+  /** The index of the last acknowledged operation. */
   acknowledged: number;
 }
 
 export async function run(
   from: number,
   count: number,
-  say: (line: string) => void,
+  log: (line: string) => void,
   { thinkMs = 0 }: { readonly thinkMs?: number } = {},
 ): Promise<BackupFigures> {
   const figures: BackupFigures = { kept: true, backups: 0, kills: 0, compactions: 0, acknowledged: 0, checked: 0, broken: [] };
@@ -61,7 +63,7 @@ export async function run(
     const state = { stopped: false, bytes: 0 };
     const beganMs = performance.now();
     const writers = Array.from({ length: WRITERS }, (_, i) => write({ node, histories, state, thinkMs, seed: from, name: `w${i}` }));
-    const progress = progressOf(count, say);
+    const progress = progressOf(count, log);
     try {
       for (let seed = from; seed < from + count && figures.broken.length === 0; seed++) {
         const broken = await playRound({ node, home, histories, seed, figures });
@@ -78,11 +80,11 @@ export async function run(
   });
   const { backups, kills, compactions, acknowledged, checked, broken } = figures;
   figures.kept = broken.length === 0;
-  for (const line of broken) say(line);
-  say(
-    `${backups} backups from seed ${from} of a node that took ${(bytes / MIB / (ms / MS_PER_S)).toFixed(1)} MiB a second, ${acknowledged} acknowledged writes: ` +
-      `each was restored, ${checked} keys in all; ${compactions} compactions meanwhile, the file was ${(largest / MIB).toFixed(0)} MiB at most; ` +
-      `${kills} kills in the middle; ${broken.length} broken promises`,
+  for (const line of broken) log(line);
+  log(
+    `${backups} backups from seed ${from} of a node that accepted ${(bytes / MIB / (ms / MS_PER_S)).toFixed(1)} MiB/s, ${acknowledged} acknowledged writes: ` +
+      `${checked} restored keys checked; ${compactions} compactions, largest data file ${(largest / MIB).toFixed(0)} MiB; ` +
+      `${kills} kills during a backup; ${broken.length} violations`,
   );
   return figures;
 }
@@ -95,7 +97,7 @@ interface Round {
   readonly figures: BackupFigures;
 }
 
-/** Returns the broken promise. */
+/** Returns the violation, if any. */
 async function playRound({ node, home, histories, seed, figures }: Round): Promise<string | undefined> {
   const prng = new Prng(`backup ${seed}`);
   const [isKilled, isCompacted] = [seed % 4 === 0, prng.chance(0.5)];
@@ -118,7 +120,7 @@ async function playRound({ node, home, histories, seed, figures }: Round): Promi
   if (failure !== undefined) {
     const left = (await readdir(home)).filter((name) => name !== "data");
     if (left.length > 0) return `a backup failed and left ${left.join(", ")}`;
-    return isKilled ? showsAll(node, histories, before) : failure;
+    return isKilled ? checkAfterKill(node, histories, before) : failure;
   }
   if (compaction !== undefined && !isKilled) {
     const number = await compaction;
@@ -130,13 +132,13 @@ async function playRound({ node, home, histories, seed, figures }: Round): Promi
     figures.compactions++;
   }
   await restoreBackup({ file, folder, stopping: new AbortController().signal });
-  const problem = await judge(folder, histories, { before, last, figures });
+  const problem = await checkRestored(folder, histories, { before, last, figures });
   figures.backups++;
   for (const path of [file, folder]) await rm(path, { recursive: true });
   return problem;
 }
 
-/** As the command does. */
+/** Does the same as `concord backup`. */
 async function takeBackup(node: TestNode, file: string): Promise<void> {
   const pieces = async function* (): AsyncGenerator<Uint8Array> {
     for await (const { bytes } of piecesIn(node.client.backup({ signal: new AbortController().signal }))) yield bytes;
@@ -145,14 +147,14 @@ async function takeBackup(node: TestNode, file: string): Promise<void> {
 }
 
 interface Bounds {
-  /** Of each key the operation that was acknowledged last when the backup began. */
+  /** For each key, the last operation acknowledged before the backup started. */
   readonly before: ReadonlyMap<string, number>;
-  /** And the last that was sent when it ended. */
+  /** For each key, the last operation sent before the backup ended. */
   readonly last: ReadonlyMap<string, number>;
   readonly figures: BackupFigures;
 }
 
-async function judge(
+async function checkRestored(
   folder: string,
   histories: ReadonlyMap<string, History>,
   { before, last, figures }: Bounds,
@@ -167,7 +169,7 @@ async function judge(
       policies: new Policies([]),
     };
     const { store, rebuilt, healed } = await openStore(storage, options);
-    if (rebuilt !== undefined || healed !== undefined) return `the restored store contradicts itself: ${rebuilt ?? healed}`;
+    if (rebuilt !== undefined || healed !== undefined) return `the restored store is inconsistent: ${rebuilt ?? healed}`;
     for (const [key, { puts }] of histories) {
       const values = store.read(keyToBytes(key));
       if (values.length > 1) return `${key} has ${values.length} values`;
@@ -183,8 +185,8 @@ async function judge(
   }
 }
 
-/** After a kill in the middle of everything. */
-async function showsAll(
+/** Checks that a killed node still has every acknowledged write. */
+async function checkAfterKill(
   node: TestNode,
   histories: ReadonlyMap<string, History>,
   before: ReadonlyMap<string, number>,
@@ -206,20 +208,20 @@ interface Writing {
   readonly name: string;
 }
 
-/** Its keys are written by nobody else, each operation when the one before it is answered. */
+/** Each writer has its own keys and sends one request at a time. */
 async function write({ node, histories, state, thinkMs, seed, name }: Writing): Promise<void> {
   const prng = new Prng(`${seed} ${name}`);
   while (!state.stopped) {
-    const key = `${name}/${prng.below(KEYS_OF_WRITER)}`;
+    const key = `${name}/${prng.below(KEYS_PER_WRITER)}`;
     const history = histories.get(key) ?? { puts: [false], acknowledged: 0 };
     histories.set(key, history);
     const n = history.puts.length;
     const isPut = prng.chance(0.8);
     history.puts.push(isPut);
     const body = isPut ? JSON.stringify({ n, text: String.fromCharCode(97 + (n % 26)).repeat(prng.below(VALUE_BYTES_MAX)) }) : undefined;
-    const answer = await ask(`${node.url}/v1/kv/${encodeURIComponent(key)}`, isPut ? "PUT" : "DELETE", {}, body);
-    if (answer?.status === 200 || (answer?.status === 404 && !isPut)) history.acknowledged = n;
+    const response = await ask(`${node.url}/v1/kv/${encodeURIComponent(key)}`, isPut ? "PUT" : "DELETE", {}, body);
+    if (response?.status === 200 || (response?.status === 404 && !isPut)) history.acknowledged = n;
     state.bytes += body?.length ?? 0;
-    if (answer === undefined || thinkMs > 0) await sleep(thinkMs + prng.below(20));
+    if (response === undefined || thinkMs > 0) await sleep(thinkMs + prng.below(20));
   }
 }

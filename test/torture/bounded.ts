@@ -1,18 +1,18 @@
-/** A suite in the small, as a test: it says its last line, and fails with all of them when a promise was broken. */
+/** Runs a short version of a torture suite as a test. It logs the summary line, or the whole output on a violation. */
 import type { ExecutionContext } from "ava";
 
-type Run<F> = (from: number, count: number, say: (line: string) => void, clients: typeof CALM) => Promise<F>;
+type Run<F> = (from: number, count: number, log: (line: string) => void, clients: typeof CALM) => Promise<F>;
 
-/** `npm test` does much at once: clients that ask as fast as they can would take a core for themselves, and find nothing more in so few faults. */
+/** Slows the clients down. At full speed they would occupy a core during `npm test`, without finding more in so few faults. */
 export const CALM = { thinkMs: 30 } as const;
 
 export interface Bounded<F> {
   readonly figures: F;
-  /** The line of its report. */
+  /** The summary line. */
   readonly report: string | undefined;
 }
 
-/** Only against one that hangs: the longest takes less than a minute on a machine that does nothing else. */
+/** Only catches a hang: the longest suite takes under a minute on an idle machine. */
 const MS_MAX = 480_000;
 
 export async function runBounded<F extends { readonly broken: readonly unknown[] }>(

@@ -1,6 +1,6 @@
 /**
- * Faults, one after the other, against three real nodes under load; after each kill the node that came back is asked for all that it has
- * acknowledged, and every few faults everything is left to heal and held against the ledger. Kinds of suites differ in their faults.
+ * Injects a sequence of faults into three real nodes under load. A killed node is checked for its acknowledged writes after the restart.
+ * After each round the cluster converges and is checked against the ledger (ledger.ts).
  */
 import { writeFile } from "node:fs/promises";
 import { agreedContents, contentsAt, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
@@ -11,12 +11,12 @@ import { progressOf } from "./progress.ts";
 import { RecordingLedger } from "./recorded.ts";
 
 export interface CampaignOptions {
-  /** Names the streams of chance, with the seed. */
+  /** Combined with the seed to initialise the random generators. */
   readonly name: string;
   readonly faults: readonly FaultKind[];
   readonly from: number;
   readonly count: number;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
   readonly clients?: Pick<ClientsOptions, "clients" | "deletes" | "thinkMs">;
 }
 
@@ -27,17 +27,17 @@ export interface CampaignFigures {
   acknowledged: number;
   unknown: number;
   reads: number;
-  /** Values that were taken out of what the nodes showed in the end, to see whether that is noticed. */
+  /** Simulated losses that test the checker: values removed from the final contents. */
   planted: number;
   noticed: number;
   readonly broken: string[];
 }
 
-/** Short enough that a round's keys have short histories, long enough that faults meet what earlier ones have left. */
-const FAULTS_OF_ROUND = 10;
+/** Small enough to keep key histories short, large enough for a fault to hit the effects of earlier ones. */
+const FAULTS_PER_ROUND = 10;
 
 export async function runCampaign(options: CampaignOptions): Promise<CampaignFigures> {
-  const { name, from, count, say } = options;
+  const { name, from, count, log } = options;
   const figures: CampaignFigures = {
     kept: true,
     faults: 0,
@@ -51,36 +51,36 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignFig
   };
   await withTeardown(async (t) => {
     const cluster = await startTortureCluster(t);
-    const progress = progressOf(count, say);
-    for (let first = from; first < from + count && figures.kept; first += FAULTS_OF_ROUND) {
-      const end = Math.min(first + FAULTS_OF_ROUND, from + count);
+    const progress = progressOf(count, log);
+    for (let first = from; first < from + count && figures.kept; first += FAULTS_PER_ROUND) {
+      const end = Math.min(first + FAULTS_PER_ROUND, from + count);
       await playRound(cluster, options, figures, { first, end });
       progress(figures.faults);
     }
   });
   const { faults, writes, acknowledged, unknown, reads, planted, noticed, broken } = figures;
-  say(
+  log(
     `${faults} faults (${name}, from seed ${from}) on three nodes: ${writes} writes, ${acknowledged} of them acknowledged and ` +
-      `${unknown} without an answer, ${reads} reads; ${broken.length} broken promises; of ${planted} losses that were planted ${noticed} were noticed`,
+      `${unknown} without a response, ${reads} reads; ${broken.length} violations; ${noticed} of ${planted} simulated losses detected`,
   );
   return figures;
 }
 
-/** One round: clients, faults, quiet, and the sum. */
+/** Starts the clients, injects the faults, waits for convergence and checks the result. */
 async function playRound(
   cluster: TortureCluster,
-  { name, faults, say, clients: how }: CampaignOptions,
+  { name, faults, log, clients: clientOptions }: CampaignOptions,
   figures: CampaignFigures,
   { first, end }: { readonly first: number; readonly end: number },
 ): Promise<void> {
   const ledger = new RecordingLedger();
-  const clients = startClients({ urls: cluster.urls, ledger, seed: `${name} ${first}`, prefix: `${name}${first}/`, ...how });
+  const clients = startClients({ urls: cluster.urls, ledger, seed: `${name} ${first}`, prefix: `${name}${first}/`, ...clientOptions });
   const played: string[] = [];
   try {
     for (let seed = first; seed < end && ledger.broken.length === 0; seed++) {
       const fault = faultOf(name, seed, faults);
       played.push(`seed ${seed}: ${fault.what}`);
-      const killed = await fault.carryOut(cluster, (node) => ledger.died(node));
+      const killed = await fault.inject(cluster, (node) => ledger.died(node));
       if (killed !== undefined) await readAll(cluster, ledger, killed);
       figures.faults++;
     }
@@ -106,14 +106,14 @@ async function playRound(
   figures.kept = false;
   const unique = [...new Set(ledger.broken)];
   figures.broken.push(...unique);
-  for (const line of [...played, ...unique.slice(0, 20), `again: npm run torture -- ${name} ${end - first} ${first}`]) say(line);
+  for (const line of [...played, ...unique.slice(0, 20), `to reproduce: npm run torture -- ${name} ${end - first} ${first}`]) log(line);
 }
 
-/** A node that is back shows all that it has acknowledged in its earlier lives. */
+/** Checks that a restarted node has every write that it acknowledged before. */
 async function readAll({ urls }: TortureCluster, ledger: Ledger, node: number): Promise<void> {
   const begun = ledger.now();
   const keys = ledger.keys();
   const contents = await contentsAt(urls[node]!, keys);
-  if (contents === undefined) throw new Error(`node ${node} does not answer after its restart`);
+  if (contents === undefined) throw new Error(`node ${node} does not respond after its restart`);
   for (const [key, values] of contents) ledger.read(node, key, values, begun);
 }

@@ -1,21 +1,20 @@
-/** A helper process that answers each line with a line of JSON, and is made anew when it has been killed. */
+/** A child process that responds to each input line with a line of JSON. It is restarted after a crash. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { scriptOf } from "../support/launch.ts";
 
 export class LineChild<Task, Report> {
   readonly #file: string;
-  readonly #complaints: "inherit" | "ignore";
+  readonly #stderr: "inherit" | "ignore";
   #process: ChildProcess | undefined;
   #lines: AsyncIterator<string> | undefined;
 
-  /** `complaints`: what becomes of what it writes to its standard error. */
-  constructor(file: string, complaints: "inherit" | "ignore" = "inherit") {
+  constructor(file: string, stderr: "inherit" | "ignore" = "inherit") {
     this.#file = file;
-    this.#complaints = complaints;
+    this.#stderr = stderr;
   }
 
-  /** Undefined when the process did not live to answer. */
+  /** Resolves with undefined if the process died before it responded. */
   async ask(task: Task): Promise<Report | undefined> {
     if (this.#process === undefined) this.#start();
     this.#process!.stdin!.write(`${JSON.stringify(task)}\n`);
@@ -30,7 +29,7 @@ export class LineChild<Task, Report> {
   }
 
   #start(): void {
-    const child = spawn(process.execPath, scriptOf(this.#file), { stdio: ["pipe", "pipe", this.#complaints] });
+    const child = spawn(process.execPath, scriptOf(this.#file), { stdio: ["pipe", "pipe", this.#stderr] });
     child.stdin.on("error", () => undefined);
     this.#process = child;
     this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();

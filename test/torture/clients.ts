@@ -1,7 +1,8 @@
 /**
- * Clients of a cluster that is being hurt: they read and write through all nodes at once, and enter in the ledger what they did and saw.
+ * Clients that read and write through all nodes concurrently, and record each operation in the ledger.
  *
- * Most write what they have read (the token says what they saw), at whichever node; some write blindly. Keys are few, so that writes meet.
+ * Most writes follow a read and carry its token, possibly to another node. Some are blind writes. There are few keys, so that writes
+ * conflict.
  */
 import { Agent, request } from "node:http";
 import { Prng } from "../../lib/sim/prng.ts";
@@ -11,21 +12,21 @@ export interface ClientsOptions {
   readonly urls: readonly string[];
   readonly ledger: Ledger;
   readonly seed: string;
-  /** Every key and every value begins with it. */
+  /** The prefix of every key and value. */
   readonly prefix: string;
   readonly clients?: number;
-  /** Between two turns of a client, on average. */
+  /** The average pause between two operations of a client. */
   readonly thinkMs?: number;
-  /** Of writes, the share that deletes. */
+  /** The fraction of writes that are deletes. */
   readonly deletes?: number;
 }
 
 export interface Clients {
-  /** Resolves when the last answer is there, or given up. */
+  /** Resolves when every request has completed or timed out. */
   stop(): Promise<void>;
 }
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly token: string | undefined;
   readonly text: string;
@@ -37,11 +38,11 @@ export interface Shown {
 }
 
 const CLIENTS = 6;
-/** Enough that some are quiet and few enough that writes meet. */
+/** Few enough for writes to conflict, but enough for some keys to be idle. */
 const KEYS = 16;
-/** A node that is halted or cut off does not answer. */
-const PATIENCE_MS = 1_500;
-/** The nodes are to have time for each other: they share the machine with the clients. */
+/** A paused or partitioned node does not respond. */
+const TIMEOUT_MS = 1_500;
+/** Leaves CPU time for replication, because nodes and clients share the machine. */
 const THINK_MS = 6;
 const DELETES = 0.2;
 
@@ -66,19 +67,19 @@ interface Client extends ClientsOptions {
 
 async function work(client: Client, state: { readonly stopped: boolean }): Promise<void> {
   const { prng, prefix, urls, thinkMs = THINK_MS } = client;
-  for (let turn = 0; !state.stopped; turn++) {
+  for (let step = 0; !state.stopped; step++) {
     const node = prng.below(urls.length);
-    const value = `${prefix}${client.name}-${turn}`;
+    const value = `${prefix}${client.name}-${step}`;
     const key = `${prefix}key${prng.below(KEYS)}`;
     const kind = prng.below(10);
     if (kind < 6) await readAndWrite(client, node, key, value);
     else if (kind < 8) await writeBlindly(client, node, key, value);
-    else await writeNew(client, node, `${prefix}${client.name}/new${turn}`, value);
+    else await writeNew(client, node, `${prefix}${client.name}/new${step}`, value);
     await new Promise((resolve) => setTimeout(resolve, prng.below(2 * thinkMs)));
   }
 }
 
-/** The write goes to another node than the read at times, which may not have heard yet of what was read. */
+/** Sometimes writes to another node, which may not have received the values that were read. */
 async function readAndWrite({ ledger, urls, prng, deletes = DELETES }: Client, node: number, key: string, value: string): Promise<void> {
   const begun = ledger.now();
   const shown = await readKey(urls[node]!, key);
@@ -93,7 +94,7 @@ async function readAndWrite({ ledger, urls, prng, deletes = DELETES }: Client, n
 }
 
 async function writeBlindly({ ledger, urls, prng, deletes = DELETES }: Client, node: number, key: string, value: string): Promise<void> {
-  // Keys of their own: what a blind write may have seen excuses much.
+  // Separate keys, because a blind write can explain almost any missing value.
   const write = ledger.begin(node, `${key} blind`, prng.chance(deletes) ? undefined : value, "what is there");
   await send(ledger, write, urls[node]!, {});
   const begun = ledger.now();
@@ -109,54 +110,54 @@ async function send(ledger: Ledger, write: Write, url: string, headers: Record<s
   const { key, value } = write;
   const method = value === undefined ? "DELETE" : "PUT";
   const body = value === undefined ? undefined : JSON.stringify(value);
-  const answer = await exchange(`${url}/v1/kv/${encodeURIComponent(key)}`, method, headers, body);
-  ledger.end(write, outcomeOf(answer));
+  const response = await exchange(`${url}/v1/kv/${encodeURIComponent(key)}`, method, headers, body);
+  ledger.end(write, outcomeOf(response));
 }
 
 /**
- * A 503 leaves open what has happened. A 404 does not: a deletion is answered so when the node held nothing that it was to delete, and had heard of
- * all that its token names; otherwise it is a write like any other, and answered with 200.
+ * After a 503 the outcome is unknown. A 404 is definite: the node had seen everything in the token and held nothing to delete. Any other
+ * delete is an ordinary write and returns 200.
  */
-function outcomeOf(answer: Answer | NoAnswer): Exclude<Outcome, "under way"> {
-  if (answer === "not sent") return "refused";
-  if (answer === "no answer" || answer.status >= 500) return "unknown";
-  if (answer.status === 404) return "found nothing";
-  return answer.status === 200 ? "acknowledged" : "refused";
+function outcomeOf(response: HttpResponse | NoResponse): Exclude<Outcome, "under way"> {
+  if (response === "not sent") return "refused";
+  if (response === "no answer" || response.status >= 500) return "unknown";
+  if (response.status === 404) return "found nothing";
+  return response.status === 200 ? "acknowledged" : "refused";
 }
 
-/** All values that the node shows; undefined when it does not answer. */
+/** Returns all siblings, or undefined if the node does not respond. */
 export async function readKey(url: string, key: string): Promise<Shown | undefined> {
-  const answer = await ask(`${url}/v1/kv/${encodeURIComponent(key)}?siblings`, "GET", {});
-  if (answer?.status === 404) return { values: [], token: undefined };
-  if (answer?.status === 200) return { values: [JSON.parse(answer.text) as string], token: answer.token };
-  if (answer?.status !== 300) return undefined;
-  const { siblings } = JSON.parse(answer.text) as { readonly siblings: readonly { readonly value: string }[] };
-  return { values: siblings.map(({ value }) => value), token: answer.token };
+  const response = await ask(`${url}/v1/kv/${encodeURIComponent(key)}?siblings`, "GET", {});
+  if (response?.status === 404) return { values: [], token: undefined };
+  if (response?.status === 200) return { values: [JSON.parse(response.text) as string], token: response.token };
+  if (response?.status !== 300) return undefined;
+  const { siblings } = JSON.parse(response.text) as { readonly siblings: readonly { readonly value: string }[] };
+  return { values: siblings.map(({ value }) => value), token: response.token };
 }
 
-/** Undefined when there is no answer, or half of one. */
-export async function ask(...asked: Parameters<typeof exchange>): Promise<Answer | undefined> {
-  const answer = await exchange(...asked);
-  return typeof answer === "string" ? undefined : answer;
+/** Resolves with undefined if the response is missing or incomplete. */
+export async function ask(...args: Parameters<typeof exchange>): Promise<HttpResponse | undefined> {
+  const response = await exchange(...args);
+  return typeof response === "string" ? undefined : response;
 }
 
-/** Not sent: nobody listened, so that no node will ever hear of it. */
-type NoAnswer = "not sent" | "no answer";
+/** "not sent": the connection was refused, so the request can never take effect. */
+type NoResponse = "not sent" | "no answer";
 
 function exchange(
   url: string,
   method: string,
   headers: Readonly<Record<string, string>>,
   body?: string,
-  patienceMs = PATIENCE_MS,
-): Promise<Answer | NoAnswer> {
+  timeoutMs = TIMEOUT_MS,
+): Promise<HttpResponse | NoResponse> {
   return new Promise((resolve) => {
     const typed: Record<string, string> = body === undefined ? {} : { "content-type": "application/json" };
     const sent = request(url, { method, agent, headers: { ...headers, ...typed } });
-    const timer = setTimeout(() => sent.destroy(), patienceMs);
-    const end = (answer: Answer | NoAnswer): void => {
+    const timer = setTimeout(() => sent.destroy(), timeoutMs);
+    const end = (response: HttpResponse | NoResponse): void => {
       clearTimeout(timer);
-      resolve(answer);
+      resolve(response);
     };
     sent.on("error", ({ code }: NodeJS.ErrnoException) => end(code === "ECONNREFUSED" ? "not sent" : "no answer"));
     sent.on("response", (response) => {

@@ -1,6 +1,6 @@
 /**
- * Clocks of nodes that are set while they run: libfaketime reads how far each is off from a file. The machine's own clock is left alone, and so is the
- * monotonic one of the nodes, as on a machine whose clock is set.
+ * Changes the wall clock of a running node with libfaketime, which reads the offset from a file. The machine's clock and the node's
+ * monotonic clock are not affected.
  */
 import { readdirSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { needTool } from "./tools.ts";
 
 export interface SetClock {
-  /** Goes before the node's command line. */
+  /** The prefix for the node's command line. */
   readonly wrap: readonly string[];
-  /** From now on the wall's clock is off by so many seconds. */
+  /** Sets the offset of the wall clock. */
   set(offsetSeconds: number): Promise<void>;
 }
 
@@ -28,7 +28,7 @@ export async function createSetClock(file: string, timeZone: string): Promise<Se
   return clock;
 }
 
-/** Debian has a folder for each kind of machine. */
+/** Debian has one library folder per architecture. */
 function libraryPath(): string {
   for (const folder of readdirSync("/usr/lib").map((name) => join("/usr/lib", name, "faketime"))) {
     try {
@@ -38,6 +38,6 @@ function libraryPath(): string {
     }
   }
   throw new Error(
-    "libfaketimeMT.so.1 is not below /usr/lib: install the Debian package faketime (apt-get install faketime), then run this again",
+    "libfaketimeMT.so.1 was not found in /usr/lib: install the Debian package faketime (apt-get install faketime), then run this again",
   );
 }

@@ -5,7 +5,7 @@ import { run } from "./clock.ts";
 
 const CASES = 3;
 
-test("with clocks that are wrong by hours, step and pass changes of summer time, nodes go on pinging and agree", async (t) => {
+test("nodes keep pinging and converge despite clock skew, clock jumps and daylight saving changes", async (t) => {
   const { figures, report } = await runBounded(t, run, CASES);
   t.is(figures.cases, CASES);
   t.true(figures.acknowledged > 30 && figures.pings > 0, report);

@@ -1,6 +1,6 @@
 /**
- * Wrong clocks: three nodes, hours apart from each other, whose clocks step while they run and pass changes of summer time in zones of their own.
- * Pinging goes on, what was written is accounted for, and all nodes agree.
+ * Three nodes in different time zones, with clocks that are hours apart, jump, and cross daylight saving changes. The nodes must keep
+ * pinging, lose no write, and converge.
  */
 import { join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
@@ -21,7 +21,7 @@ export interface ClockFigures {
 
 const HOUR_S = 3_600;
 const ZONES = ["Europe/Berlin", "America/New_York", "Australia/Lord_Howe"] as const;
-/** Changes of summer time in these zones, both ways. */
+/** Daylight saving changes in these zones, in both directions. */
 const CHANGES = [
   ["Europe/Berlin, forward", "2026-03-29T01:00:00Z"],
   ["Europe/Berlin, back", "2026-10-25T01:00:00Z"],
@@ -30,36 +30,36 @@ const CHANGES = [
   ["Australia/Lord_Howe, half an hour back", "2026-04-04T15:00:00Z"],
 ] as const;
 const PINGS_SEEN = 3;
-/** Enough to have something that must not be lost: it is time that is tried here. */
+/** A light load is enough, because this suite tests clocks. */
 const CLIENTS = 2;
 const THINK_MS = 30;
 
 interface Scenario {
   readonly what: string;
-  carryOut(clocks: readonly SetClock[]): Promise<void>;
+  inject(clocks: readonly SetClock[]): Promise<void>;
 }
 
-export async function run(from: number, count: number, say: (line: string) => void): Promise<ClockFigures> {
+export async function run(from: number, count: number, log: (line: string) => void): Promise<ClockFigures> {
   const figures: ClockFigures = { kept: true, cases: 0, acknowledged: 0, pings: 0, broken: [] };
   await withTeardown(async (t) => {
     const home = await temporaryFolder(t);
     const clocks = await Promise.all(ZONES.map((zone, i) => createSetClock(join(home, `clock${i}`), zone)));
     const cluster = await startTortureCluster(t, (node) => clocks[node]!.wrap);
-    const progress = progressOf(count, say);
+    const progress = progressOf(count, log);
     for (let seed = from; seed < from + count && figures.broken.length === 0; seed++) {
       const scenario = scenarioOf(seed);
       const problems = await play(cluster, clocks, scenario, { seed, figures });
       progress(figures.cases);
       for (const problem of problems) {
         figures.broken.push(`seed ${seed}, ${scenario.what}: ${problem}`);
-        say(figures.broken.at(-1)!);
+        log(figures.broken.at(-1)!);
       }
     }
   });
   figures.kept = figures.broken.length === 0;
   const { cases, acknowledged, pings, broken } = figures;
-  say(
-    `${cases} wrong clocks from seed ${from}: ${acknowledged} acknowledged writes, ${pings} pings seen after; ${broken.length} broken promises`,
+  log(
+    `${cases} clock scenarios from seed ${from}: ${acknowledged} acknowledged writes, ${pings} pings afterwards; ${broken.length} violations`,
   );
   return figures;
 }
@@ -79,8 +79,8 @@ async function play(
     clients: CLIENTS,
     thinkMs: THINK_MS,
   });
-  await scenario.carryOut(clocks);
-  // Apart for a while, so that only pings can find what differs.
+  await scenario.inject(clocks);
+  // A short partition, so that only pings can detect the differences.
   for (const proxy of cluster.proxies) proxy.begin({ kind: "reset" });
   await sleep(500);
   await clients.stop();
@@ -97,7 +97,7 @@ async function play(
   return [...new Set(ledger.broken)];
 }
 
-/** Nobody writes: what still arrives at a node is pings. */
+/** The clients have stopped, so all remaining traffic is pings. */
 async function seePings({ proxies, nodes }: TortureCluster): Promise<void> {
   for (let ping = 0; ping < PINGS_SEEN; ping++) {
     const before = proxies.map(({ bytesIn }) => bytesIn);
@@ -110,16 +110,16 @@ function scenarioOf(seed: number): Scenario {
   const kind = seed % 3;
   if (kind === 1) return steppingClocks(prng);
   const change = CHANGES[kind === 2 ? 0 : prng.between(1, CHANGES.length - 1)]!;
-  return passedChange(change);
+  return daylightSavingChange(change);
 }
 
-/** An hour apart, then each set to something else. */
+/** The clocks start an hour apart and then jump to random offsets. */
 function steppingClocks(prng: Prng): Scenario {
   const first = [HOUR_S, 0, -HOUR_S];
   const then = first.map(() => prng.between(-HOUR_S, HOUR_S));
   return {
     what: `clocks off by ${first.join(", ")} s, then by ${then.join(", ")} s`,
-    async carryOut(clocks) {
+    async inject(clocks) {
       await Promise.all(clocks.map((clock, i) => clock.set(first[i]!)));
       await sleep(3_000);
       await Promise.all(clocks.map((clock, i) => clock.set(then[i]!)));
@@ -128,11 +128,11 @@ function steppingClocks(prng: Prng): Scenario {
   };
 }
 
-function passedChange([name, instant]: (typeof CHANGES)[number]): Scenario {
+function daylightSavingChange([name, instant]: (typeof CHANGES)[number]): Scenario {
   return {
-    what: `a change of summer time: ${name}`,
-    async carryOut(clocks) {
-      // Two seconds before it, and each node half a second later than the one before.
+    what: `a daylight saving change: ${name}`,
+    async inject(clocks) {
+      // Two seconds before the change, with the nodes half a second apart.
       const beforeMs = Date.parse(instant) - 2_000;
       await Promise.all(clocks.map((clock, i) => clock.set((beforeMs - Date.now() - i * 500) / 1000)));
       await sleep(6_000);

@@ -1,4 +1,4 @@
-/** Three real nodes for the suites, each behind a faulty proxy that is its address, and what may be done to them. */
+/** Three real nodes for the torture suites. Peers reach each node through a fault-injecting proxy. */
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
@@ -8,11 +8,11 @@ import { openFaultyProxy, type FaultyProxy } from "./faulty-proxy.ts";
 export interface TortureCluster {
   readonly nodes: readonly TestNode[];
   readonly proxies: readonly FaultyProxy[];
-  /** Where clients reach the nodes: not through the proxies, whose faults are between the nodes. */
+  /** The URLs for clients. They bypass the proxies, so that faults only affect replication. */
   readonly urls: readonly string[];
 }
 
-/** A cluster that has been left alone agrees within a few pings; many at once on a busy machine take longer. */
+/** An idle cluster converges within a few pings, but takes longer on a busy machine. */
 const AGREE_WITHIN_MS = 60_000;
 
 const READ_TRIES = 10;
@@ -29,17 +29,17 @@ export async function startTortureCluster(t: Teardown, wrap: (node: number) => r
   return { nodes, proxies, urls: nodes.map(({ url }) => url.replace("localhost", "127.0.0.1")) };
 }
 
-/** Runs `body` with something to tear down, and tears it down whatever happens. */
+/** Runs `body`, and then its teardown steps even if it throws. */
 export async function withTeardown<T>(body: (t: Teardown) => Promise<T>): Promise<T> {
-  const ends: (() => unknown)[] = [];
+  const steps: (() => unknown)[] = [];
   try {
-    return await body({ teardown: (end: () => unknown) => void ends.push(end) });
+    return await body({ teardown: (step: () => unknown) => void steps.push(step) });
   } finally {
-    for (const end of ends.reverse()) await end();
+    for (const step of steps.reverse()) await step();
   }
 }
 
-/** Resolves when all nodes have one hash and show the same of each of these keys. */
+/** Resolves when all nodes have the same hash and the same values for these keys. */
 export async function agreedContents({ nodes, urls }: TortureCluster, keys: readonly string[]): Promise<Map<string, readonly string[]>> {
   let last = "";
   const agreed = waitFor(
@@ -52,7 +52,7 @@ export async function agreedContents({ nodes, urls }: TortureCluster, keys: read
       const [first, ...others] = await Promise.all(urls.map((url) => contentsAt(url, keys)));
       if (first !== undefined && others.every((other) => isDeepStrictEqual(other, first))) return first;
       const differing = keys.find((key) => others.some((other) => !isDeepStrictEqual(other?.get(key), first?.get(key))));
-      last = `their hashes are equal, but of ${differing} they show ${[first, ...others].map((contents) => contents?.get(differing ?? "")?.join(" and ")).join("; ")}`;
+      last = `their hashes are equal, but for ${differing} they return ${[first, ...others].map((contents) => contents?.get(differing ?? "")?.join(" and ")).join("; ")}`;
       return undefined;
     },
     { nodes, withinMs: AGREE_WITHIN_MS },
@@ -60,12 +60,12 @@ export async function agreedContents({ nodes, urls }: TortureCluster, keys: read
   return agreed.catch((error: unknown) => Promise.reject(new Error(`${last}; ${(error as Error).message}`)));
 }
 
-/** Undefined when the node does not answer for long. */
+/** Resolves with undefined if the node does not respond. */
 export async function contentsAt(url: string, keys: readonly string[]): Promise<Map<string, readonly string[]> | undefined> {
   const contents = new Map<string, readonly string[]>();
   for (let from = 0; from < keys.length; from += 16) {
     const some = keys.slice(from, from + 16);
-    const shown = await Promise.all(some.map((key) => readPatiently(url, key)));
+    const shown = await Promise.all(some.map((key) => readWithRetries(url, key)));
     for (const [i, key] of some.entries()) {
       const values = shown[i]?.values;
       if (values === undefined) return undefined;
@@ -75,8 +75,8 @@ export async function contentsAt(url: string, keys: readonly string[]): Promise<
   return contents;
 }
 
-/** Kept connections break when a node is killed, and one that has just started lets clients wait for its first round. */
-async function readPatiently(url: string, key: string): Promise<Shown | undefined> {
+/** A kill breaks keep-alive connections, and a restarted node delays clients until its first round of pings. */
+async function readWithRetries(url: string, key: string): Promise<Shown | undefined> {
   for (let tries = 0; tries < READ_TRIES; tries++) {
     const shown = await readKey(url, key);
     if (shown !== undefined) return shown;

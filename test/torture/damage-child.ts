@@ -1,6 +1,6 @@
 /**
- * Starts a node on one damaged folder after the other and says what it is like, a line of JSON each; a process of its own, because a
- * broken tree may kill whoever reads it. Each line of its input names a folder and a peer.
+ * Reads one task per line, starts a node on the damaged folder, and reports the result as a line of JSON. This is a separate process
+ * because a corrupt LMDB file can crash its reader.
  */
 import { createInterface } from "node:readline";
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -9,19 +9,19 @@ import { contentsOf } from "./damage-data.ts";
 
 export interface DamageTask {
   readonly folder: string;
-  /** The URL of a node that holds the same, undamaged. */
+  /** The URL of a node with an undamaged copy of the data. */
   readonly peer: string;
   readonly expected: readonly (readonly [key: string, values: string])[];
 }
 
 export interface DamageReport {
-  /** Why the node does not start; undefined when it does. */
+  /** The startup error, if any. */
   readonly refused: string | undefined;
-  /** Keys that were refused while the node was alone. */
-  readonly apart: number;
-  /** What was answered wrongly. */
+  /** The number of keys reported as damaged while the node had no peer. */
+  readonly quarantined: number;
+  /** Reads that returned wrong data. */
   readonly wrong: readonly string[];
-  /** The node stopped by itself, and why. */
+  /** The reason, if the node stopped by itself. */
   readonly stopped: string | undefined;
 }
 
@@ -29,25 +29,25 @@ const REPAIR_WITHIN_MS = 10_000;
 const LOG = { write: () => undefined };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const report = await look(JSON.parse(line) as DamageTask);
+  const report = await check(JSON.parse(line) as DamageTask);
   process.stdout.write(`${JSON.stringify(report)}\n`);
 }
 process.exit(0);
 
-async function look({ folder, peer, expected }: DamageTask): Promise<DamageReport> {
+async function check({ folder, peer, expected }: DamageTask): Promise<DamageReport> {
   try {
     const alone = await start(folder, []);
     const wrong: string[] = [];
-    const apart = lookAtKeys(alone, expected, wrong);
+    const quarantined = checkKeys(alone, expected, wrong);
     await alone.stop();
     const node = await start(folder, [peer]);
-    await lookAtRepaired(node, expected, wrong);
+    await checkRepaired(node, expected, wrong);
     const { stopped } = node.kv.status();
     await node.stop();
-    return { refused: undefined, apart, wrong, stopped };
+    return { refused: undefined, quarantined, wrong, stopped };
   } catch (error) {
     if (!(error instanceof ConcordError)) throw error;
-    return { refused: `${error.code}: ${error.message}`, apart: 0, wrong: [], stopped: undefined };
+    return { refused: `${error.code}: ${error.message}`, quarantined: 0, wrong: [], stopped: undefined };
   }
 }
 
@@ -55,9 +55,9 @@ function start(folder: string, peers: readonly string[]): Promise<RunningNode> {
   return startNode({ port: 0, name: "a", folder, peers, log: LOG, pingEveryMs: 50, timeoutMs: 2_000, tuning: { jitterMs: 0 } });
 }
 
-/** Each key shows what it held, or is refused. Returns how many are refused. */
-function lookAtKeys({ kv }: RunningNode, expected: DamageTask["expected"], wrong: string[]): number {
-  let apart = 0;
+/** Each key must have its original values or be reported as damaged. Returns the number of damaged keys. */
+function checkKeys({ kv }: RunningNode, expected: DamageTask["expected"], wrong: string[]): number {
+  let quarantined = 0;
   for (const [key, values] of expected) {
     try {
       const shown = kv.siblings(key).map(({ value }) => Buffer.from(value).toString("utf8"));
@@ -65,15 +65,15 @@ function lookAtKeys({ kv }: RunningNode, expected: DamageTask["expected"], wrong
         wrong.push(`alone: ${key} shows ${JSON.stringify(shown).slice(0, 80)}, not ${values.slice(0, 80)}`);
     } catch (error) {
       if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
-      apart++;
+      quarantined++;
     }
   }
-  return apart;
+  return quarantined;
 }
 
-async function lookAtRepaired(node: RunningNode, expected: DamageTask["expected"], wrong: string[]): Promise<void> {
+async function checkRepaired(node: RunningNode, expected: DamageTask["expected"], wrong: string[]): Promise<void> {
   const wanted = new Map(expected);
-  let differing: string | undefined = "not looked yet";
+  let differing: string | undefined = "not checked yet";
   for (const endMs = performance.now() + REPAIR_WITHIN_MS; performance.now() < endMs && differing !== undefined;) {
     node.tick();
     await new Promise((resolve) => setTimeout(resolve, 20));
@@ -85,7 +85,7 @@ async function lookAtRepaired(node: RunningNode, expected: DamageTask["expected"
 function difference(kv: RunningNode["kv"], wanted: ReadonlyMap<string, string>): string | undefined {
   const { stopped, scrub } = kv.status();
   if (stopped !== undefined) return `it stopped: ${stopped}`;
-  if (scrub.waiting > 0) return `${scrub.waiting} keys wait`;
+  if (scrub.waiting > 0) return `${scrub.waiting} keys await repair`;
   try {
     for (const [key, values] of contentsOf(kv)) if (values !== wanted.get(key)) return `${key} shows ${values.slice(0, 80)}`;
   } catch (error) {

@@ -1,4 +1,4 @@
-/** The data that is damaged: a few hundred keys with all that a store knows (replaced, deleted, expiring, concurrent, large values). */
+/** The data for the damage suite: a few hundred keys with replaced, deleted, expiring, concurrent and large values. */
 import type { Kv, KvOperation } from "../../lib/core/interface/kv.ts";
 
 const KEYS = 400;
@@ -10,7 +10,7 @@ export async function fill(kv: Kv): Promise<void> {
     kv,
     names.map((key, i) => ({ key, value: text(`${i} first`) })),
   );
-  // Replaced, so that the file also holds old pages with older values.
+  // Overwrite, so that the file also contains stale pages with old values.
   await writeAll(
     kv,
     names.map((key, i) => ({ key, value: text(`${i} ${"x".repeat(i % 40 === 7 ? 9_000 : (i * 37) % 300)}`) })),
@@ -29,7 +29,7 @@ export async function fill(kv: Kv): Promise<void> {
   );
 }
 
-/** What every key shows: all its values, or nothing. */
+/** The siblings of each key, joined into one string. */
 export function contentsOf(kv: Kv): Map<string, string> {
   const contents = new Map<string, string>();
   for (let i = 0; i < KEYS; i++) {
@@ -40,7 +40,7 @@ export function contentsOf(kv: Kv): Map<string, string> {
 }
 
 async function writeAll(kv: Kv, operations: readonly KvOperation[]): Promise<void> {
-  // Several batches, so that the tree grows as it does in life.
+  // Several batches, so that the LMDB tree grows as it does in production.
   for (let from = 0; from < operations.length; from += 50) await kv.write(operations.slice(from, from + 50));
 }
 

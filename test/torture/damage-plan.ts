@@ -1,4 +1,4 @@
-/** What a seed does to a data file: bits flipped here and there or in one page, pages zeroed, overwritten by others or cut off. */
+/** Corrupts a data file according to a seed: flips bits, zeroes or overwrites pages, or truncates the file. */
 import { Prng } from "../../lib/sim/prng.ts";
 
 const PAGE_BYTES = 4_096;
@@ -10,7 +10,7 @@ const KINDS = {
     const at = pageAt(file, prng);
     return flip(file, prng, prng.between(1, 8), at, at + PAGE_BYTES);
   },
-  "a byte of a page's head": (file: Buffer, prng: Prng) => {
+  "a byte of a page header": (file: Buffer, prng: Prng) => {
     const at = pageAt(file, prng);
     return flip(file, prng, 1, at, at + 64);
   },
@@ -27,15 +27,15 @@ const KINDS = {
     file.copy(file, pageAt(file, prng), from, from + PAGE_BYTES);
     return file;
   },
-  "a cut": (file: Buffer, prng: Prng) => file.subarray(0, prng.below(file.length)),
+  truncation: (file: Buffer, prng: Prng) => file.subarray(0, prng.below(file.length)),
 } as const;
 
 export type DamageKind = keyof typeof KINDS;
 
-/** Flipped bits in most seeds: that is what disks do. */
+/** Bit flips are the most common real fault, so most seeds choose them. */
 const WEIGHTED: readonly DamageKind[] = [
-  ...["one bit", "one bit", "a few bits", "a few bits", "bits of one page", "bits of one page", "a byte of a page's head"],
-  ...["a zeroed sector", "a zeroed page", "a page over another", "a cut"],
+  ...["one bit", "one bit", "a few bits", "a few bits", "bits of one page", "bits of one page", "a byte of a page header"],
+  ...["a zeroed sector", "a zeroed page", "a page over another", "truncation"],
 ] as DamageKind[];
 
 export function damageFile(seed: number, original: Buffer): { readonly kind: DamageKind; readonly file: Buffer } {

@@ -1,29 +1,29 @@
-/** What a disk may do to a node, as strace carries it out: which calls, on which files of the folder, end how. */
+/** Disk faults that strace injects: which system call fails, on which file, and with which error. */
 import { join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 
 export interface DiskFault {
   readonly what: string;
-  /** Goes before the node's own command line. */
+  /** The prefix for the node's command line. */
   readonly wrap: (folder: string, trace: string) => readonly string[];
-  /** Whether the node is told to make its folder while the disk is bad, or has one already. */
+  /** True if the node must create its data folder during the fault. */
   readonly isFresh: boolean;
-  /** The disk is slow and otherwise well. */
+  /** True if the disk is slow but does not fail. */
   readonly isSlow: boolean;
 }
 
 interface Site {
   readonly calls: string;
-  /** The file of the folder; "" for the folder itself. */
+  /** A file in the data folder, or "" for the folder itself. */
   readonly file: string;
   readonly errors: readonly string[];
   readonly isFresh?: boolean;
-  /** A call that comes once or twice in a life. */
+  /** The process makes this call only once or twice. */
   readonly isRare?: boolean;
 }
 
-/** In this order, so that few cases still come by each kind of call. */
+/** Seeds cycle through this list, so that a short run covers every call. */
 const SITES: readonly Site[] = [
   { calls: "pwrite64", file: WAL_FILE, errors: ["EIO", "ENOSPC", "EDQUOT", "EFBIG"] },
   { calls: "openat", file: WAL_FILE, errors: ["EIO", "EMFILE", "ENOSPC", "EACCES"], isRare: true },
@@ -36,17 +36,17 @@ const SITES: readonly Site[] = [
   { calls: "write,pwrite64", file: ".concord-format.json", errors: ["ENOSPC", "EIO"], isFresh: true, isRare: true },
 ];
 
-/** Long beside a turn of the node, so that whoever waits for the disk is seen. */
+/** Much longer than a write batch, so that anything blocked on the disk is noticed. */
 const SLOW_MICROSECONDS = 400_000;
 const NTH_MAX = 8;
 
-/** Slow disks come after each row of failing ones. */
+/** Each cycle through the failing calls ends with one slow disk. */
 export function diskFault(seed: number): DiskFault {
   const prng = new Prng(`disk ${seed}`);
   const site = SITES[(seed - 1) % (SITES.length + 1)];
   if (site === undefined) {
     return {
-      what: `each write to the journal takes ${SLOW_MICROSECONDS / 1000} ms longer`,
+      what: `each write to the WAL takes ${SLOW_MICROSECONDS / 1000} ms longer`,
       wrap: (folder, trace) => strace(trace, join(folder, WAL_FILE), "pwrite64", `delay_enter=${SLOW_MICROSECONDS}`),
       isFresh: false,
       isSlow: true,
@@ -64,7 +64,7 @@ export function diskFault(seed: number): DiskFault {
   };
 }
 
-/** -D: the node is our child, not strace's. */
+/** With -D, the node is a direct child of this process instead of strace. */
 function strace(trace: string, path: string, calls: string, inject: string): string[] {
   const options = ["-D", "-f", "-qq", "--seccomp-bpf", "-s", "0", "-e", "signal=none", "-P", path.replace(/\/$/, "")];
   return ["strace", ...options, "-e", `trace=${calls}`, "-e", `inject=${calls}:${inject}`, "-o", trace];

@@ -5,7 +5,7 @@ import { run } from "./disk.ts";
 
 const CASES = 11;
 
-test("a node whose disk fails stops with the reason and loses nothing; one whose disk is slow goes on answering", async (t) => {
+test("a failing disk stops the node with a reason and loses nothing; a slow disk does not block reads", async (t) => {
   const { figures, report } = await runBounded(t, run, CASES);
   t.is(figures.cases, CASES + 1);
   t.true(figures.stopped > 1 && figures.refused > 1 && figures.slow === 1 && figures.acknowledged > 0, report);

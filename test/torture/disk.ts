@@ -1,8 +1,9 @@
 /**
- * Bad disks: calls that write fail with EIO, ENOSPC and the like (strace makes them), synchronising takes long, a small disk is really full.
+ * Disk faults: system calls that fail with EIO, ENOSPC and similar errors (injected by strace), slow syncs, and a small disk that fills up.
  *
- * A node whose disk fails stops: exit code 4 and a last line that says what to do. One whose disk is full refuses what has no room, and goes on. Whatever it has acknowledged it shows when it is started again on
- * a good disk. While a disk is slow, pings and reads are answered.
+ * When the disk fails, the node must exit with code 4 and recovery advice. When the disk is full, it must reject writes that do not fit and
+ * keep running. When the disk is slow, it must still serve pings and reads. After a restart on a healthy disk, it must have every
+ * acknowledged write.
  */
 import { spawnSync } from "node:child_process";
 import { cp, mkdir, readFile } from "node:fs/promises";
@@ -20,10 +21,10 @@ import { needTool } from "./tools.ts";
 export interface DiskFigures {
   kept: boolean;
   cases: number;
-  /** Stopped while it ran, or did not start: with the right code and line. */
+  /** The node exited with the expected code and message: while running (`stopped`) or at startup (`refused`). */
   stopped: number;
   refused: number;
-  /** The call did not come so often. */
+  /** The node did not make the call often enough to trigger the fault. */
   notReached: number;
   slow: number;
   acknowledged: number;
@@ -33,140 +34,145 @@ export interface DiskFigures {
 const CHECKER = fileURLToPath(new URL("./power-child.ts", import.meta.url));
 const WRITES = 60;
 const VALUE_CHARS = 3_000;
-/** More than a record of the journal may hold: every so many writes the tree is written too. */
+/** Larger than a WAL record, so that some writes go directly to LMDB. */
 const LARGE_CHARS = 300_000;
 const LARGE_EVERY = 5;
 const LAST_LINE =
   /^concord serve: (the node has stopped: )?(the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again|the data in .* is damaged)/;
 
-export async function run(from: number, count: number, say: (line: string) => void): Promise<DiskFigures> {
+export async function run(from: number, count: number, log: (line: string) => void): Promise<DiskFigures> {
   needTool("strace");
   const figures: DiskFigures = { kept: true, cases: 0, stopped: 0, refused: 0, notReached: 0, slow: 0, acknowledged: 0, broken: [] };
   const checker = new LineChild<ImageTask, ImageReport>(CHECKER);
-  const judge = async (what: string, body: (t: Teardown) => Promise<string | undefined>): Promise<void> => {
+  const runCase = async (what: string, body: (t: Teardown) => Promise<string | undefined>): Promise<void> => {
     const problem = await withTeardown((each) => body(each));
     figures.cases++;
     if (problem === undefined) return;
     figures.broken.push(`${what}: ${problem}`);
-    say(`${what}: ${problem}`);
+    log(`${what}: ${problem}`);
   };
   await withTeardown(async (t) => {
     t.teardown(() => checker.end());
-    const progress = progressOf(count, say);
-    const desk: Desk = { figures, checker, filled: await fillFolder(t) };
+    const progress = progressOf(count, log);
+    const fixture: Fixture = { figures, checker, filled: await fillFolder(t) };
     for (let seed = from; seed < from + count; seed++) {
       const fault = diskFault(seed);
-      await judge(`seed ${seed}, ${fault.what}`, (each) => (fault.isSlow ? playSlow(each, fault, desk) : playFailing(each, fault, desk)));
+      await runCase(`seed ${seed}, ${fault.what}`, (each) =>
+        fault.isSlow ? playSlow(each, fault, fixture) : playFailing(each, fault, fixture),
+      );
       progress(seed - from + 1);
     }
-    await judge("a disk that is really full", (each) => playFull(each, desk, say));
+    await runCase("a disk that is really full", (each) => playFull(each, fixture, log));
   });
   figures.kept = figures.broken.length === 0;
   const { cases, stopped, refused, notReached, slow, acknowledged, broken } = figures;
-  say(
-    `${cases} bad disks from seed ${from}: ${stopped} stopped the node, ${refused} kept it from starting, ${slow} were slow, ${notReached} were not ` +
-      `met; ${acknowledged} acknowledged writes looked for; ${broken.length} broken promises`,
+  log(
+    `${cases} disk faults from seed ${from}: ${stopped} stopped the node, ${refused} prevented its start, ${slow} were slow, ${notReached} were not ` +
+      `triggered; ${acknowledged} acknowledged writes checked; ${broken.length} violations`,
   );
   return figures;
 }
 
-/** What the cases share. */
-interface Desk {
+/** State shared by all cases. */
+interface Fixture {
   readonly figures: DiskFigures;
-  /** Looks into folders afterwards. */
+  /** Reads a data folder after the fault. */
   readonly checker: LineChild<ImageTask, ImageReport>;
   /** A folder with one key, to be copied. */
   readonly filled: string;
 }
 
-async function playFailing(t: Teardown, fault: DiskFault, desk: Desk): Promise<string | undefined> {
-  const { node, trace } = await prepare(t, fault.isFresh ? undefined : desk.filled);
+async function playFailing(t: Teardown, fault: DiskFault, fixture: Fixture): Promise<string | undefined> {
+  const { node, trace } = await prepare(t, fault.isFresh ? undefined : fixture.filled);
   await node.launch({ wrap: fault.wrap(node.options.folder!, trace) });
   const acknowledged = await writeUntilItStops(node);
   const isThere = (await node.status()) !== undefined;
   if (isThere && !(await readFile(trace, "utf8")).includes("(INJECTED)")) {
-    desk.figures.notReached++;
+    fixture.figures.notReached++;
     await node.end("SIGKILL");
-    return await lookFor(node, acknowledged, desk);
+    return await checkAcknowledged(node, acknowledged, fixture);
   }
-  return (await judgeEnd(node, acknowledged, desk.figures)) ?? (await lookFor(node, acknowledged, desk));
+  return (await checkExit(node, acknowledged, fixture.figures)) ?? (await checkAcknowledged(node, acknowledged, fixture));
 }
 
-/** The node has to be gone by itself, soon. */
-async function judgeEnd(node: TestNode, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
+/** The node must exit by itself. */
+async function checkExit(node: TestNode, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
   const exit = await Promise.race([node.exited, sleep(STOP_WITHIN_MS)]);
-  if (exit === undefined) return `the node goes on; its last line: ${node.lines.at(-1) ?? "none"}`;
+  if (exit === undefined) return `the node is still running; its last line: ${node.lines.at(-1) ?? "none"}`;
   if (exit.code !== 4) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
-  if (!node.lastWords.some((line) => LAST_LINE.test(line))) return `its last line says not what to do: ${node.lastWords.join(" / ")}`;
+  if (!node.lastWords.some((line) => LAST_LINE.test(line))) return `its last line has no recovery advice: ${node.lastWords.join(" / ")}`;
   if (acknowledged.length > 0 || node.lines.some((line) => line.includes("listens on"))) figures.stopped++;
   else figures.refused++;
   return undefined;
 }
 
-async function playSlow(t: Teardown, fault: DiskFault, desk: Desk): Promise<string | undefined> {
-  const { node, trace } = await prepare(t, desk.filled);
+async function playSlow(t: Teardown, fault: DiskFault, fixture: Fixture): Promise<string | undefined> {
+  const { node, trace } = await prepare(t, fixture.filled);
   await node.start({ wrap: fault.wrap(node.options.folder!, trace) });
   let answered = 0;
   const acknowledged: string[] = [];
   for (let i = 0; i < 5; i++) {
     let isWritten = false;
-    const writing = write(node, `slow${i}`).then((fine) => {
+    const writing = write(node, `slow${i}`).then((ok) => {
       isWritten = true;
-      if (fine) acknowledged.push(`slow${i}`);
+      if (ok) acknowledged.push(`slow${i}`);
     });
     while (!isWritten) {
-      const ping = await ask(`${node.url}/ping`, "GET", {}, undefined, PATIENCE_MS);
-      const read = await ask(`${node.url}/store/key?key=before`, "GET", {}, undefined, PATIENCE_MS);
+      const ping = await ask(`${node.url}/ping`, "GET", {}, undefined, TIMEOUT_MS);
+      const read = await ask(`${node.url}/store/key?key=before`, "GET", {}, undefined, TIMEOUT_MS);
       if (ping?.status !== 200 || read?.status !== 200) return "a ping or a read was not answered";
       if (!isWritten) answered++;
     }
     await writing;
   }
-  desk.figures.slow++;
+  fixture.figures.slow++;
   if (acknowledged.length < 5) return `only ${acknowledged.length} of 5 writes were acknowledged`;
   if (answered < 5) return `only ${answered} pings and reads were answered while 5 writes waited for the disk`;
   await node.end("SIGKILL");
-  return lookFor(node, acknowledged, desk);
+  return checkAcknowledged(node, acknowledged, fixture);
 }
 
-/** A file system of 16 MiB; who may not mount one has a limit on the size of files instead. */
-async function playFull(t: Teardown, desk: Desk, say: (line: string) => void): Promise<string | undefined> {
+/** Uses a 16 MiB file system, or a file size limit without the privilege to mount one. */
+async function playFull(t: Teardown, fixture: Fixture, log: (line: string) => void): Promise<string | undefined> {
   const { node } = await prepare(t, undefined);
   const folder = node.options.folder!;
   await mkdir(folder, { recursive: true });
   const mounted = spawnSync("mount", ["-t", "tmpfs", "-o", "size=16m", "tmpfs", folder]);
   if (mounted.status === 0) t.teardown(() => spawnSync("umount", ["-l", folder]));
-  else say("no small disk may be mounted here; a limit on the size of files stands for it");
+  else log("cannot mount a small file system; using a file size limit instead");
   t.teardown(() => node.end("SIGKILL"));
   const limit = ["sh", "-c", 'ulimit -f 6144 && exec "$@"', "sh"];
   await node.start(mounted.status === 0 ? {} : { wrap: limit });
   const acknowledged = await writeUntilItStops(node, 2_000);
-  if (mounted.status !== 0) return (await judgeEnd(node, acknowledged, desk.figures)) ?? (await lookFor(node, acknowledged, desk));
-  const problem = await makeRoom(node, acknowledged);
+  if (mounted.status !== 0)
+    return (await checkExit(node, acknowledged, fixture.figures)) ?? (await checkAcknowledged(node, acknowledged, fixture));
+  const problem = await checkFullDisk(node, acknowledged);
   if (problem !== undefined) return problem;
   await node.end("SIGKILL");
-  return lookFor(node, acknowledged, desk);
+  return checkAcknowledged(node, acknowledged, fixture);
 }
 
-/** A full disk is no end: what was written is read and deleted, and then there is room for a large value. Takes what is gone out of the list. */
-async function makeRoom(node: TestNode, acknowledged: string[]): Promise<string | undefined> {
-  const isThere = await ask(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, PATIENCE_MS);
+/**
+ * On a full disk, reads and deletes must work, and deletes must free space for a large value. Removes the deleted keys from `acknowledged`.
+ */
+async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<string | undefined> {
+  const isThere = await ask(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, TIMEOUT_MS);
   if (isThere?.status !== 200) return "a node whose disk is full does not answer a read";
   while (acknowledged.length > 3) {
-    const answer = await ask(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, PATIENCE_MS);
-    if (answer?.status !== 200) return `a node whose disk is full answers a deletion with ${answer?.status}`;
+    const response = await ask(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, TIMEOUT_MS);
+    if (response?.status !== 200) return `a node whose disk is full answers a deletion with ${response?.status}`;
   }
   const large = `k${LARGE_EVERY - 1}`;
-  if (!(await write(node, large))) return "after the deletions there is no room for a large value";
+  if (!(await write(node, large))) return "after the deletions there is no space for a large value";
   acknowledged.push(large);
   return undefined;
 }
 
 const STOP_WITHIN_MS = 20_000;
-/** A node under strace, on a busy machine. */
-const PATIENCE_MS = 20_000;
+/** Long enough for a node under strace on a busy machine. */
+const TIMEOUT_MS = 20_000;
 
-/** `filled`: what is in the folder at first. */
+/** `filled`: a folder to copy as the initial data. */
 async function prepare(t: Teardown, filled: string | undefined): Promise<{ readonly node: TestNode; readonly trace: string }> {
   const home = await temporaryFolder(t);
   const [port = 0] = await freePorts(1);
@@ -184,14 +190,14 @@ async function fillFolder(t: Teardown): Promise<string> {
 }
 
 async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<string[]> {
-  let isGone = false;
-  void node.exited.then(() => (isGone = true));
-  await waitFor("the node to answer or to end", async () => isGone || (await ask(`${node.url}/ping`, "GET", {})) !== undefined, {
+  let hasExited = false;
+  void node.exited.then(() => (hasExited = true));
+  await waitFor("the node to answer or to end", async () => hasExited || (await ask(`${node.url}/ping`, "GET", {})) !== undefined, {
     nodes: [node],
     withinMs: 60_000,
   });
   const acknowledged: string[] = [];
-  for (let i = 0; i < writes && !isGone; i++) {
+  for (let i = 0; i < writes && !hasExited; i++) {
     if (!(await write(node, `k${i}`))) break;
     acknowledged.push(`k${i}`);
   }
@@ -199,8 +205,8 @@ async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<strin
 }
 
 async function write(node: TestNode, key: string): Promise<boolean> {
-  const answer = await ask(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), PATIENCE_MS);
-  return answer?.status === 200;
+  const response = await ask(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), TIMEOUT_MS);
+  return response?.status === 200;
 }
 
 function valueOf(key: string): string {
@@ -208,11 +214,15 @@ function valueOf(key: string): string {
   return key.repeat(Math.ceil((isLarge ? LARGE_CHARS : VALUE_CHARS) / key.length));
 }
 
-/** On a disk that is well again. */
-async function lookFor(node: TestNode, acknowledged: readonly string[], { checker, figures }: Desk): Promise<string | undefined> {
+/** Restarts the node on a healthy disk and checks the acknowledged writes. */
+async function checkAcknowledged(
+  node: TestNode,
+  acknowledged: readonly string[],
+  { checker, figures }: Fixture,
+): Promise<string | undefined> {
   const report = await checker.ask({ folder: node.options.folder!, keys: acknowledged });
-  if (report === undefined) return "a node that was started again crashed";
-  if (report.refused !== undefined) return `a node does not start again: ${report.refused}`;
+  if (report === undefined) return "the node crashed on restart";
+  if (report.refused !== undefined) return `the node does not restart: ${report.refused}`;
   for (const [i, key] of acknowledged.entries()) {
     const value = report.values[i];
     if (value !== valueOf(key)) return `${key} was acknowledged and is ${value === null ? "lost" : "not what was written"}`;

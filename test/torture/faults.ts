@@ -1,4 +1,4 @@
-/** What a seed does to a cluster: one fault, from its beginning to its end. */
+/** Derives one cluster fault from a seed. */
 import { Prng } from "../../lib/sim/prng.ts";
 import { sleep } from "../e2e/support.ts";
 import type { TortureCluster } from "./cluster.ts";
@@ -8,11 +8,11 @@ export type FaultKind = "kill" | "pause" | "network";
 
 export interface Fault {
   readonly what: string;
-  /** Resolves when it is over, and a node that was killed answers again. Resolves with the node that was killed, of which `died` was told at once. */
-  carryOut(cluster: TortureCluster, died: (node: number) => void): Promise<number | undefined>;
+  /** Resolves when the fault has ended and any killed node responds again, with that node's index. Calls `died` right after a kill. */
+  inject(cluster: TortureCluster, died: (node: number) => void): Promise<number | undefined>;
 }
 
-/** `killable`: the nodes that may be killed; all of them may be halted and cut off. */
+/** `killable`: the nodes that may be killed. Any node may be paused or partitioned. */
 export function faultOf(name: string, seed: number, kinds: readonly FaultKind[], killable: readonly number[] = [0, 1, 2]): Fault {
   const prng = new Prng(`${name} ${seed}`);
   const node = prng.below(3);
@@ -28,14 +28,14 @@ export function faultOf(name: string, seed: number, kinds: readonly FaultKind[],
 
 function killing(node: number, prng: Prng): Fault {
   const afterMs = prng.between(20, 500);
-  const awayMs = prng.chance(0.5) ? 0 : prng.between(1, 1_500);
+  const downMs = prng.chance(0.5) ? 0 : prng.between(1, 1_500);
   return {
-    what: `kill -9 of node ${node} after ${afterMs} ms, for ${awayMs} ms`,
-    async carryOut({ nodes }, died) {
+    what: `kill -9 of node ${node} after ${afterMs} ms, for ${downMs} ms`,
+    async inject({ nodes }, died) {
       await sleep(afterMs);
       await nodes[node]!.end("SIGKILL");
       died(node);
-      await sleep(awayMs);
+      await sleep(downMs);
       await nodes[node]!.start();
       return node;
     },
@@ -46,7 +46,7 @@ function pausing(node: number, prng: Prng): Fault {
   const forMs = prng.between(100, 4_000);
   return {
     what: `SIGSTOP of node ${node} for ${forMs} ms`,
-    async carryOut({ nodes }) {
+    async inject({ nodes }) {
       process.kill(nodes[node]!.pid, "SIGSTOP");
       await sleep(forMs);
       process.kill(nodes[node]!.pid, "SIGCONT");
@@ -56,14 +56,14 @@ function pausing(node: number, prng: Prng): Fault {
   };
 }
 
-/** One node, or all links at once. */
+/** Affects one node or all links. */
 function cutting(node: number, prng: Prng): Fault {
   const fault = networkFault(prng);
   const everywhere = prng.chance(0.3);
   const forMs = prng.between(100, 4_000);
   return {
-    what: `${JSON.stringify(fault)} before ${everywhere ? "all nodes" : `node ${node}`} for ${forMs} ms`,
-    async carryOut({ proxies }) {
+    what: `${JSON.stringify(fault)} in front of ${everywhere ? "all nodes" : `node ${node}`} for ${forMs} ms`,
+    async inject({ proxies }) {
       const hit = proxies.filter((_, i) => everywhere || i === node);
       for (const proxy of hit) proxy.begin(fault);
       await sleep(forMs);
@@ -79,13 +79,13 @@ function networkFault(prng: Prng): NetworkFault {
     case 0:
       return { kind: "silent" };
     case 1:
-      return { kind: "deaf callers" };
+      return { kind: "drop responses" };
     case 2:
-      return { kind: "deaf node" };
+      return { kind: "drop requests" };
     case 3:
       return { kind: "delay", delayMs: prng.between(5, 1_500) };
     case 4:
-      return { kind: "trickle", bytesPerTurn: prng.between(1, 200) };
+      return { kind: "trickle", bytesPerInterval: prng.between(1, 200) };
     case 5:
       return { kind: "reset midway", bytes: prng.between(50, 20_000) };
     default:

@@ -1,8 +1,7 @@
 /**
- * A TCP proxy before a node that can do to its connections what networks do: pass, reset, swallow everything or one direction, delay, trickle.
+ * A TCP proxy in front of a node that injects network faults: resets, loss in one or both directions, delay and low bandwidth.
  *
- * Order within a connection is kept, as TCP keeps it: what is delayed is delayed as a whole. When the fault ends, connections that have lost
- * bytes are reset; nobody may go on with them.
+ * Bytes stay in order within a connection. When a fault ends, all connections are reset, because they may have lost bytes.
  */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
@@ -11,25 +10,23 @@ import type { Teardown } from "../e2e/support.ts";
 export type NetworkFault =
   | { readonly kind: "reset" }
   | { readonly kind: "silent" }
-  /** The node hears its callers, and they do not hear it. */
-  | { readonly kind: "deaf callers" }
-  /** What is said to the node does not come; what it still has to say does. */
-  | { readonly kind: "deaf node" }
+  | { readonly kind: "drop responses" }
+  | { readonly kind: "drop requests" }
   | { readonly kind: "delay"; readonly delayMs: number }
-  | { readonly kind: "trickle"; readonly bytesPerTurn: number }
-  /** Passes so many bytes towards the callers, then resets, connection by connection. */
+  | { readonly kind: "trickle"; readonly bytesPerInterval: number }
+  /** Resets each connection after this many response bytes. */
   | { readonly kind: "reset midway"; readonly bytes: number };
 
 export interface FaultyProxy {
   readonly url: string;
-  /** Bytes that were passed on towards the node. */
+  /** The bytes forwarded to the node. */
   readonly bytesIn: number;
   begin(fault: NetworkFault): void;
   end(): void;
 }
 
-/** A trickle's turn. */
-const TURN_MS = 20;
+/** The pause between two pieces of a trickle. */
+const INTERVAL_MS = 20;
 
 export async function openFaultyProxy(t: Teardown, port: number): Promise<FaultyProxy> {
   const sockets = new Set<Socket>();
@@ -46,18 +43,18 @@ export async function openFaultyProxy(t: Teardown, port: number): Promise<Faulty
     if (fault?.kind === "reset") return void caller.resetAndDestroy();
     const node = connect({ port, host: "127.0.0.1" });
     keep(node);
-    let answered = 0;
+    let responseBytes = 0;
     const up = createPipe(node);
     const down = createPipe(caller);
     caller.on("data", (chunk: Buffer) => {
-      if (fault?.kind === "silent" || fault?.kind === "deaf node") return;
+      if (fault?.kind === "silent" || fault?.kind === "drop requests") return;
       bytesIn += chunk.length;
       up(chunk, fault);
     });
     node.on("data", (chunk: Buffer) => {
-      if (fault?.kind === "silent" || fault?.kind === "deaf callers") return;
-      answered += chunk.length;
-      if (fault?.kind === "reset midway" && answered > fault.bytes) return void caller.resetAndDestroy();
+      if (fault?.kind === "silent" || fault?.kind === "drop responses") return;
+      responseBytes += chunk.length;
+      if (fault?.kind === "reset midway" && responseBytes > fault.bytes) return void caller.resetAndDestroy();
       down(chunk, fault);
     });
     caller.once("close", () => node.destroy());
@@ -87,7 +84,7 @@ export async function openFaultyProxy(t: Teardown, port: number): Promise<Faulty
   };
 }
 
-/** Passes chunks on in order, late or in crumbs when the fault says so. */
+/** Forwards chunks in order, delayed or in small pieces if the fault requires it. */
 function createPipe(to: Socket): (chunk: Buffer, fault: NetworkFault | undefined) => void {
   let last: Promise<void> = Promise.resolve();
   let waiting = 0;
@@ -96,10 +93,10 @@ function createPipe(to: Socket): (chunk: Buffer, fault: NetworkFault | undefined
     waiting++;
     last = last.then(async () => {
       if (fault?.kind === "delay") await pause(fault.delayMs);
-      const crumb = fault?.kind === "trickle" ? fault.bytesPerTurn : chunk.length;
-      for (let at = 0; at < chunk.length && !to.destroyed; at += crumb) {
-        if (at > 0) await pause(TURN_MS);
-        to.write(chunk.subarray(at, at + crumb));
+      const pieceBytes = fault?.kind === "trickle" ? fault.bytesPerInterval : chunk.length;
+      for (let at = 0; at < chunk.length && !to.destroyed; at += pieceBytes) {
+        if (at > 0) await pause(INTERVAL_MS);
+        to.write(chunk.subarray(at, at + pieceBytes));
       }
       waiting--;
     });

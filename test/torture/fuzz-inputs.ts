@@ -1,7 +1,4 @@
-/**
- * What a stranger may send to the HTTP port: valid requests, and what becomes of them when bytes are lost, doubled, changed and put between; bodies
- * that are well-formed and mean nothing. Everything by its seed.
- */
+/** Generates HTTP input from a seed: valid requests, mutations of them, wrong framing, and well-formed but meaningless bodies. */
 import fc from "fast-check";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import { Prng } from "../../lib/sim/prng.ts";
@@ -11,14 +8,14 @@ import { anyCharacter } from "../support/property.ts";
 export interface FuzzInput {
   readonly what: string;
   readonly bytes: Buffer;
-  /** One request at most: what its answer says is true of all of it. */
+  /** The input holds at most one request, so the response applies to all of it. */
   readonly isSingle: boolean;
 }
 
 const JSON_TYPE = "Content-Type: application/json";
 const NAMES = ["__proto__", "constructor", "toString", "", "\u0000", "\u001f", "a/b", "..", "%2e", "é", "\u{1f600}", "k"];
 
-/** The structured ones cost some milliseconds to make. */
+/** A structured input takes several milliseconds to generate. */
 const STRUCTURED_SHARE = 0.1;
 const PIPELINED_SHARE = 0.1;
 
@@ -33,7 +30,7 @@ export function fuzzInput(seed: number): FuzzInput {
   return { what: "mutated", bytes, isSingle: isOneRequest(bytes.toString("latin1")) };
 }
 
-/** Whether nothing follows a request that is whole: it would be carried out, and what follows be refused. */
+/** False if bytes follow a complete request: the node would apply the request and then reject the rest. */
 function isOneRequest(text: string): boolean {
   if (text.split("HTTP/1.").length > 2) return false;
   const [, head = "", rest = ""] = /^([^]*?)\r?\n\r?\n([^]*)$/.exec(text) ?? [];
@@ -91,7 +88,7 @@ function chunk(bytes: Buffer): Buffer {
   return bytes.length === 0 ? bytes : Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]);
 }
 
-/** Framing that says something else than what comes: sizes that lie, two of them, headers without end, names that are none. */
+/** Invalid framing: wrong or duplicate lengths, oversized headers and malformed header names. */
 function framed(prng: Prng): Buffer {
   const body = '{"key":"k1","value":"framed"}';
   const length = (text: string | number): string =>

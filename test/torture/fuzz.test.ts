@@ -5,8 +5,8 @@ import { run } from "./fuzz.ts";
 
 const INPUTS = 2_500;
 
-test("bad input ends no process, is nobody's fault but its sender's, and changes nothing", async (t) => {
+test("bad input never crashes the node, causes a server error, or changes data when it is rejected", async (t) => {
   const { figures, report } = await runBounded(t, run, INPUTS);
   t.is(figures.inputs, INPUTS);
-  t.true((figures.answers["2xx"] ?? 0) > 100 && figures.unchanged > 100, report);
+  t.true((figures.responses["2xx"] ?? 0) > 100 && figures.unchanged > 100, report);
 });

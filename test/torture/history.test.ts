@@ -5,7 +5,7 @@ import { run } from "./history.ts";
 
 const FAULTS = 4;
 
-test("every acknowledged write is accounted for, through all faults", async (t) => {
+test("no acknowledged write is lost under a mix of all faults", async (t) => {
   const { figures, report } = await runBounded(t, run, FAULTS);
   t.is(figures.faults, FAULTS);
   t.true(figures.acknowledged > 30 && figures.reads > 30, report);

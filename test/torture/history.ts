@@ -1,11 +1,11 @@
-/** All faults together: every write that was acknowledged is accounted for, and every read shows only what may be seen. */
+/** All faults combined. No acknowledged write may be lost, and every read must be consistent with the history. */
 import { runCampaign, type CampaignFigures, type CampaignOptions } from "./campaign.ts";
 
 export function run(
   from: number,
   count: number,
-  say: (line: string) => void,
+  log: (line: string) => void,
   clients: CampaignOptions["clients"] = {},
 ): Promise<CampaignFigures> {
-  return runCampaign({ name: "history", faults: ["kill", "network", "pause"], from, count, say, clients });
+  return runCampaign({ name: "history", faults: ["kill", "network", "pause"], from, count, log, clients });
 }

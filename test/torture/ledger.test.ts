@@ -2,7 +2,7 @@ import test from "ava";
 
 import { Ledger } from "./ledger.ts";
 
-test("an acknowledged write that no other write can have replaced is lost when it is not shown in the end", (t) => {
+test("an acknowledged write is lost if it is missing at the end and no other write can have replaced it", (t) => {
   const ledger = new Ledger();
   ledger.end(ledger.begin(0, "key", "older", "what is there"), "acknowledged");
   ledger.end(ledger.begin(0, "key", "newer", "what is there"), "acknowledged");
@@ -13,7 +13,7 @@ test("an acknowledged write that no other write can have replaced is lost when i
   t.regex(ledger.broken[0]!, /write of newer at node 0 .* is lost; around it: .*older/);
 });
 
-test("a blind write whose client gave up may take place later, and replace what was written since", (t) => {
+test("a blind write that timed out may take effect later and replace newer values", (t) => {
   const ledger = new Ledger();
   ledger.end(ledger.begin(0, "key", "unanswered", "what is there"), "unknown");
   const newer = ledger.begin(0, "key", "newer", "what is there");
@@ -22,7 +22,7 @@ test("a blind write whose client gave up may take place later, and replace what 
   t.deepEqual(ledger.broken, []);
 });
 
-test("a write without an answer that names what it has seen replaces nothing else", (t) => {
+test("a write with a token and no response replaces only the values in its token", (t) => {
   const ledger = new Ledger();
   ledger.end(ledger.begin(0, "key", "unanswered", []), "unknown");
   ledger.end(ledger.begin(0, "key", "newer", "what is there"), "acknowledged");
@@ -30,7 +30,7 @@ test("a write without an answer that names what it has seen replaces nothing els
   t.is(ledger.broken.length, 1);
 });
 
-test("a deletion that found nothing excuses no loss", (t) => {
+test("a delete that found nothing does not explain a missing value", (t) => {
   const ledger = new Ledger();
   ledger.end(ledger.begin(0, "key", undefined, "what is there"), "found nothing");
   ledger.end(ledger.begin(0, "key", "value", "what is there"), "acknowledged");
@@ -40,17 +40,17 @@ test("a deletion that found nothing excuses no loss", (t) => {
   t.regex(ledger.broken.join(), /write of value at node 0 is lost/);
 });
 
-test("a deletion that found nothing where something was acknowledged tells of a loss itself", (t) => {
+test("a delete that finds nothing after an acknowledged write reveals a loss", (t) => {
   for (const named of [false, true]) {
     const ledger = new Ledger();
     ledger.end(ledger.begin(0, "key", "value", []), "acknowledged");
-    // What it names may have been written at another node: it has heard of that, or would not have answered so.
+    // The value may have been written at another node. A 404 means that this node had seen it.
     ledger.end(ledger.begin(named ? 1 : 0, "key", undefined, named ? ["value"] : "what is there"), "found nothing");
     t.regex(ledger.broken.join(), /found nothing to delete, and nothing has replaced the write of value/);
   }
 });
 
-test("a deletion that found nothing is no alarm when another one was first, or when its node may not have heard of the value", (t) => {
+test("a delete may find nothing if another delete came first, or if its node may not have received the value", (t) => {
   const ledger = new Ledger();
   ledger.end(ledger.begin(0, "key", "value", []), "acknowledged");
   ledger.end(ledger.begin(1, "key", undefined, "what is there"), "found nothing");
@@ -61,7 +61,7 @@ test("a deletion that found nothing is no alarm when another one was first, or w
   t.deepEqual(ledger.broken, []);
 });
 
-test("a blind write without an answer has not seen what was written after its node died, or after its value was shown", (t) => {
+test("a blind write without a response cannot replace writes made after its node died or its value was read", (t) => {
   const noticed = (unanswered: string | undefined, contents: readonly string[], between: (ledger: Ledger) => void): number => {
     const ledger = new Ledger();
     ledger.end(ledger.begin(0, "key", unanswered, "what is there"), "unknown");
@@ -73,8 +73,14 @@ test("a blind write without an answer has not seen what was written after its no
   };
   const nothing = (): void => undefined;
   t.is(noticed(undefined, ["newer"], nothing), 0);
-  t.is(noticed(undefined, ["newer"], (ledger) => ledger.died(1)), 0); // prettier-ignore
-  t.is(noticed(undefined, ["newer"], (ledger) => ledger.died(0)), 1); // prettier-ignore
+  t.is(
+    noticed(undefined, ["newer"], (ledger) => ledger.died(1)),
+    0,
+  );
+  t.is(
+    noticed(undefined, ["newer"], (ledger) => ledger.died(0)),
+    1,
+  );
   t.is(noticed("older", ["older", "newer"], nothing), 0);
   t.is(
     noticed("older", ["older", "newer"], (ledger) => ledger.read(1, "key", ["older"], ledger.now())),
@@ -82,12 +88,12 @@ test("a blind write without an answer has not seen what was written after its no
   );
 });
 
-test("what may have replaced a lost value has to have left something itself", (t) => {
+test("two missing values cannot explain each other's loss", (t) => {
   const ledger = new Ledger();
   const [one, other] = ["one", "other"].map((value, node) => ledger.begin(node, "key", value, "what is there"));
   ledger.end(one!, "acknowledged");
   ledger.end(other!, "acknowledged");
-  for (const fine of [["one"], ["other"], ["one", "other"]]) ledger.settle(new Map([["key", fine]]));
+  for (const valid of [["one"], ["other"], ["one", "other"]]) ledger.settle(new Map([["key", valid]]));
   t.deepEqual(ledger.broken, []);
   ledger.settle(new Map());
   t.is(ledger.broken.length, 1);

@@ -1,19 +1,19 @@
 /**
- * What clients have written and read, and what therefore may be seen: the checker of the suites over real processes.
+ * The history checker of the torture suites. It records what clients wrote and read, and checks each read against that history.
  *
- * Every value is written once, so that a value names its write. A write says which values it has seen (the token of a read names them exactly) or it
- * was blind: then it replaced what its node held, which is all that this node had acknowledged or shown before, and perhaps more. From that:
+ * Every value is unique, so a value identifies its write. A write with a token replaces exactly the values that its client had read. A
+ * blind write replaces whatever its node held: at least everything the node had acknowledged or returned. The rules:
  *
- * - a value that nobody wrote is never shown;
- * - at the node that acknowledged a write it is shown from then on, until a write that saw it, or may have;
- * - a value that an acknowledged write saw is not shown any more at that node, and in the end at none;
- * - in the end, each acknowledged value is shown by all nodes unless a write saw it, or may have.
+ * - A read never returns a value that was not written.
+ * - A node returns a value that it acknowledged, until a write may have replaced it.
+ * - A value replaced by an acknowledged write never reappears at that node, and is finally absent from all nodes.
+ * - Finally all nodes return every acknowledged value, unless a write may have replaced it.
  *
- * A deletion that found nothing has replaced nothing, and tells what a read tells: the node held none of what it was to delete.
+ * A delete that found nothing replaced nothing. It counts as a read that shows the values to be absent.
  *
- * Time is a count of events: the clients live in one process, so their order is known. A write without an answer may be there or not: its request may
- * wait in a socket long after the client has given up, and take place then. But it takes place once: not after its value was shown, nor after the
- * process to which it was sent has ended. What was written later it has not seen.
+ * Time is an event counter, since all clients run in one process. A write without a response may take effect long after the client's
+ * timeout, or never. It takes effect at most once, and not after its value was read or its node died. It cannot replace writes that began
+ * after that.
  */
 export type Outcome = "under way" | "acknowledged" | "unknown" | "refused" | "found nothing";
 
@@ -22,20 +22,20 @@ export interface Write {
   readonly key: string;
   /** Undefined for a deletion. */
   readonly value: string | undefined;
-  /** What it certainly replaces, if it takes place. */
+  /** The values that it definitely replaces if it takes effect. */
   readonly saw: ReadonlySet<string>;
   readonly isBlind: boolean;
   readonly begun: number;
   ended: number;
   outcome: Outcome;
-  /** When it had taken place at the latest, if it ever did. */
+  /** The latest time at which it can have taken effect. */
   doneBy: number;
 }
 
 interface KeyHistory {
   readonly writes: Write[];
   readonly byValue: Map<string, Write>;
-  /** For each node the values that it has acknowledged or shown: it holds them, or knows that they are gone. */
+  /** For each node, the values that it has acknowledged or returned. It holds them or knows that they were removed. */
   readonly knownAt: Map<number, Set<string>>;
   readonly acknowledgedAt: Map<number, Write[]>;
 }
@@ -58,7 +58,7 @@ export class Ledger {
   #now = 0;
   #reads = 0;
 
-  /** The time now, for a read that begins. */
+  /** Returns the start time for a read. */
   now(): number {
     return ++this.#now;
   }
@@ -95,7 +95,7 @@ export class Ledger {
     acknowledgedAt.set(write.node, [...(acknowledgedAt.get(write.node) ?? []), write]);
   }
 
-  /** The process of that node has ended, and another one has not begun yet. */
+  /** Call after the node's process has exited and before it restarts. */
   died(node: number): void {
     const now = ++this.#now;
     for (const { writes } of this.#keys.values()) {
@@ -103,17 +103,17 @@ export class Ledger {
     }
   }
 
-  /** What one node showed of a key, in answer to a read that began at that time. */
+  /** Records and checks a read that started at time `begun`. */
   read(node: number, key: string, shown: readonly string[], begun: number): void {
     this.#reads++;
     const history = this.#history(key);
     this.broken.push(...this.#unwritten(`node ${node} shows`, key, shown));
     for (const value of shown) {
-      const killer = history.writes.find(
+      const replacement = history.writes.find(
         (write) => write.outcome === "acknowledged" && write.node === node && write.ended < begun && write.saw.has(value),
       );
-      if (killer !== undefined)
-        this.broken.push(`${key}: node ${node} shows ${value} again, after it had acknowledged ${describe(killer)}`);
+      if (replacement !== undefined)
+        this.broken.push(`${key}: node ${node} shows ${value} again, after it had acknowledged ${describe(replacement)}`);
     }
     for (const write of history.acknowledgedAt.get(node) ?? []) {
       if (write.ended < begun && !shown.includes(write.value!) && !this.#mayBeGone(write))
@@ -126,12 +126,12 @@ export class Ledger {
     }
   }
 
-  /** What all nodes show when they have come to agree and no client writes. */
+  /** Checks the final contents, after the clients have stopped and the nodes have converged. */
   settle(contents: ReadonlyMap<string, readonly string[]>): void {
     for (const key of this.#keys.keys()) this.broken.push(...this.#problemsAt(key, contents.get(key) ?? []));
   }
 
-  /** Takes each value out of the contents in turn, and counts the losses that would have been noticed. Only of keys whose writes may excuse a loss. */
+  /** Tests the checker: removes each value in turn and counts the detected losses. Skips keys with a single write, which are trivial. */
   plantLosses(contents: ReadonlyMap<string, readonly string[]>): PlantedLosses {
     let planted = 0;
     let noticed = 0;
@@ -139,7 +139,13 @@ export class Ledger {
       const shown = writes.length > 1 ? (contents.get(key) ?? []) : [];
       for (const lost of shown) {
         planted++;
-        if (this.#problemsAt(key, shown.filter((value) => value !== lost)).length > 0) noticed++; // prettier-ignore
+        if (
+          this.#problemsAt(
+            key,
+            shown.filter((value) => value !== lost),
+          ).length > 0
+        )
+          noticed++;
       }
     }
     return { planted, noticed };
@@ -156,7 +162,7 @@ export class Ledger {
     return { writes: writes.length, acknowledged: of("acknowledged"), unknown: of("unknown"), reads: this.#reads };
   }
 
-  /** What is wrong when all nodes show these values of the key in the end. */
+  /** Returns the violations, given the final values of the key. */
   #problemsAt(key: string, shown: readonly string[]): string[] {
     const { writes } = this.#history(key);
     const problems = this.#unwritten("all nodes show", key, shown);
@@ -167,20 +173,20 @@ export class Ledger {
     }
     const missing = acknowledged.filter(({ value }) => value !== undefined && !shown.includes(value));
     const lost = missing.filter((write) => !this.#mayBeGone(write));
-    // Where each may have been replaced by the next, the last one tells of the loss for all.
+    // If the missing writes may have replaced each other in a chain, report only the last.
     if (lost.length === 0) lost.push(...missing.filter((write) => !this.#mayBeGone(write, shown)).slice(-1));
     return [...problems, ...lost.map((write) => `${key}: ${describe(write)} is lost; around it: ${around(write, writes)}`)];
   }
 
-  #unwritten(who: string, key: string, shown: readonly string[]): string[] {
+  #unwritten(subject: string, key: string, shown: readonly string[]): string[] {
     return shown.flatMap((value) => {
       const write = this.#history(key).byValue.get(value);
-      if (write === undefined) return [`${key}: ${who} ${value}, which nobody wrote there`];
-      return write.outcome === "refused" ? [`${key}: ${who} ${value}, which was refused`] : [];
+      if (write === undefined) return [`${key}: ${subject} ${value}, which was never written to this key`];
+      return write.outcome === "refused" ? [`${key}: ${subject} ${value}, which was rejected`] : [];
     });
   }
 
-  /** What the node had acknowledged before the deletion began, and what it names, is gone for a reason. */
+  /** A delete found nothing, so some other write must have replaced each value that it would have removed. */
   #checkNothing({ node, key, saw, isBlind, begun }: Write): void {
     const { byValue, acknowledgedAt } = this.#history(key);
     const named = isBlind ? [] : [...saw].map((value) => byValue.get(value)!);
@@ -192,8 +198,8 @@ export class Ledger {
   }
 
   /**
-   * Whether some other write saw this one, or may have: it need not be shown then. With what is shown in the end, that write must have left something
-   * too: its value, or a deletion, or a third write that replaced it, and so on. All of them took place after this one had begun.
+   * Whether another write may have replaced this one. If the final values are given, the chain of replacing writes must end in a final
+   * value or a delete. Every write in the chain took effect after this one began.
    */
   #mayBeGone(gone: Write, shownInTheEnd?: readonly string[]): boolean {
     const replaced = new Set([gone]);
@@ -223,7 +229,7 @@ function describe({ node, value, saw, isBlind }: Write): string {
   return `${isBlind ? "the blind " : "the "}${value === undefined ? "deletion" : `write of ${value}`} at node ${node}${seen}`;
 }
 
-/** The key's writes just before and after that one, with their times: what a reader needs to tell a loss from a wrong check. */
+/** Lists the neighbouring writes with their times, to help distinguish a real loss from a bug in the checker. */
 function around(lost: Write, writes: readonly Write[]): string {
   const at = writes.indexOf(lost);
   return writes

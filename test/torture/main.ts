@@ -1,41 +1,42 @@
-/**
- * `npm run torture -- KIND [COUNT] [FROM]`: the suites that take minutes or hours. `npm test` runs a bounded version of each; here they run in
- * full, and report their figures.
- */
+/** `npm run torture -- KIND [COUNT] [FROM]`: runs a full suite, which takes minutes or hours. `npm test` runs a bounded version of each. */
 import { cpus } from "node:os";
 
 interface Torture {
-  /** How many by default. */
+  /** The default number of cases. */
   readonly count: number;
   readonly what: string;
   load(): Promise<{
-    /** Resolves with the lines of its report, and whether all promises were kept. */
-    run(from: number, count: number, say: (line: string) => void): Promise<{ readonly kept: boolean }>;
+    /** `kept` is true if no violation was found. */
+    run(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }>;
   }>;
 }
 
 const kinds: Readonly<Record<string, Torture>> = {
   kill: { count: 300, what: "kill -9 of one of three nodes under load", load: () => import("./kill.ts") },
-  partition: { count: 200, what: "cut, slow and one-way networks, halted nodes", load: () => import("./partition.ts") },
+  partition: { count: 200, what: "partitions, slow and one-way networks, paused nodes", load: () => import("./partition.ts") },
   history: {
     count: 200,
-    what: "kills, halts and cuts, and every write and read held against the others",
+    what: "kills, pauses and partitions, with every read checked against the history",
     load: () => import("./history.ts"),
   },
   power: {
     count: 5_000,
-    what: "the disk after a power loss: what was synchronised, and any of the rest",
+    what: "power loss: synced data survives, unsynced sectors may be lost",
     load: () => import("./power.ts"),
   },
-  disk: { count: 60, what: "failing, full and slow disks at each call that writes", load: () => import("./disk.ts") },
+  disk: { count: 60, what: "failing, full and slow disks, for each system call that writes", load: () => import("./disk.ts") },
   damage: { count: 500, what: "data files with flipped, zeroed, overwritten and missing parts", load: () => import("./damage.ts") },
-  backup: { count: 100, what: "backups of a busy node, each restored; compactions and kills meanwhile", load: () => import("./backup.ts") },
-  members: { count: 1, what: "nine nodes in network namespaces: some part, move, leave and go off", load: () => import("./members.ts") },
-  clock: { count: 40, what: "clocks that are wrong by hours, step, and pass changes of summer time", load: () => import("./clock.ts") },
-  fuzz: { count: 500_000, what: "bad requests over sockets, and bodies that mean nothing", load: () => import("./fuzz.ts") },
+  backup: {
+    count: 100,
+    what: "backup and restore of a busy node, with concurrent compactions and kills",
+    load: () => import("./backup.ts"),
+  },
+  members: { count: 1, what: "nine nodes in network namespaces: partition, move, leave and power-off", load: () => import("./members.ts") },
+  clock: { count: 40, what: "clock skew, clock jumps and daylight saving changes", load: () => import("./clock.ts") },
+  fuzz: { count: 500_000, what: "malformed HTTP requests and meaningless bodies", load: () => import("./fuzz.ts") },
   soak: {
     count: 15,
-    what: "minutes of overwriting and deleting with a fault every 30 s; memory, files and descriptors",
+    what: "minutes of overwrites and deletes with a fault every 30 s; checks for leaks",
     load: () => import("./soak.ts"),
   },
 };
@@ -45,7 +46,7 @@ const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
 const isCount = (text: string): boolean => /^[1-9][0-9]{0,8}$/.test(text);
 if (kind === undefined || !isCount(count ?? "1") || !isCount(from)) {
   console.error(`Usage: npm run torture -- KIND [COUNT] [FROM]`);
-  for (const [each, { count: usual, what }] of Object.entries(kinds)) console.error(`  ${each.padEnd(10)} ${what}; ${usual} unless told`);
+  for (const [each, { count: usual, what }] of Object.entries(kinds)) console.error(`  ${each.padEnd(10)} ${what}; default ${usual}`);
   process.exitCode = 2;
 } else {
   console.log(`machine: ${cpus().length} × ${cpus()[0]?.model ?? "?"}, Node ${process.version}, ${process.platform}`);

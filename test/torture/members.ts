@@ -1,8 +1,9 @@
 /**
- * Nine machines, as far as the network goes: each node runs in a network namespace of its own, and all hang on one bridge. They are told of one member
- * only, two of them cannot reach each other, one moves to another address, one leaves, and one machine goes off.
+ * Nine nodes, each in its own network namespace, connected by one bridge. All join through one seed. Then two are partitioned, one changes
+ * its address, one leaves, and one is unplugged.
  *
- * The nodes run what `npm run build` has made. It needs Linux with `ip`, `unshare` and `nsenter`, and no rights: the namespaces belong to a user namespace that ends with the run.
+ * Run `npm run build` first. Requires Linux with `ip`, `unshare` and `nsenter`, but no privileges: the namespaces belong to a temporary
+ * user namespace.
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +14,7 @@ import { ROOT } from "../support/launch.ts";
 
 const NODES = 9;
 const NET = "10.77.0";
-const NOBODY = "02:00:00:00:00:99";
+const UNUSED_MAC = "02:00:00:00:00:99";
 const WAIT_MS = 120_000;
 
 interface Row {
@@ -22,9 +23,9 @@ interface Row {
   readonly state: string;
 }
 
-/** Begins again inside of the namespace, where there is no other network. */
-export async function run(from: number, count: number, say: (line: string) => void): Promise<{ readonly kept: boolean }> {
-  if (process.env["TORTURE_INSIDE"] !== undefined) return runInside(from, count, say);
+/** Restarts this script inside a new namespace, which has no other network. */
+export async function run(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }> {
+  if (process.env["TORTURE_INSIDE"] !== undefined) return runInside(from, count, log);
   const argv = [...process.execArgv, process.argv[1]!, "members", String(count), String(from)];
   const env = { ...process.env, TORTURE_INSIDE: "yes" };
   const child = spawn("unshare", ["--user", "--map-root-user", "--net", process.execPath, ...argv], { stdio: "inherit", cwd: ROOT, env });
@@ -32,14 +33,14 @@ export async function run(from: number, count: number, say: (line: string) => vo
   return { kept: code === 0 };
 }
 
-async function runInside(from: number, count: number, say: (line: string) => void): Promise<{ readonly kept: boolean }> {
+async function runInside(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }> {
   for (let round = from; round < from + count; round++) {
     const site = await Site.open();
     try {
-      await play(site, (line) => say(`round ${round}: ${line}`));
+      await play(site, (line) => log(`round ${round}: ${line}`));
     } catch (error) {
-      say(`round ${round}: BROKEN: ${(error as Error).message}`);
-      for (const machine of site.machines) say(`${machine.name}: ${machine.lines.slice(-8).join("\n  ")}`);
+      log(`round ${round}: BROKEN: ${(error as Error).message}`);
+      for (const machine of site.machines) log(`${machine.name}: ${machine.lines.slice(-8).join("\n  ")}`);
       return { kept: false };
     } finally {
       await site.close();
@@ -48,27 +49,27 @@ async function runInside(from: number, count: number, say: (line: string) => voi
   return { kept: true };
 }
 
-async function play(site: Site, say: (line: string) => void): Promise<void> {
+async function play(site: Site, log: (line: string) => void): Promise<void> {
   const [first, ...others] = site.machines as [Machine, ...Machine[]];
   first.start(["--peers="]);
-  await site.until("the first answers", () => first.members());
+  await site.until("the first node responds", () => first.members());
   for (const machine of others) machine.start([`--join=http://${first.address}:8001`]);
   const beganMs = performance.now();
-  await site.until("all know all", () => site.allKnow(NODES));
-  say(`nine nodes know each other ${seconds(beganMs)} s after their start; each was told of one`);
+  await site.until("all nodes know each other", () => site.allKnow(NODES));
+  log(`nine nodes know each other ${seconds(beganMs)} s after their start; each was given one seed`);
 
   const [third, fifth] = [site.machines[2]!, site.machines[4]!];
-  site.part(third, fifth);
+  site.partition(third, fifth);
   await site.until(
-    "the two miss each other",
+    "the two nodes report each other as down",
     async () => (await third.stateOf(fifth)) === "down" && (await fifth.stateOf(third)) === "down",
   );
   const writtenMs = performance.now();
   await third.put("from-three", "3");
-  await site.until("a write comes by way of others", () => fifth.get("from-three"));
-  say(`two that cannot reach each other: a write came by way of others after ${seconds(writtenMs)} s`);
+  await site.until("a write arrives through other nodes", () => fifth.get("from-three"));
+  log(`two partitioned nodes: a write arrived through other nodes after ${seconds(writtenMs)} s`);
   site.join(third, fifth);
-  await site.until("they meet again", () => site.allKnow(NODES));
+  await site.until("the two nodes reconnect", () => site.allKnow(NODES));
 
   const last = site.machines.at(-1)!;
   const id = (await first.members())!.find(({ name }) => name === last.name)!.id;
@@ -76,28 +77,28 @@ async function play(site: Site, say: (line: string) => void): Promise<void> {
   last.move(`${NET}.99`);
   const movedMs = performance.now();
   last.start([`--join=http://${third.address}:8001`]);
-  await site.until("the one that has moved is known", () => site.allKnow(NODES));
+  await site.until("all nodes know the moved node", () => site.allKnow(NODES));
   if ((await first.members())!.find(({ name }) => name === last.name)!.id !== id)
-    throw new Error("it should be the same member at its new address");
-  say(`a node at a new address is the same member, known to all ${seconds(movedMs)} s after its start`);
+    throw new Error("the moved node has a different member id");
+  log(`a node at a new address is the same member, known to all ${seconds(movedMs)} s after its start`);
 
   const [leaving, off] = [site.machines[6]!, site.machines[7]!];
   await leaving.put("only-here", "7");
   if ((await fetch(`http://${first.address}:8001/v1/members/leave?name=${leaving.name}`, { method: "POST" })).status > 202)
-    throw new Error("it should leave");
-  if ((await leaving.ended) !== 0) throw new Error("the process of a node that leaves ends with 0");
-  await site.until("one less", () => site.allKnow(NODES - 1, [leaving]));
+    throw new Error("the leave request failed");
+  if ((await leaving.ended) !== 0) throw new Error("the leaving node did not exit with code 0");
+  await site.until("the leaving node is removed", () => site.allKnow(NODES - 1, [leaving]));
   off.unplug();
-  await site.until("the machine is missed", async () => (await first.stateOf(off)) === "down");
+  await site.until("the unplugged node is down", async () => (await first.stateOf(off)) === "down");
   await fetch(`http://${first.address}:8001/v1/members/forget?name=${off.name}`, { method: "POST" });
-  await site.until("two less", () => site.allKnow(NODES - 2, [leaving, off]));
-  await site.until("what the one held that has left is everywhere", async () => {
+  await site.until("the unplugged node is removed", () => site.allKnow(NODES - 2, [leaving, off]));
+  await site.until("all nodes have the data of the node that left", async () => {
     const found = await Promise.all(
       site.machines.filter((machine) => machine !== leaving && machine !== off).map((machine) => machine.get("only-here")),
     );
     return found.every(Boolean);
   });
-  say("one has left and one is forgotten; the other seven hold everything");
+  log("one node has left and one was forgotten; the other seven have all the data");
 }
 
 class Site {
@@ -125,16 +126,16 @@ class Site {
     await rm(this.machines[0]!.folder, { recursive: true, force: true });
   }
 
-  /** Whether each of the others has so many members, all up. */
+  /** Whether every node not in `without` lists `count` members, all of them up. */
   async allKnow(count: number, without: readonly Machine[] = []): Promise<boolean> {
     const lists = await Promise.all(this.machines.filter((machine) => !without.includes(machine)).map((machine) => machine.members()));
     return lists.every((rows) => rows?.length === count && rows.every(({ state }) => state === "up"));
   }
 
-  part(one: Machine, other: Machine): void {
-    // What goes to a machine that does not exist is lost without a word.
-    one.ip(`neigh replace ${other.address} lladdr ${NOBODY} dev eth0 nud permanent`);
-    other.ip(`neigh replace ${one.address} lladdr ${NOBODY} dev eth0 nud permanent`);
+  partition(one: Machine, other: Machine): void {
+    // Packets to a nonexistent MAC address are dropped silently.
+    one.ip(`neigh replace ${other.address} lladdr ${UNUSED_MAC} dev eth0 nud permanent`);
+    other.ip(`neigh replace ${one.address} lladdr ${UNUSED_MAC} dev eth0 nud permanent`);
   }
 
   join(one: Machine, other: Machine): void {
@@ -142,9 +143,9 @@ class Site {
     other.ip(`neigh del ${one.address} dev eth0`);
   }
 
-  async until(what: string, isSo: () => Promise<unknown>): Promise<void> {
+  async until(what: string, condition: () => Promise<unknown>): Promise<void> {
     const untilMs = performance.now() + WAIT_MS;
-    while (!(await isSo())) {
+    while (!(await condition())) {
       if (performance.now() > untilMs) throw new Error(`waited ${WAIT_MS / 1_000} s until ${what}`);
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
@@ -156,7 +157,7 @@ class Machine {
   readonly folder: string;
   readonly lines: string[] = [];
   address: string;
-  /** It does nothing but keep the namespace. */
+  /** An idle process that keeps the namespace alive. */
   readonly #holder: ChildProcess;
   readonly #number: number;
   #node: ChildProcess | undefined;
@@ -215,14 +216,14 @@ class Machine {
   async end(): Promise<void> {
     this.#node?.kill("SIGKILL");
     await this.ended;
-    // With the namespace it would go as well, but some time later.
+    // The kernel would also remove the link with the namespace, but only after a delay.
     ip(`link delete wire${this.#number}`);
     this.#holder.kill("SIGKILL");
   }
 
   async members(): Promise<readonly Row[] | undefined> {
-    const told = await this.#ask("/v1/members");
-    return told === undefined ? undefined : ((await told.json()) as { members: Row[] }).members;
+    const response = await this.#request("/v1/members");
+    return response === undefined ? undefined : ((await response.json()) as { members: Row[] }).members;
   }
 
   async stateOf({ name }: Machine): Promise<string | undefined> {
@@ -231,14 +232,14 @@ class Machine {
 
   async put(key: string, body: string): Promise<void> {
     const { status } = await fetch(`http://${this.address}:8001/v1/kv/${key}`, { method: "PUT", body });
-    if (status !== 200) throw new Error(`${this.name} refused a write: ${status}`);
+    if (status !== 200) throw new Error(`${this.name} rejected a write: ${status}`);
   }
 
   async get(key: string): Promise<boolean> {
-    return (await this.#ask(`/v1/kv/${key}`))?.status === 200;
+    return (await this.#request(`/v1/kv/${key}`))?.status === 200;
   }
 
-  #ask(path: string): Promise<Response | undefined> {
+  #request(path: string): Promise<Response | undefined> {
     return fetch(`http://${this.address}:8001${path}`, { signal: AbortSignal.timeout(2_000) }).catch(() => undefined);
   }
 }

@@ -5,7 +5,7 @@ import { run } from "./partition.ts";
 
 const FAULTS = 3;
 
-test("nodes that were cut off, slowed down and halted agree afterwards, with nothing lost and nothing back", async (t) => {
+test("nodes converge after partitions, delays and pauses, without losing or resurrecting values", async (t) => {
   const { figures, report } = await runBounded(t, run, FAULTS);
   t.is(figures.faults, FAULTS);
   t.true(figures.acknowledged > 30 && figures.reads > 30, report);

@@ -1,4 +1,6 @@
-/** Starts a node on one image after the other and says what it holds, a line of JSON each; a process of its own, because an image may kill it. */
+/**
+ * Starts a node on each disk image and reports its contents as a line of JSON. This is a separate process because an image may crash it.
+ */
 import { createInterface } from "node:readline";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { startNode } from "../../lib/server/serve.ts";
@@ -9,20 +11,20 @@ export interface ImageTask {
 }
 
 export interface ImageReport {
-  /** Why the node does not start; undefined when it does. */
+  /** The startup error, if any. */
   readonly refused: string | undefined;
-  /** What was logged as a warning or an error. */
+  /** Logged warnings and errors. */
   readonly warnings: readonly string[];
-  /** In the order of the task's keys; null where there is nothing. */
+  /** In the order of the task's keys; null for a missing key. */
   readonly values: readonly (string | null)[];
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  process.stdout.write(`${JSON.stringify(await look(JSON.parse(line) as ImageTask))}\n`);
+  process.stdout.write(`${JSON.stringify(await check(JSON.parse(line) as ImageTask))}\n`);
 }
 process.exit(0);
 
-async function look({ folder, keys }: ImageTask): Promise<ImageReport> {
+async function check({ folder, keys }: ImageTask): Promise<ImageReport> {
   const warnings: string[] = [];
   const log = { write: (level: string, text: string) => void (/warn|error/.test(level) && warnings.push(text)) };
   try {

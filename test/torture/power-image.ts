@@ -1,8 +1,8 @@
 /**
- * The folder as a disk may hold it after the power went away at some moment: everything that was synchronised, and of the rest any sectors.
+ * Builds a possible state of the data folder after a power loss: all synced data, plus a random subset of the unsynced sectors.
  *
- * A sector of 512 bytes is written whole or not at all; a write of several may be torn anywhere. Writes that were not synchronised may reach the
- * disk in any order, later ones without earlier ones. Names come in their order, as journals keep them, and are safe when their folder was synchronised.
+ * A 512-byte sector is written atomically. Unsynced sectors may reach the disk in any order. Directory changes persist in order, as in a
+ * journaling file system, and are durable once the folder is synced.
  */
 import type { Prng } from "../../lib/sim/prng.ts";
 import type { DiskEvent } from "./power-trace.ts";
@@ -26,27 +26,27 @@ type NameEvent = Extract<DiskEvent, { readonly kind: "create" | "rename" }>;
 
 export interface Image {
   readonly files: ReadonlyMap<string, Buffer>;
-  /** Sectors that were not synchronised: how many there were, and how many of them are in the image. */
-  readonly loose: number;
+  /** The number of unsynced sectors, and how many of them are in the image. */
+  readonly unsynced: number;
   readonly kept: number;
 }
 
-/** The disk when the power goes away just before the event of that number. */
+/** The disk after a power loss just before event number `cut`. */
 export function imageAt(events: readonly DiskEvent[], cut: number, prng: Prng): Image {
   const disk = new Disk();
-  for (let i = 0; i < cut; i++) disk.take(events[i]!);
+  for (let i = 0; i < cut; i++) disk.apply(events[i]!);
   return disk.image(prng);
 }
 
 class Disk {
-  /** By the name that a file had first: renaming does not touch what is in it. */
+  /** Keyed by each file's original name, because a rename does not change its contents. */
   readonly #files = new Map<string, FileState>();
   readonly #firstName = new Map<string, string>();
   #names: NameEvent[] = [];
   #durableNames = new Map<string, string>();
   readonly #calls = new Map<number, () => void>();
 
-  take(event: DiskEvent): void {
+  apply(event: DiskEvent): void {
     switch (event.kind) {
       case "create":
         return this.#create(event);
@@ -67,10 +67,10 @@ class Disk {
       case "sync":
         return this.#sync(event);
       case "end":
-        if (event.fine) this.#calls.get(event.id)?.();
+        if (event.ok) this.#calls.get(event.id)?.();
         this.#calls.delete(event.id);
         return;
-      case "answer":
+      case "response":
         return;
     }
   }
@@ -79,17 +79,17 @@ class Disk {
     const names = new Map(this.#durableNames);
     for (const event of this.#names.slice(0, prng.between(0, this.#names.length))) rename(names, event, this.#first(event.file));
     const files = new Map<string, Buffer>();
-    let loose = 0;
+    let unsynced = 0;
     let kept = 0;
     for (const [name, first] of names) {
       const { durable, pending } = this.#files.get(first) ?? { durable: Buffer.alloc(0), pending: [] };
       let content: Buffer = Buffer.from(durable);
-      // Mostly some, at times nearly none or nearly all: a whole batch but its last page.
+      // Include the extremes, such as a complete batch except for its last page.
       const share = prng.pick([0, 0.05, 0.5, 0.5, 0.95, 1]);
       for (const { at, data } of pending) {
         for (let from = at; from < at + data.length;) {
           const to = Math.min(at + data.length, (Math.floor(from / SECTOR_BYTES) + 1) * SECTOR_BYTES);
-          loose++;
+          unsynced++;
           if (prng.chance(share)) {
             kept++;
             content = put(content, from, data.subarray(from - at, to - at));
@@ -99,7 +99,7 @@ class Disk {
       }
       files.set(name, content);
     }
-    return { files, loose, kept };
+    return { files, unsynced, kept };
   }
 
   #create(event: Extract<DiskEvent, { readonly kind: "create" }>): void {
@@ -125,7 +125,7 @@ class Disk {
   #file(name: string): FileState {
     const first = this.#first(name);
     const file = this.#files.get(first);
-    if (file === undefined) throw new Error(`${name} is used before it was made`);
+    if (file === undefined) throw new Error(`${name} is used before it was created`);
     return file;
   }
 
@@ -139,13 +139,13 @@ function rename(names: Map<string, string>, event: NameEvent, first: string): vo
   names.set(event.kind === "rename" ? event.to : event.file, first);
 }
 
-/** In the order in which they were written. */
+/** Makes these writes durable, in their original order. */
 function settle(file: FileState, done: readonly Pending[]): void {
   for (const { at, data } of file.pending.filter((pending) => done.includes(pending))) file.durable = put(file.durable, at, data);
   file.pending = file.pending.filter((pending) => !done.includes(pending));
 }
 
-/** A file grows by zeros. */
+/** Extends the file with zeros if needed. */
 function put(content: Buffer, at: number, data: Buffer): Buffer {
   const end = at + data.length;
   let target = content;

@@ -1,9 +1,8 @@
 /**
- * What strace has seen of a node, as events in their order: what was written to which file of the folder and where, what was synchronised, which
- * names were made, and when which answer left for a client.
+ * Parses a node's strace output into ordered events: writes, syncs, file creations, renames, and responses to clients.
  *
- * A call has a begin and an end, and others come between: what was begun may be on the disk, what was synchronised between a begin and an end of
- * fdatasync is there only after the end.
+ * Calls overlap, so each has a start and an end event. A write may be on disk as soon as it starts. It is only guaranteed to be durable
+ * when a later fdatasync has ended.
  */
 import { createReadStream } from "node:fs";
 import { createInterface } from "node:readline";
@@ -11,7 +10,7 @@ import { createInterface } from "node:readline";
 export type DiskEvent =
   | { readonly kind: "create"; readonly file: string; readonly truncate: boolean }
   | { readonly kind: "rename"; readonly file: string; readonly to: string }
-  /** `id` ties the end of a call to its begin. */
+  /** `id` links a call to its end event. */
   | {
       readonly kind: "write";
       readonly id: number;
@@ -21,16 +20,16 @@ export type DiskEvent =
       readonly isSync: boolean;
     }
   | { readonly kind: "sync"; readonly id: number; readonly file: string }
-  | { readonly kind: "end"; readonly id: number; readonly fine: boolean }
-  /** An answer begins to leave the node; the keys that it is about. */
-  | { readonly kind: "answer"; readonly keys: readonly string[] };
+  | { readonly kind: "end"; readonly id: number; readonly ok: boolean }
+  /** The node starts sending a response about these keys. */
+  | { readonly kind: "response"; readonly keys: readonly string[] };
 
 /** Traced calls; everything else runs at full speed (--seccomp-bpf). */
 export const TRACED = "openat,lseek,pwrite64,pwritev,write,writev,sendmsg,fdatasync,fsync,ftruncate,fallocate,msync,rename,mmap";
 
 interface Call {
   readonly name: string;
-  readonly words: string;
+  readonly args: string;
   id: number;
 }
 
@@ -46,7 +45,7 @@ class TraceReader {
   readonly #open = new Map<string, Call>();
   readonly #positions = new Map<string, number>();
   readonly #syncing = new Set<string>();
-  /** Calls that are events and have not ended. */
+  /** The ids of unfinished calls that produced an event. */
   readonly #begun = new Set<number>();
   #lastId = 0;
 
@@ -60,22 +59,22 @@ class TraceReader {
     if (resumed !== null) {
       const call = this.#open.get(pid);
       this.#open.delete(pid);
-      if (call !== undefined) this.#end({ ...call, words: call.words + resumed[1]! }, resultOf(resumed[1]!));
+      if (call !== undefined) this.#end({ ...call, args: call.args + resumed[1]! }, resultOf(resumed[1]!));
       return;
     }
     const begun = /^(\w+)\((.*)$/s.exec(rest);
     if (begun === null) return;
     const isUnfinished = rest.endsWith("<unfinished ...>");
-    const call = { name: begun[1]!, words: begun[2]!.replace(/ *<unfinished \.\.\.>$/, ""), id: ++this.#lastId };
+    const call = { name: begun[1]!, args: begun[2]!.replace(/ *<unfinished \.\.\.>$/, ""), id: ++this.#lastId };
     this.#begin(call);
     if (isUnfinished) this.#open.set(pid, call);
     else this.#end(call, resultOf(rest));
   }
 
-  #begin({ name, words, id }: Call): void {
-    const { fd, file } = this.#fileOf(words);
+  #begin({ name, args, id }: Call): void {
+    const { fd, file } = this.#fileOf(args);
     if (file === undefined) {
-      if (name === "write" || name === "writev" || name === "sendmsg") this.#answer(words);
+      if (name === "write" || name === "writev" || name === "sendmsg") this.#response(args);
       return;
     }
     const isSync = this.#syncing.has(`${fd} ${file}`);
@@ -87,34 +86,34 @@ class TraceReader {
       this.events.push({ kind: "sync", id, file });
       this.#begun.add(id);
     }
-    if (name === "pwrite64" || name === "pwritev") write(Number(/, (\d+)\)?(?: += .*)?$/.exec(words)?.[1]), bytesOf(words));
+    if (name === "pwrite64" || name === "pwritev") write(Number(/, (\d+)\)?(?: += .*)?$/.exec(args)?.[1]), bytesOf(args));
     if (name === "write" || name === "writev") {
       const at = this.#positions.get(`${fd} ${file}`) ?? 0;
-      const data = bytesOf(words);
+      const data = bytesOf(args);
       write(at, data);
       this.#positions.set(`${fd} ${file}`, at + data.length);
     }
     if (name === "ftruncate" || name === "fallocate" || name === "msync")
-      throw new Error(`${name} of ${file}: the images know nothing of it`);
-    if (name === "mmap" && words.includes("PROT_WRITE"))
-      throw new Error(`${file} is written through memory: the images know nothing of it`);
+      throw new Error(`${name} of ${file}: the disk model does not support this call`);
+    if (name === "mmap" && args.includes("PROT_WRITE"))
+      throw new Error(`${file} is written through a memory map, which the disk model does not support`);
   }
 
-  #end({ name, words, id }: Call, result: string): void {
-    const isFine = !result.startsWith("-1");
-    const { fd, file } = this.#fileOf(words);
-    if (name === "openat" && isFine) this.#opened(words, result);
-    if (name === "rename" && isFine) {
-      const [from = "", to = ""] = textsOf(words);
+  #end({ name, args, id }: Call, result: string): void {
+    const succeeded = !result.startsWith("-1");
+    const { fd, file } = this.#fileOf(args);
+    if (name === "openat" && succeeded) this.#opened(args, result);
+    if (name === "rename" && succeeded) {
+      const [from = "", to = ""] = textsOf(args);
       const renamed = this.#within(from);
       if (renamed !== undefined) this.#renamed(renamed, this.#within(to) ?? to);
     }
     if (file === undefined) return;
-    if (name === "lseek" && isFine) this.#positions.set(`${fd} ${file}`, Number(result));
-    else if (this.#begun.delete(id)) this.events.push({ kind: "end", id, fine: isFine });
+    if (name === "lseek" && succeeded) this.#positions.set(`${fd} ${file}`, Number(result));
+    else if (this.#begun.delete(id)) this.events.push({ kind: "end", id, ok: succeeded });
   }
 
-  /** Its descriptors stay as they are, and are shown with the new name from now on. */
+  /** Open descriptors stay valid, and strace shows them with the new name. */
   #renamed(file: string, to: string): void {
     this.events.push({ kind: "rename", file, to });
     for (const opened of [...this.#syncing]) {
@@ -123,19 +122,19 @@ class TraceReader {
     }
   }
 
-  #opened(words: string, result: string): void {
-    const file = this.#within(textsOf(words)[0] ?? "");
+  #opened(args: string, result: string): void {
+    const file = this.#within(textsOf(args)[0] ?? "");
     if (file === undefined) return;
     const fd = /^\d+/.exec(result)?.[0];
     this.#positions.set(`${fd} ${file}`, 0);
-    if (/O_DSYNC|O_SYNC/.test(words)) this.#syncing.add(`${fd} ${file}`);
+    if (/O_DSYNC|O_SYNC/.test(args)) this.#syncing.add(`${fd} ${file}`);
     else this.#syncing.delete(`${fd} ${file}`);
-    if (words.includes("O_CREAT")) this.events.push({ kind: "create", file, truncate: words.includes("O_TRUNC") });
+    if (args.includes("O_CREAT")) this.events.push({ kind: "create", file, truncate: args.includes("O_TRUNC") });
   }
 
-  /** The file that the call's descriptor stands for, when it is one of the folder. */
-  #fileOf(words: string): { readonly fd: string; readonly file: string | undefined } {
-    const [, fd = "", path = ""] = /^(\d+)<([^>]*)>/.exec(words) ?? /, (\d+)<([^>]*)>, (?:0|0x0)\)?/.exec(words) ?? [];
+  /** Resolves the call's descriptor to a file in the data folder, if it is one. */
+  #fileOf(args: string): { readonly fd: string; readonly file: string | undefined } {
+    const [, fd = "", path = ""] = /^(\d+)<([^>]*)>/.exec(args) ?? /, (\d+)<([^>]*)>, (?:0|0x0)\)?/.exec(args) ?? [];
     return { fd, file: this.#within(unescape(path)) };
   }
 
@@ -146,11 +145,11 @@ class TraceReader {
     return path.slice(this.#folder.length + 1);
   }
 
-  #answer(words: string): void {
-    const text = bytesOf(words).toString("latin1");
+  #response(args: string): void {
+    const text = bytesOf(args).toString("latin1");
     if (!/^HTTP\/1\.1 200 /.test(text)) return;
     const keys = Array.from(text.matchAll(/"key":"([^"]*)"/g), ([, key = ""]) => key);
-    if (keys.length > 0) this.events.push({ kind: "answer", keys });
+    if (keys.length > 0) this.events.push({ kind: "response", keys });
   }
 }
 
@@ -158,13 +157,13 @@ function resultOf(text: string): string {
   return /\) += (.*)$/s.exec(text)?.[1] ?? "";
 }
 
-/** All strings of a call, one after the other: the parts of a writev. */
-function bytesOf(words: string): Buffer {
-  return Buffer.concat(Array.from(words.matchAll(/"((?:\\x[0-9a-f]{2})*)"(\.\.\.)?/g), ([, text = "", cut]) => hex(text, cut)));
+/** Concatenates all string arguments, such as the parts of a writev. */
+function bytesOf(args: string): Buffer {
+  return Buffer.concat(Array.from(args.matchAll(/"((?:\\x[0-9a-f]{2})*)"(\.\.\.)?/g), ([, text = "", cut]) => hex(text, cut)));
 }
 
-function textsOf(words: string): string[] {
-  return Array.from(words.matchAll(/"((?:\\x[0-9a-f]{2})*)"/g), ([, text = ""]) => unescape(text));
+function textsOf(args: string): string[] {
+  return Array.from(args.matchAll(/"((?:\\x[0-9a-f]{2})*)"/g), ([, text = ""]) => unescape(text));
 }
 
 function hex(text: string, cut: string | undefined): Buffer {
@@ -172,7 +171,7 @@ function hex(text: string, cut: string | undefined): Buffer {
   return Buffer.from(text.replaceAll("\\x", ""), "hex");
 }
 
-/** Paths are printed as hexadecimal too by some versions. */
+/** Some strace versions also print paths in hexadecimal. */
 function unescape(text: string): string {
   return text.startsWith("\\x") ? Buffer.from(text.replaceAll("\\x", ""), "hex").toString() : text;
 }

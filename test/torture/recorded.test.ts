@@ -1,14 +1,14 @@
-/** The checker, held against what clients of three real nodes told it through ten kills, halts and cuts. */
+/** Tests the checker on a history recorded from three real nodes during ten faults. */
 import { readFileSync } from "node:fs";
 import test from "ava";
 import { replay } from "./recorded.ts";
 
 const recorded = readFileSync("test/torture/recorded-history.br");
 
-test("a recorded history raises no alarm, and nearly every value that is taken out of it does", (t) => {
+test("a recorded history has no violations, and nearly every simulated loss is detected", (t) => {
   const { ledger, contents } = replay(recorded);
   t.deepEqual(ledger.broken, []);
   t.true(ledger.counts().acknowledged > 500);
-  // The one that is left lies beside a value that was written at the same time, and may have replaced it.
+  // The one undetected value has a concurrent write that may have replaced it.
   t.deepEqual(ledger.plantLosses(contents), { planted: 33, noticed: 32 });
 });

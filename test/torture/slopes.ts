@@ -1,4 +1,4 @@
-/** What a process takes, sample by sample, and whether it grows: memory of its own, descriptors, the size of its data file. */
+/** Samples a process's memory, file descriptors and data file size, and estimates their growth. */
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -12,9 +12,9 @@ export interface Sample {
 
 export type Measure = Exclude<keyof Sample, "atMs">;
 
-const MS_OF_HOUR = 3_600_000;
+const HOUR_MS = 3_600_000;
 
-/** From /proc, so Linux only. Undefined when the process is not there. */
+/** Reads /proc, so it requires Linux. Resolves with undefined if the process has exited. */
 export async function sampleOf(pid: number, folder: string): Promise<Sample | undefined> {
   try {
     const [status, descriptors, file] = await Promise.all([
@@ -29,7 +29,7 @@ export async function sampleOf(pid: number, folder: string): Promise<Sample | un
   }
 }
 
-/** Of a straight line through the samples (least squares), for an hour. The first quarter is warming up. */
+/** Growth per hour by least squares. Ignores the first quarter of the samples as warm-up. */
 export function slopeOf(samples: readonly Sample[], measure: Measure): number {
   const settled = samples.slice(samples.length >> 2);
   const mean = (of: (sample: Sample) => number): number => settled.reduce((sum, sample) => sum + of(sample), 0) / settled.length;
@@ -37,10 +37,10 @@ export function slopeOf(samples: readonly Sample[], measure: Measure): number {
   const meanValue = mean((sample) => sample[measure]);
   const spread = mean(({ atMs }) => (atMs - meanMs) ** 2);
   if (settled.length < 2 || spread === 0) return 0;
-  return (mean((sample) => (sample.atMs - meanMs) * (sample[measure] - meanValue)) / spread) * MS_OF_HOUR;
+  return (mean((sample) => (sample.atMs - meanMs) * (sample[measure] - meanValue)) / spread) * HOUR_MS;
 }
 
-/** The highest of the last quarter. */
+/** The maximum over the last quarter of the samples. */
 export function lastOf(samples: readonly Sample[], measure: Measure): number {
   return Math.max(...samples.slice(-Math.ceil(samples.length / 4)).map((sample) => sample[measure]));
 }

@@ -3,16 +3,16 @@ import test from "ava";
 import { CALM } from "./bounded.ts";
 import { runSoak } from "./soak.ts";
 
-test("overwriting, deleting and faults leave nothing behind", async (t) => {
+test("overwrites, deletes and faults leak no resources", async (t) => {
   t.timeout(180_000);
   const lines: string[] = [];
   const figures = await runSoak({
     from: 1,
     rounds: 2,
-    faultsOfRound: 1,
+    faultsPerRound: 1,
     faultEveryMs: 2_000,
     clients: CALM,
-    say: (line) => lines.push(line),
+    log: (line) => lines.push(line),
   });
   t.log(lines.at(-1));
   t.deepEqual(figures.broken, [], lines.join("\n"));

@@ -1,6 +1,6 @@
 /**
- * A long run: three nodes, clients that overwrite and delete, a fault every half minute, and after each round all its keys deleted, so that the store
- * is empty again. What one node takes meanwhile (the one that is never killed) is to stay level: memory, descriptors, the data file.
+ * A long run of three nodes with overwrites, deletes and a fault every 30 seconds. Each round ends by deleting all its keys. One node is
+ * never killed; its memory, file descriptors and data file must not keep growing.
  */
 import { sleep } from "../e2e/support.ts";
 import { ask, startClients, type ClientsOptions } from "./clients.ts";
@@ -12,10 +12,10 @@ import { lastOf, sampleOf, slopeOf, type Sample } from "./slopes.ts";
 export interface SoakOptions {
   readonly from: number;
   readonly rounds: number;
-  readonly faultsOfRound: number;
+  readonly faultsPerRound: number;
   readonly faultEveryMs: number;
   readonly clients?: Pick<ClientsOptions, "thinkMs">;
-  readonly say: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface SoakFigures {
@@ -29,20 +29,20 @@ export interface SoakFigures {
 
 const SAMPLE_EVERY_MS = 1_000;
 const MIB = 1024 * 1024;
-/** Connections come and go; so many more at the end than there ever were is a leak. */
+/** The number of connections varies, but more descriptors than this indicate a leak. */
 const DESCRIPTORS_MAX = 200;
-/** A round's data is some hundred kilobytes, and an emptied store reuses its pages. */
+/** A round writes a few hundred kilobytes, and an emptied store reuses its pages. */
 const FILE_BYTES_MAX = 64 * MIB;
-/** What Node.js takes for a small server under load, several times. */
+/** Several times the memory of a small Node.js server under load. */
 const MEMORY_BYTES_MAX = 512 * MIB;
 
 /** `count` is minutes. */
-export function run(from: number, count: number, say: (line: string) => void): Promise<SoakFigures> {
-  return runSoak({ from, rounds: count, faultsOfRound: 2, faultEveryMs: 30_000, say });
+export function run(from: number, count: number, log: (line: string) => void): Promise<SoakFigures> {
+  return runSoak({ from, rounds: count, faultsPerRound: 2, faultEveryMs: 30_000, log });
 }
 
 export async function runSoak(options: SoakOptions): Promise<SoakFigures> {
-  const { from, rounds, say } = options;
+  const { from, rounds, log } = options;
   const figures: SoakFigures = { kept: true, rounds: 0, faults: 0, acknowledged: 0, samples: [], broken: [] };
   await withTeardown(async (t) => {
     const cluster = await startTortureCluster(t);
@@ -53,37 +53,44 @@ export async function runSoak(options: SoakOptions): Promise<SoakFigures> {
     t.teardown(() => clearInterval(sampling));
     for (let round = from; round < from + rounds && figures.broken.length === 0; round++) {
       await playRound(cluster, options, round, figures);
-      for (const line of figures.broken) say(line);
+      for (const line of figures.broken) log(line);
     }
   });
   const { samples, faults, acknowledged, broken } = figures;
   const limits = { descriptors: DESCRIPTORS_MAX, fileBytes: FILE_BYTES_MAX, memoryBytes: MEMORY_BYTES_MAX } as const;
   for (const [measure, most] of Object.entries(limits) as [keyof typeof limits, number][]) {
-    if (lastOf(samples, measure) > most) broken.push(`${measure} reached ${lastOf(samples, measure)}, ${most} at most`);
+    if (lastOf(samples, measure) > most) broken.push(`${measure} reached ${lastOf(samples, measure)}, the limit is ${most}`);
   }
   figures.kept = broken.length === 0;
   const mebibytes = (bytes: number): string => (bytes / MIB).toFixed(1);
-  say(
+  log(
     `${figures.rounds} rounds from seed ${from}, ${faults} faults, ${acknowledged} acknowledged writes, ${samples.length} samples of one node: memory ` +
       `${mebibytes(lastOf(samples, "memoryBytes"))} MiB (${mebibytes(slopeOf(samples, "memoryBytes"))} MiB an hour), ` +
       `file ${mebibytes(lastOf(samples, "fileBytes"))} MiB (${mebibytes(slopeOf(samples, "fileBytes"))} MiB an hour), ` +
-      `descriptors ${lastOf(samples, "descriptors")} (${slopeOf(samples, "descriptors").toFixed(1)} an hour); ${broken.length} broken promises`,
+      `descriptors ${lastOf(samples, "descriptors")} (${slopeOf(samples, "descriptors").toFixed(1)} an hour); ${broken.length} violations`,
   );
   return figures;
 }
 
 async function playRound(
   cluster: TortureCluster,
-  { faultsOfRound, faultEveryMs, clients: how }: SoakOptions,
+  { faultsPerRound, faultEveryMs, clients: clientOptions }: SoakOptions,
   round: number,
   figures: SoakFigures,
 ): Promise<void> {
   const ledger = new Ledger();
-  const clients = startClients({ urls: cluster.urls, ledger, seed: `soak ${round}`, prefix: `soak${round}/`, deletes: 0.4, ...how });
+  const clients = startClients({
+    urls: cluster.urls,
+    ledger,
+    seed: `soak ${round}`,
+    prefix: `soak${round}/`,
+    deletes: 0.4,
+    ...clientOptions,
+  });
   try {
-    for (let i = 0; i < faultsOfRound; i++) {
-      const fault = faultOf("soak", round * faultsOfRound + i, ["kill", "network", "pause"], [1, 2]);
-      await Promise.all([fault.carryOut(cluster, (node) => ledger.died(node)), sleep(faultEveryMs)]);
+    for (let i = 0; i < faultsPerRound; i++) {
+      const fault = faultOf("soak", round * faultsPerRound + i, ["kill", "network", "pause"], [1, 2]);
+      await Promise.all([fault.inject(cluster, (node) => ledger.died(node)), sleep(faultEveryMs)]);
       figures.faults++;
     }
   } finally {
@@ -94,7 +101,7 @@ async function playRound(
   await deleteAll(cluster, keys);
   const emptied = await agreedContents(cluster, keys);
   const left = [...emptied].filter(([, values]) => values.length > 0).map(([key]) => key);
-  if (left.length > 0) figures.broken.push(`round ${round}: ${left.length} keys are there after they were deleted, such as ${left[0]}`);
+  if (left.length > 0) figures.broken.push(`round ${round}: ${left.length} deleted keys are still present, such as ${left[0]}`);
   figures.broken.push(...new Set(ledger.broken));
   figures.acknowledged += ledger.counts().acknowledged;
   figures.rounds++;
@@ -104,9 +111,9 @@ async function deleteAll({ urls }: TortureCluster, keys: readonly string[]): Pro
   for (const [i, key] of keys.entries()) {
     const url = `${urls[i % urls.length]}/v1/kv/${encodeURIComponent(key)}`;
     for (let tries = 0; ; tries++) {
-      const answer = await ask(url, "DELETE", {});
-      if (answer?.status === 200 || answer?.status === 404) break;
-      if (tries > 10) throw new Error(`${key} cannot be deleted: ${answer?.text ?? "no answer"}`);
+      const response = await ask(url, "DELETE", {});
+      if (response?.status === 200 || response?.status === 404) break;
+      if (tries > 10) throw new Error(`${key} cannot be deleted: ${response?.text ?? "no response"}`);
     }
   }
 }

@@ -1,37 +1,37 @@
 /**
- * Programs that a suite needs beside Node, from Debian packages: installed when they are missing and this is root on a Debian. Where that cannot be,
- * the suite fails with a line that names the package; it is not skipped.
+ * External programs that tests need. A missing one is installed with apt-get when running as root. Otherwise the test fails with the name
+ * of the package; it is never skipped.
  */
 import { spawnSync } from "node:child_process";
 
-/** A program to look for, and the package that brings it. Both have the same name. */
+/** Each program has the same name as its Debian package. */
 export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell" | "curl" | "redis-server" | "mosquitto";
 
-/** Throws when the tool is not here and cannot be installed. */
+/** Throws if the tool is missing and cannot be installed. */
 export function needTool(tool: Tool): void {
-  needPackage(tool, () => isHere(tool));
+  needPackage(tool, () => isInstalled(tool));
 }
 
-/** The same for any package. `isThere`: what it brings can be used. */
+/** Like `needTool`, for any package. `isThere` checks whether it is installed. */
 export function needPackage(name: string, isThere: () => boolean): void {
   if (isThere()) return;
   const advice = `this suite needs the Debian package ${name}: install it (apt-get install ${name}), then run it again`;
-  if (process.getuid?.() !== 0) throw new Error(`${advice}; it is installed by itself only for root`);
-  if (!isHere("apt-get")) throw new Error(`${advice}; there is no apt-get here`);
-  const install = (): { readonly fine: boolean; readonly said: string } => apt(["install", "-y", "--no-install-recommends", name]);
+  if (process.getuid?.() !== 0) throw new Error(`${advice}; automatic installation requires root`);
+  if (!isInstalled("apt-get")) throw new Error(`${advice}; apt-get is not available`);
+  const install = (): { readonly ok: boolean; readonly output: string } => apt(["install", "-y", "--no-install-recommends", name]);
   let outcome = install();
-  // The lists of packages are missing in most images, or old.
-  if (!outcome.fine && apt(["update"]).fine) outcome = install();
-  if (!outcome.fine || !isThere()) throw new Error(`${advice}; apt-get failed: ${outcome.said.trim().split("\n").at(-1)}`);
+  // Most container images have missing or outdated package lists.
+  if (!outcome.ok && apt(["update"]).ok) outcome = install();
+  if (!outcome.ok || !isThere()) throw new Error(`${advice}; apt-get failed: ${outcome.output.trim().split("\n").at(-1)}`);
 }
 
-function isHere(program: string): boolean {
+function isInstalled(program: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
 }
 
-/** Suites run side by side: whoever comes second waits for the lock. */
-function apt(words: readonly string[]): { readonly fine: boolean; readonly said: string } {
+/** Suites run in parallel, so wait for the dpkg lock. */
+function apt(args: readonly string[]): { readonly ok: boolean; readonly output: string } {
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
-  const { status, stdout, stderr } = spawnSync("apt-get", ["-o", "DPkg::Lock::Timeout=120", "-q", ...words], { env, encoding: "utf8" });
-  return { fine: status === 0, said: `${stdout}\n${stderr}` };
+  const { status, stdout, stderr } = spawnSync("apt-get", ["-o", "DPkg::Lock::Timeout=120", "-q", ...args], { env, encoding: "utf8" });
+  return { ok: status === 0, output: `${stdout}\n${stderr}` };
 }

@@ -1,4 +1,4 @@
-/** One cell of the table in a process of its own, so that it can be ended when it takes too long and leaves no memory behind. */
+/** Runs one cell of the results table in its own process, so that it can be killed on a timeout and frees its memory. */
 import { runCell, type CellTask } from "./cell.ts";
 
 await runCell(JSON.parse(process.argv[2] ?? "{}") as CellTask, (report) => process.send?.(report));

@@ -1,4 +1,4 @@
-/** One cell of the table: a system, set up, loaded, changed on both sides while apart, reconciled, and looked at key by key. */
+/** One cell of the results table: loads a system, changes both sides during a partition, reconciles them, and checks every key. */
 import { createConcord } from "./concord.ts";
 import { createFullPush } from "./full-push.ts";
 import type { CreateSystem, Measured } from "./system.ts";
@@ -12,11 +12,11 @@ export interface CellTask extends WorkloadOptions {
   readonly system: SystemName;
 }
 
-/** "ready" is said when the counting begins. */
+/** "ready" marks the start of the measurement. */
 export type CellReport = "ready" | CellResult;
 
 export interface CellResult extends Measured {
-  /** Why the two sides are not what they have to be; undefined when they are. */
+  /** How the final contents differ from the expected ones, if they do. */
   readonly wrong: string | undefined;
 }
 
@@ -38,15 +38,15 @@ async function creatorOf(system: SystemName, keys: number): Promise<CreateSystem
   }
 }
 
-export async function runCell(task: CellTask, tell: (report: CellReport) => void): Promise<void> {
+export async function runCell(task: CellTask, send: (report: CellReport) => void): Promise<void> {
   const workload = createWorkload(task);
   const system = await (await creatorOf(task.system, task.keys))();
   await system.load(workload.before);
   for (const side of ["a", "b"] as const) for (const changes of workload.rounds[side]) await system.change(side, changes);
-  tell("ready");
+  send("ready");
   const measured = await system.reconcile();
   const wrong = (["a", "b"] as const).map(async (side) => differenceOf(side, await system.contents(side), workload.after, task.shape));
-  tell({ ...measured, wrong: (await Promise.all(wrong)).find((each) => each !== undefined) });
+  send({ ...measured, wrong: (await Promise.all(wrong)).find((each) => each !== undefined) });
   await system.close();
 }
 
@@ -60,6 +60,6 @@ export function differenceOf(
   const other = [...wanted].filter(([key, value]) => found.has(key) && found.get(key) !== value).length;
   const extra = [...found.keys()].filter((key) => !wanted.has(key)).length;
   if (missing + other + extra === 0) return undefined;
-  const returned = shape === "deleted" ? "deleted keys are back" : "keys are too many";
+  const returned = shape === "deleted" ? "deleted keys are back" : "keys are unexpected";
   return `on side ${side}, ${missing} keys are missing, ${other} hold another value, ${extra} ${returned}`;
 }

@@ -1,11 +1,11 @@
 /**
- * Two nodes of Concord, as `concord serve` starts them but in this process and in memory, each reached through a counting proxy.
+ * Two in-process Concord nodes with memory storage, connected through counting proxies.
  *
- * The network between them is cut, each finds that the other is dead, takes its changes, and the network heals. Counted is everything
- * from then on: the pings in which they find each other and see that their hashes differ, both repairs (each side pulls what it
- * lacks), and what is said until nothing more is. Two settings differ from a node's own, so that the time is that of the work and not of
- * waiting: the clock ticks every 10 ms, not every second, and a repair starts without a random delay. A node of everyday finds
- * the difference only with its next ping, within ten seconds by default.
+ * The nodes are partitioned, declare each other dead, and accept their changes. All traffic after the partition heals is counted: the pings
+ * that detect the difference, and the repairs in both directions.
+ *
+ * To measure work instead of waiting, the nodes tick every 10 ms and repair without a random delay. With default settings, a node detects
+ * the difference at its next ping, within ten seconds.
  */
 import { subscribe } from "node:diagnostics_channel";
 import { startNode, type RunningNode } from "../../../lib/server/serve.ts";
@@ -14,7 +14,7 @@ import { freePorts } from "../../support/nodes.ts";
 import { parts, startWatch, until, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
 
-/** Longer than any of these repairs, so that only one ping each way is counted, and short to wait for. */
+/** Longer than any of these repairs, so that only one ping per direction is counted. */
 const PING_EVERY_MS = 2_000;
 
 const TICK_EVERY_MS = 10;
@@ -79,7 +79,7 @@ export async function createConcord(): Promise<System> {
   };
 }
 
-/** The first leads to node a, the second to node b. */
+/** Returns the proxies in front of node a and node b. */
 async function openLinks(portA: number, portB: number, linkA = 0, linkB = 0): Promise<readonly [CountingProxy, CountingProxy]> {
   return [await startCountingProxy(`http://127.0.0.1:${portA}`, linkA), await startCountingProxy(`http://127.0.0.1:${portB}`, linkB)];
 }

@@ -1,6 +1,6 @@
 /**
- * Concord's own last resort, a full push, made to run although a cheaper way would do: each side asks the other for all that it
- * holds, page by page, and merges it. The stores, the merge and the messages over HTTP are those of the nodes; the pings are left out.
+ * Forces Concord's most expensive repair strategy: each side requests all entries of the other and merges them. It uses the real stores,
+ * merge and HTTP messages, but no pings.
  */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -20,7 +20,7 @@ import type { Change, Side } from "./workload.ts";
 const WRITES = 1_000;
 const HEADERS = { "content-type": "application/octet-stream" };
 
-/** Keys of the bench are ASCII, and so their own byte strings. */
+/** The benchmark's keys are ASCII, so they need no conversion to byte strings. */
 export async function createFullPush(): Promise<System> {
   const sides: Readonly<Record<Side, TestStore>> = { a: await openTestStore("a"), b: await openTestStore("b") };
   let requests = 0;
@@ -31,7 +31,7 @@ export async function createFullPush(): Promise<System> {
       incoming.on("data", (chunk: Buffer) => chunks.push(chunk));
       incoming.on("end", () => {
         const decoded = decodeFrame(Buffer.concat(chunks));
-        if (!decoded.ok || decoded.message.kind !== "repair-request") throw new Error("not a request of a repair");
+        if (!decoded.ok || decoded.message.kind !== "repair-request") throw new Error("not a repair request");
         outgoing.sendDate = false;
         outgoing.writeHead(200, HEADERS).end(encodeFrame(answerRequest(store, decoded.message)));
       });
@@ -45,8 +45,8 @@ export async function createFullPush(): Promise<System> {
   );
   const transports = links.map(({ url }) => createHttpTransport({ address: url, timeoutMs: 60_000 }));
   const bytes = (): number => links.reduce((sum, link) => sum + link.bytes().up + link.bytes().down, 0);
-  /** The store asks whom this link leads to. */
-  const pull = (asker: TestStore, link: number): Promise<PullResult> => pullAll(asker, links[link]!.url, transports[1 - link]!);
+  /** Repairs the store from the peer behind this link. */
+  const pull = (initiator: TestStore, link: number): Promise<PullResult> => pullAll(initiator, links[link]!.url, transports[1 - link]!);
 
   return {
     async load(before) {
@@ -76,7 +76,7 @@ export async function createFullPush(): Promise<System> {
   };
 }
 
-/** One full push into this store: ask, merge, persist, until it is over. */
+/** Runs one full repair of this store. */
 async function pullAll({ store, persist }: TestStore, from: string, transport: HttpTransport): Promise<PullResult> {
   const pull = new Pull(store, "full", REPLICA_DEFAULTS, false);
   for (let exchange = 1; ; exchange++) {

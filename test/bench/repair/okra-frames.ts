@@ -1,9 +1,9 @@
 // @ts-nocheck -- only `npm run bench` installs the packages that this file imports
-/** What crosses between two Okra trees, as bytes: frames of a length and a body; nodes, leaves and records as short as they can be said. */
+/** A compact wire format for two Okra trees: length-prefixed frames with nodes, leaves and records. */
 import type { Socket } from "node:net";
 import { hashEntry, type Key, type Node } from "@canvas-js/okra";
 
-/** A key, its stamp, and its value; undefined for a key that was deleted. */
+/** The value is undefined for a deleted key. */
 export interface OkraRecord {
   readonly key: string;
   readonly value: string | undefined;
@@ -47,12 +47,12 @@ export function readNode(bytes: Uint8Array): Node {
   return { level: bytes[0]!, hash: bytes.subarray(1, 1 + HASH_BYTES), key: key.length === 0 ? null : key };
 }
 
-/** Of one level: of leaves the key and the value, from which the hash follows; of the others the key and the hash. */
+/** Encodes nodes of one level: key and value for leaves, whose hash can be derived, and key and hash for inner nodes. */
 export function writeNodes(nodes: readonly Node[]): Uint8Array {
   return Buffer.concat(
     nodes.flatMap(({ level, key, hash, value }) => {
-      const said = level === 0 && value !== undefined ? value : hash;
-      return [Uint8Array.of(key?.length ?? 0), key ?? Buffer.alloc(0), said];
+      const payload = level === 0 && value !== undefined ? value : hash;
+      return [Uint8Array.of(key?.length ?? 0), key ?? Buffer.alloc(0), payload];
     }),
   );
 }
@@ -63,11 +63,11 @@ export function readNodes(bytes: Uint8Array, level: number): Node[] {
     const keyBytes = bytes[at]!;
     const key: Key = keyBytes === 0 ? null : bytes.subarray(at + 1, at + 1 + keyBytes);
     at += 1 + keyBytes;
-    // The first leaf of a tree has neither key nor value: it is its left edge, and travels as its hash.
-    const said = bytes.subarray(at, at + (level === 0 && key !== null ? STAMP_BYTES : HASH_BYTES));
-    at += said.length;
-    if (level === 0 && key !== null) nodes.push({ level, key, value: said, hash: hashEntry(key, said) });
-    else nodes.push({ level, key, hash: said });
+    // A tree's first leaf is a sentinel without key or value, so it is sent as its hash.
+    const payload = bytes.subarray(at, at + (level === 0 && key !== null ? STAMP_BYTES : HASH_BYTES));
+    at += payload.length;
+    if (level === 0 && key !== null) nodes.push({ level, key, value: payload, hash: hashEntry(key, payload) });
+    else nodes.push({ level, key, hash: payload });
   }
   return nodes;
 }

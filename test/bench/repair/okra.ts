@@ -1,15 +1,14 @@
 // @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
- * Okra: a prolly tree, that is a tree over the sorted keys whose pages are cut where hashes say so, so that equal ranges have equal
- * pages on both sides; a comparison walks down where they differ. Its package is the tree and the walk (`sync`) over a local and a
- * remote tree. It has no network and no rule for who is right. Both are added here in the way that costs it least:
+ * Okra is a prolly tree: a Merkle tree over sorted keys with content-defined page boundaries. Its `sync` descends into the pages that
+ * differ. It has no transport and no conflict rule, so this file adds the cheapest possible ones:
  *
- * - The tree holds of each key the stamp of its last write, nine bytes, and not the value, which would travel with every page. Leaves
- *   travel as keys and stamps, because their hashes follow from them; inner nodes as first keys and hashes. Binary frames on one socket.
- * - Side b walks. For each key that differs the later stamp wins; b then asks for the values that it lacks, and sends those that a lacks.
- * - A deletion is a stamp, marked, that stays in the tree for ever: without it the walk could not tell it from a key that is new.
+ * - The tree stores a nine-byte timestamp per key instead of the value. Leaves are sent as keys and timestamps, and inner nodes as first
+ *   keys and hashes, in binary frames on one socket.
+ * - Side b runs the sync, and the later timestamp wins. It then fetches the values that it lacks and sends those that a lacks.
+ * - A delete leaves a permanent tombstone, because otherwise it would look like a new key on the other side.
  *
- * The walk is the package's own, one page a round trip, which costs time on a real network that this machine does not show.
+ * The sync needs one round trip per page, which would be slower on a real network.
  */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
@@ -25,7 +24,7 @@ interface OkraSide {
   readonly values: Map<string, string>;
 }
 
-const ASK = { root: 0, children: 1, values: 2, take: 3 } as const;
+const REQUEST = { root: 0, children: 1, values: 2, take: 3 } as const;
 const NO_KEY = new Uint8Array();
 
 export async function createOkra(): Promise<System> {
@@ -60,7 +59,7 @@ export async function createOkra(): Promise<System> {
       const watch = startWatch();
       const socket = connect(link.port, "127.0.0.1").setNoDelay(true);
       await once(socket, "connect");
-      await reconcileFrom(sides.b, asker(socket));
+      await reconcileFrom(sides.b, requesterFor(socket));
       const times = watch();
       await untilQuiet(bytes);
       socket.destroy();
@@ -74,14 +73,14 @@ export async function createOkra(): Promise<System> {
   };
 }
 
-type Ask = (kind: number, body: Uint8Array) => Promise<Uint8Array>;
+type Requester = (kind: number, body: Uint8Array) => Promise<Uint8Array>;
 
-async function reconcileFrom(mine: OkraSide, ask: Ask): Promise<void> {
+async function reconcileFrom(mine: OkraSide, request: Requester): Promise<void> {
   const remote: SyncSource = {
-    getRoot: async () => readNode(await ask(ASK.root, NO_KEY)),
+    getRoot: async () => readNode(await request(REQUEST.root, NO_KEY)),
     getChildren: async (level: number, key: Key): Promise<Node[]> =>
-      readNodes(await ask(ASK.children, Buffer.concat([Uint8Array.of(level), key ?? NO_KEY])), level - 1),
-    // Asked of the local tree alone.
+      readNodes(await request(REQUEST.children, Buffer.concat([Uint8Array.of(level), key ?? NO_KEY])), level - 1),
+    // Only called on the local tree.
     getNode: () => null,
   };
   const wanted: Uint8Array[] = [];
@@ -92,19 +91,19 @@ async function reconcileFrom(mine: OkraSide, ask: Ask): Promise<void> {
       else theyLack.push(recordOf(mine, key, target));
     }
   });
-  if (wanted.length > 0) await apply(mine, readRecords(await ask(ASK.values, Buffer.from(JSON.stringify(wanted.map(textOf))))));
-  if (theyLack.length > 0) await ask(ASK.take, writeRecords(theyLack));
+  if (wanted.length > 0) await apply(mine, readRecords(await request(REQUEST.values, Buffer.from(JSON.stringify(wanted.map(textOf))))));
+  if (theyLack.length > 0) await request(REQUEST.take, writeRecords(theyLack));
 }
 
 function serve(socket: Socket, side: OkraSide, count: () => void): void {
-  const answerTo = async (frame: Buffer): Promise<Uint8Array> => {
+  const respondTo = async (frame: Buffer): Promise<Uint8Array> => {
     const body = frame.subarray(1);
     switch (frame[0]) {
-      case ASK.root:
+      case REQUEST.root:
         return side.tree.read((tree) => writeNode(tree.getRoot()));
-      case ASK.children:
+      case REQUEST.children:
         return side.tree.read((tree) => writeNodes(tree.getChildren(body[0]!, body.length === 1 ? null : body.subarray(1))));
-      case ASK.values: {
+      case REQUEST.values: {
         const keys = (JSON.parse(body.toString()) as string[]).map((key) => Buffer.from(key));
         return side.tree.read((tree) => writeRecords(keys.map((key) => recordOf(side, key, tree.get(key)!))));
       }
@@ -115,17 +114,17 @@ function serve(socket: Socket, side: OkraSide, count: () => void): void {
   };
   const reader = new FrameReader(socket, (frame) => {
     count();
-    void answerTo(frame).then((answer) => reader.send(answer));
+    void respondTo(frame).then((response) => reader.send(response));
   });
 }
 
-/** One question at a time, as the walk asks them. */
-function asker(socket: Socket): Ask {
-  let answered: (frame: Buffer) => void = () => undefined;
-  const reader = new FrameReader(socket, (frame) => answered(frame));
+/** The sync sends one request at a time. */
+function requesterFor(socket: Socket): Requester {
+  let onResponse: (frame: Buffer) => void = () => undefined;
+  const reader = new FrameReader(socket, (frame) => onResponse(frame));
   return (kind, body) => {
     reader.send(Buffer.concat([Uint8Array.of(kind), body]));
-    return new Promise((resolve) => (answered = resolve));
+    return new Promise((resolve) => (onResponse = resolve));
   };
 }
 
@@ -147,7 +146,7 @@ function recordOf({ values }: OkraSide, key: Uint8Array, stamp: Uint8Array): Okr
   return { key: textOf(key), value: values.get(textOf(key)), stamp };
 }
 
-/** Of two, the later write's is greater as a string of bytes. */
+/** A later write's stamp compares greater as bytes. */
 function stampOf(time: number, side: Side, deleted: boolean): Uint8Array {
   const stamp = Buffer.alloc(9);
   stamp.writeUIntBE(time, 0, 6);

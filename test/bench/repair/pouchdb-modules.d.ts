@@ -1,4 +1,4 @@
-/** As much of PouchDB's packages as the bench uses; they carry no types of their own. */
+/** Types for the parts of PouchDB that the benchmark uses. The packages include none. */
 declare module "pouchdb-core" {
   export interface Replicated {
     readonly ok: boolean;
@@ -6,7 +6,7 @@ declare module "pouchdb-core" {
   }
   export interface Row {
     readonly id: string;
-    /** Missing for a key that was never there. */
+    /** Absent if the key never existed. */
     readonly value?: { readonly rev: string };
     readonly doc: Readonly<Record<string, unknown>>;
   }

@@ -1,9 +1,8 @@
 /**
- * The routes of CouchDB that a replication by PouchDB calls, over a PouchDB in this process.
+ * The CouchDB routes that PouchDB replication needs, served from an in-process PouchDB.
  *
- * PouchDB's own server, express-pouchdb, is not used: it is of 2020, brings two hundred packages of that time, and sends more headers
- * than this does. What the routes take and give is PouchDB's and CouchDB's, and answers of a kilobyte and more are compressed, as there. In one
- * comparison of the two (10,000 keys, 100 of them changed) express-pouchdb's way took 37 kB and this one 40.
+ * This replaces express-pouchdb, which has two hundred outdated dependencies. With 100 of 10,000 keys changed, express-pouchdb used 37 kB
+ * and this server 40 kB.
  */
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -16,12 +15,12 @@ export interface PouchServer {
   close(): Promise<void>;
 }
 
-/** As express-pouchdb does, by the default of its compression. */
-const PACKED_FROM = 1024;
+/** Compress responses from this size on, as express-pouchdb does. */
+const COMPRESS_FROM_BYTES = 1024;
 
 export async function startPouchServer(database: Database, name: string): Promise<PouchServer> {
   let requests = 0;
-  const answerTo = async (incoming: IncomingMessage): Promise<unknown> => {
+  const respondTo = async (incoming: IncomingMessage): Promise<unknown> => {
     requests++;
     const body: unknown = JSON.parse((await textOf(incoming)) || "{}");
     const { pathname, searchParams } = new URL(incoming.url ?? "/", "http://localhost");
@@ -31,14 +30,14 @@ export async function startPouchServer(database: Database, name: string): Promis
     return route(database, incoming.method ?? "GET", rest.join("/"), searchParams, body as object);
   };
   const server = createServer((incoming, outgoing) => {
-    const send = (status: number, answer: unknown): void => {
-      const text = JSON.stringify(answer);
-      const isPacked = text.length >= PACKED_FROM && /\bgzip\b/.test(String(incoming.headers["accept-encoding"]));
-      const headers = { "content-type": "application/json", ...(isPacked ? { "content-encoding": "gzip" } : {}) };
-      outgoing.writeHead(status, headers).end(isPacked ? gzipSync(text) : text);
+    const send = (status: number, result: unknown): void => {
+      const text = JSON.stringify(result);
+      const isCompressed = text.length >= COMPRESS_FROM_BYTES && /\bgzip\b/.test(String(incoming.headers["accept-encoding"]));
+      const headers = { "content-type": "application/json", ...(isCompressed ? { "content-encoding": "gzip" } : {}) };
+      outgoing.writeHead(status, headers).end(isCompressed ? gzipSync(text) : text);
     };
-    answerTo(incoming).then(
-      (answer) => send(200, answer),
+    respondTo(incoming).then(
+      (result) => send(200, result),
       (error: { readonly status?: number; readonly name?: string; readonly message?: string }) =>
         send(error.status ?? 500, { error: error.name, reason: error.message }),
     );

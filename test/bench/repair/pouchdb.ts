@@ -1,10 +1,9 @@
 /**
- * PouchDB: one side replicates with the other over HTTP, both ways (`sync`), with its own replicator and defaults; the other side is a
- * PouchDB behind the routes of CouchDB (pouchdb-server.ts). Both are in memory. They were synced before, so the checkpoints are there.
+ * Two in-memory PouchDB databases that `sync` over HTTP (pouchdb-server.ts) with default settings. They were synced before, so both have
+ * checkpoints.
  *
- * It does not compare states: it reads the other's list of changes since the last checkpoint. That costs what has changed, whatever the
- * size of the store, as long as both sides kept their checkpoint; without one it reads the whole list. Each document carries the
- * hashes of its former revisions, and a deleted document is kept for ever.
+ * PouchDB reads the peer's change log since the last checkpoint instead of comparing states. The cost depends only on the changes, unless a
+ * checkpoint is lost. Each document carries its revision history, and deleted documents are kept forever.
  */
 import HttpAdapter from "pouchdb-adapter-http";
 import MemoryAdapter from "pouchdb-adapter-memory";
@@ -37,7 +36,7 @@ export async function createPouchdb(): Promise<System> {
         [...before].map(([key, value]) => ({ key, value })),
       );
       await sync({ batch_size: WRITES });
-      // Once more: each direction's checkpoint now stands behind what the other one brought.
+      // Sync again, so that each checkpoint also covers what the other direction wrote.
       await sync({});
     },
     async change(side, changes) {
@@ -72,6 +71,6 @@ async function write(database: Database, changes: readonly Change[]): Promise<vo
       return { _id: key, ...(revision === undefined ? {} : { _rev: revision }), ...(value === undefined ? { _deleted: true } : { value }) };
     });
     const results = await database.bulkDocs(docs);
-    if (results.some((result) => result.error !== undefined)) throw new Error("PouchDB refused a write");
+    if (results.some((result) => result.error !== undefined)) throw new Error("PouchDB rejected a write");
   }
 }

@@ -1,23 +1,23 @@
-/** What the bench asks of each system: two sides over a link that counts, and no more knowledge of the differences than they have. */
+/** The interface of a benchmarked system: two sides that reconcile over a counting link, without being given the differences. */
 import type { Change, Side } from "./workload.ts";
 
 export interface Measured {
-  /** Everything that the two sides' sockets carried, both ways, headers included. */
+  /** All socket traffic in both directions, including headers. */
   readonly bytes: number;
-  /** Requests and answers, each; of WebSockets and of frames on a socket, each message. */
+  /** Each request, response, WebSocket message or frame counts as one. */
   readonly messages: number;
-  /** From the first byte until both sides hold the same. */
+  /** From the first byte until both sides have converged. */
   readonly tookMs: number;
-  /** Of both sides together, in that time. Says more than the time where other programs run. */
+  /** The CPU time of both sides. On a busy machine it is more reliable than `tookMs`. */
   readonly cpuMs: number;
 }
 
 export interface System {
-  /** Both sides hold these, and have synced the way that they sync. Not counted. */
+  /** Loads the data and syncs both sides. Not measured. */
   load(before: ReadonlyMap<string, string>): Promise<void>;
-  /** While the link is cut. Not counted. */
+  /** Applies changes during the partition. Not measured. */
   change(side: Side, changes: readonly Change[]): Promise<void>;
-  /** The link is back: until nothing more crosses. */
+  /** Restores the link and measures until it is idle. */
   reconcile(): Promise<Measured>;
   contents(side: Side): Promise<ReadonlyMap<string, string>>;
   close(): Promise<void>;
@@ -25,14 +25,14 @@ export interface System {
 
 export type CreateSystem = () => Promise<System>;
 
-/** Nothing crossed for this long: it is over. */
+/** The link counts as idle after this long without traffic. */
 const QUIET_MS = 100;
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Starts now; say when it is over. */
+/** Starts a stopwatch. The returned function reads it. */
 export function startWatch(): () => Pick<Measured, "tookMs" | "cpuMs"> {
   const startedMs = performance.now();
   const used = process.cpuUsage();
@@ -51,7 +51,7 @@ export async function untilQuiet(count: () => number): Promise<void> {
   for (let last = -1; last !== count(); await pause(QUIET_MS)) last = count();
 }
 
-/** Parts of a list, in order. */
+/** Splits a list into chunks. */
 export function* parts<T>(all: readonly T[], length: number): Generator<readonly T[]> {
   for (let from = 0; from < all.length; from += length) yield all.slice(from, from + length);
 }

@@ -1,13 +1,11 @@
 // @ts-nocheck -- only `npm run bench` installs the packages that this file imports
 /**
- * TinyBase: two MergeableStores that synchronise over WebSockets through its own server, as its guide has it. The server is a relay that
- * holds nothing; the proxy lies between it and side a, so what is counted is what either side would send and receive on a direct link.
+ * Two TinyBase MergeableStores that sync over WebSockets through TinyBase's relay server, uncompressed as by default. The proxy is between
+ * the relay and side a, so it counts the traffic of a direct link.
  *
- * A MergeableStore compares hashes of all, then of tables, then of rows, then of cells, and one table that differs is compared by the
- * hashes of ALL its rows. So two forms are measured: one table with a row for each key, which is what a key-value store in it
- * would look like; and the rows spread over about as many tables as each then has rows, by the end of the key, which makes a tree
- * of it by hand. Nothing is compressed, which is the default of its server. It knows what a key-value store has no word for (tables, cells, schemas), and every cell carries a stamp of
- * its own. Deleted rows leave their stamps behind for ever.
+ * A MergeableStore compares hashes top-down, and sends the hashes of all rows of a table that differs. Two layouts are therefore measured:
+ * one table with a row per key, and about √N tables of √N rows. Every cell has its own timestamp, and those of deleted rows are kept
+ * forever.
  */
 import { createMergeableStore, type MergeableStore } from "tinybase";
 import { createWsSynchronizer, type WsSynchronizer } from "tinybase/synchronizers/synchronizer-ws-client";
@@ -18,12 +16,12 @@ import { startCountingProxy } from "../../support/counting-proxy.ts";
 import { startWatch, until, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
 
-/** Its default is 1 s, which a large table of hashes may exceed on a slow machine; the limit of the bench is the limit. */
+/** The default of 1 s is too short for a large table on a slow machine. */
 const REQUEST_TIMEOUT_S = 120;
 
 const CELL = "value";
 
-/** The table that a key's row lies in. */
+/** Maps a key to its table. */
 type TableOf = (key: string) => string;
 
 export function createTinybase(tables: number): () => Promise<System> {
@@ -57,7 +55,7 @@ async function createSystem(tableOf: TableOf): Promise<System> {
         tableOf,
         [...before].map(([key, value]) => ({ key, value })),
       );
-      // Stamps and hashes included, as an earlier synchronisation leaves them.
+      // Copies timestamps and hashes too, like an earlier sync.
       stores.b.applyMergeableChanges(stores.a.getMergeableContent());
       if (!isEqual()) throw new Error("TinyBase: the two stores differ before anything was changed");
     },

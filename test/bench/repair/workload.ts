@@ -1,5 +1,5 @@
 /**
- * What the two sides hold before, and what each changes while it cannot see the other: the same for every system, from one seed.
+ * The initial data and each side's changes during the partition, generated from a seed. The shapes:
  *
  *   random       keys picked at random, each overwritten once: half of them on one side, half on the other
  *   clustered    the same with keys that are neighbours in key order
@@ -7,7 +7,7 @@
  *   overwritten  keys picked at random, each overwritten ten times, on one side alone
  *   deleted      keys picked at random and deleted: half of them on one side, half on the other
  *
- * No key is changed on both sides: what becomes of true conflicts is a matter of taste, and the systems' tastes differ.
+ * No key is changed on both sides: the systems resolve conflicts differently.
  */
 import { createRandom } from "../../support/chance.ts";
 
@@ -22,13 +22,13 @@ export interface Change {
 }
 
 export interface Workload {
-  /** What both sides hold and have synced, in key order. */
+  /** The initial data of both sides, in key order. */
   readonly before: ReadonlyMap<string, string>;
-  /** What each side then does on its own, round after round; no round holds a key twice. */
+  /** Each side's changes, in rounds. A key occurs at most once per round. */
   readonly rounds: Readonly<Record<Side, readonly (readonly Change[])[]>>;
-  /** What both sides must hold in the end. */
+  /** The expected final data. */
   readonly after: ReadonlyMap<string, string>;
-  /** Bytes of the keys and values that at least have to cross; of a deletion the key alone. */
+  /** The minimum bytes to transfer: the changed keys and their values. */
   readonly payloadBytes: number;
 }
 
@@ -42,10 +42,10 @@ export interface WorkloadOptions {
   readonly seed: number;
 }
 
-/** A short record of JSON: the length of the other benches' values. */
+/** The same value size as in the other benchmarks. */
 const VALUE_CHARS = 80;
 
-/** Enough to show what a system carries of a history that nobody asked for. */
+/** Enough to reveal whether a system transfers obsolete history. */
 const OVERWRITES = 10;
 
 const ALPHABET = "abcdefghijklmnopqrstuvwxyz012345";
