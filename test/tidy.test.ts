@@ -1,18 +1,18 @@
 /**
- * The house rules, held by machine: first each rule against the project, then each rule against planted examples, so that a rule
- * that has stopped finding anything is noticed.
+ * Checks the project's structural rules. Each rule also runs against planted violations, so that a rule that no longer detects anything
+ * fails.
  */
 import test from "ava";
-import { checkFileSize, checkFunctionSize, checkGlobals, checkHeadComment, checkMarks, checkTests } from "./tidy/code.ts";
-import { checkCycles, checkDeadFiles, checkImports, libraries, librariesForPrograms } from "./tidy/imports.ts";
+import { checkFileSize, checkFunctionSize, checkGlobals, checkHeadComment, checkMarkers, checkTests } from "./tidy/code.ts";
+import { checkCycles, checkDeadFiles, checkImports, libraries } from "./tidy/imports.ts";
 import { createSource, importsOf, show, type Finding, type Source } from "./tidy/source.ts";
-import { checkTopLevel } from "./tidy/top.ts";
+import { checkFolders, checkTopLevel } from "./tidy/layout.ts";
 import { listFiles, readSources, readText, readTopLevel } from "./tidy/tree.ts";
 
 const product = readSources(["cmd", "lib"]);
 const everything = [...product, ...readSources(["test", "examples"])];
 
-test("the project: every import is one that the table allows", (t) => {
+test("the project: every import is allowed by the layer table", (t) => {
   t.deepEqual(show(checkImports(product)), []);
 });
 
@@ -24,7 +24,7 @@ test("the project: no dead files", (t) => {
   t.deepEqual(show(checkDeadFiles(everything)), []);
 });
 
-test("the project: what is simulated touches no clock, dice, timer, network or process", (t) => {
+test("the project: simulated code uses no clock, randomness, timer, network or process", (t) => {
   t.deepEqual(show(product.flatMap(checkGlobals)), []);
 });
 
@@ -32,26 +32,30 @@ test("the project: files and functions are short", (t) => {
   t.deepEqual(show([...product.flatMap(checkFileSize), ...product.flatMap(checkFunctionSize)]), []);
 });
 
-test("the project: every file of lib and cmd opens with its head comment", (t) => {
+test("the project: every file in lib and cmd starts with a head comment", (t) => {
   t.deepEqual(show(product.flatMap(checkHeadComment)), []);
 });
 
-test("the project: no marks of unfinished work", (t) => {
+test("the project: no markers of unfinished work", (t) => {
   const texts = ["cmd", "lib", "test", "examples", ".ci"].flatMap(listFiles).filter((path) => /\.(ts|mjs|md|sh)$/.test(path));
-  t.deepEqual(show(texts.flatMap((path) => checkMarks(path, readText(path)))), []);
+  t.deepEqual(show(texts.flatMap((path) => checkMarkers(path, readText(path)))), []);
 });
 
 test("the project: every test runs, and can fail", (t) => {
   t.deepEqual(show(everything.flatMap(checkTests)), []);
 });
 
-test("the project: the top level holds only what belongs there", (t) => {
+test("the project: the top level has no unexpected entries", (t) => {
   t.deepEqual(show(checkTopLevel(readTopLevel())), []);
 });
 
-test("the project: the dependencies are the libraries that have a home, and those for programs", (t) => {
+test("the project: lib has few folders, and no folder has too many files", (t) => {
+  t.deepEqual(show(checkFolders(["cmd", "lib"].flatMap(listFiles))), []);
+});
+
+test("the project: the dependencies in package.json match the library table", (t) => {
   const { dependencies } = JSON.parse(readText("package.json")) as { dependencies: Record<string, string> };
-  t.deepEqual(Object.keys(dependencies).sort(), [...Object.keys(libraries), ...librariesForPrograms].sort());
+  t.deepEqual(Object.keys(dependencies).sort(), Object.keys(libraries).sort());
 });
 
 // Planted examples.
@@ -59,7 +63,7 @@ test("the project: the dependencies are the libraries that have a home, and thos
 const plant = (path: string, ...lines: string[]): Source => createSource(path, lines.join("\n"));
 const messages = (findings: readonly Finding[]): string[] => findings.map(({ message }) => message);
 
-test("imports: all their forms are seen", (t) => {
+test("imports: every import syntax is detected", (t) => {
   const source = plant(
     "lib/core/a.ts",
     'import { b } from "./b.ts";',
@@ -84,7 +88,7 @@ test("imports: all their forms are seen", (t) => {
   );
 });
 
-const refusedImports: readonly (readonly [path: string, code: string, message: RegExp])[] = [
+const forbiddenImports: readonly (readonly [path: string, code: string, message: RegExp])[] = [
   [
     "lib/core/a.ts",
     'import "../cluster/repair/delta.ts";',
@@ -107,21 +111,21 @@ const refusedImports: readonly (readonly [path: string, code: string, message: R
   ["lib/index.ts", 'export * from "./sim/cluster.ts";', /^index may not import/],
   ["lib/sim/a.ts", 'import "../storage/memory.ts";', /^sim may not import/],
   ["lib/sim/a.ts", 'import { x } from "../cluster/repair/delta.ts";', /^sim may not import/],
-  ["lib/client/sdk/a.ts", 'import "left-pad";', /no home/],
+  ["lib/client/sdk/a.ts", 'import "left-pad";', /not in the library table/],
   ["cmd/kv.ts", 'import "../lib/core/kv.ts";', /^cmd may not import lib\/core\/kv\.ts: .*lib\/core\/errors\.ts/],
   ["cmd/kv.ts", 'import "../test/tidy/tree.ts";', /^cmd may not import/],
   ["lib/extras/a.ts", "", /belongs to no layer/],
 ];
 
-for (const [path, code, message] of refusedImports) {
-  test(`imports: refused: ${path}: ${code}`, (t) => {
+for (const [path, code, message] of forbiddenImports) {
+  test(`imports: rejected: ${path}: ${code}`, (t) => {
     const [finding, ...rest] = messages(checkImports([plant(path, code)]));
     t.regex(finding ?? "", message);
     t.deepEqual(rest, []);
   });
 }
 
-test("imports: what the table allows is not refused", (t) => {
+test("imports: allowed imports are accepted", (t) => {
   const sources = [
     plant("lib/core/data/digest.ts", 'import "node:crypto"; import "object-hash"; import "./dot.ts";'),
     plant("lib/cluster/replica/a.ts", 'import "../../core/dot.ts"; import "../repair/delta.ts"; import "../membership/member.ts";'),
@@ -134,7 +138,7 @@ test("imports: what the table allows is not refused", (t) => {
   t.deepEqual(show(checkImports(sources)), []);
 });
 
-test("cycles: found once, wherever the walk begins", (t) => {
+test("cycles: each is reported once, wherever the search starts", (t) => {
   const sources = [
     plant("lib/core/z.ts", 'import "./c.ts";'),
     plant("lib/core/c.ts", 'import "./a.ts";'),
@@ -146,7 +150,7 @@ test("cycles: found once, wherever the walk begins", (t) => {
   t.deepEqual(checkCycles(sources.slice(0, 2)), []);
 });
 
-test("dead files: only its own test is not enough; another's test, an example or a root is", (t) => {
+test("dead files: a root, an example or another file's test keeps a file alive, but its own test does not", (t) => {
   const sources = [
     plant("lib/index.ts", 'export * from "./core/used.ts";'),
     plant("cmd/main.ts", 'await import("./simulate.ts");'),
@@ -166,10 +170,10 @@ test("dead files: only its own test is not enough; another's test, an example or
     checkDeadFiles(sources).map(({ path }) => path),
     ["lib/core/dead.ts", "lib/core/orphan.ts"],
   );
-  t.deepEqual(checkDeadFiles(sources.slice(1)), [], "without its roots, a tree that is still growing is not judged");
+  t.deepEqual(checkDeadFiles(sources.slice(1)), [], "the check is skipped if a root is missing");
 });
 
-test("globals: found where they are used, with what to use instead", (t) => {
+test("globals: each use is reported with its line and an alternative", (t) => {
   const source = plant(
     "lib/core/a.ts",
     "const a = Date.now();",
@@ -188,10 +192,10 @@ test("globals: found where they are used, with what to use instead", (t) => {
       ...["7 uses globalThis", "7 uses performance", "7 uses Date"],
     ],
   );
-  t.regex(messages(checkGlobals(source))[0] ?? "", /take a Clock/);
+  t.regex(messages(checkGlobals(source))[0] ?? "", /use a Clock/);
 });
 
-test("globals: comments, strings and members of the same name are no use of them", (t) => {
+test("globals: comments, strings and members with the same name are ignored", (t) => {
   const source = plant(
     "lib/cluster/replica/a.ts",
     "/** Never Date.now(); see process. */",
@@ -203,7 +207,7 @@ test("globals: comments, strings and members of the same name are no use of them
   t.deepEqual(show(checkGlobals(source)), []);
 });
 
-test("globals: the rule covers what is simulated, and nothing else", (t) => {
+test("globals: the rule applies only to simulated code", (t) => {
   const uses = (path: string): number => checkGlobals(plant(path, "Date.now();")).length;
   const covered = [
     "lib/core/a.ts",
@@ -225,12 +229,12 @@ test("globals: the rule covers what is simulated, and nothing else", (t) => {
 
 const lines = (count: number): string[] => Array.from({ length: count }, (_, index) => `  f(${index});`);
 
-test("sizes: 600 lines in a file, not 601", (t) => {
+test("sizes: a file may have 600 lines, but not 601", (t) => {
   t.deepEqual(checkFileSize(plant("lib/a.ts", ...lines(600), "")), []);
   t.regex(messages(checkFileSize(plant("lib/a.ts", ...lines(601))))[0] ?? "", /has 601 lines/);
 });
 
-test("sizes: 70 lines in a function, not 71, of whatever form", (t) => {
+test("sizes: a function of any syntax may have 70 lines, but not 71", (t) => {
   t.deepEqual(checkFunctionSize(plant("lib/a.ts", "function f() {", ...lines(68), "}")), []);
   const forms = [
     "function big() {",
@@ -245,7 +249,7 @@ test("sizes: 70 lines in a function, not 71, of whatever form", (t) => {
   }
 });
 
-test("sizes: a factory is not charged for its methods, a function is for its callbacks", (t) => {
+test("sizes: named inner functions are counted separately, but callbacks are not", (t) => {
   const factory = [
     "function create() {",
     "  const one = () => {",
@@ -258,10 +262,10 @@ test("sizes: a factory is not charged for its methods, a function is for its cal
   ];
   t.deepEqual(show(checkFunctionSize(plant("lib/a.ts", ...factory))), []);
   const callback = ["function all() {", "  list.forEach(() => {", ...lines(68), "  });", "}"];
-  t.deepEqual(messages(checkFunctionSize(plant("lib/a.ts", ...callback))), ["all has 72 lines, 70 at most: name its parts"]);
+  t.deepEqual(messages(checkFunctionSize(plant("lib/a.ts", ...callback))), ["all has 72 lines; the limit is 70: extract functions"]);
 });
 
-test("head comments: required, before anything but the interpreter line", (t) => {
+test("head comments: required, and only a shebang may come first", (t) => {
   const count = (...text: string[]): number => checkHeadComment(plant("lib/a.ts", ...text)).length;
   t.is(count("/** What it is. */", "export {};"), 0);
   t.is(count("#!/usr/bin/env node", "/** What it is. */"), 0);
@@ -269,16 +273,16 @@ test("head comments: required, before anything but the interpreter line", (t) =>
   t.is(count('import "./b.ts";', "/** Too late. */"), 1);
 });
 
-test("marks: found in comments and in code", (t) => {
+test("markers: each marker of unfinished work is reported", (t) => {
   const marks = ["FIX" + "ME", "TO" + "DO", "XX" + "X"];
   const text = ["// all is well", ...marks.map((mark) => `// ${mark}: later`), "const TODOS = 1;"].join("\n");
   t.deepEqual(
-    checkMarks("lib/a.ts", text).map(({ line }) => line),
+    checkMarkers("lib/a.ts", text).map(({ line }) => line),
     [2, 3, 4],
   );
 });
 
-test("tests: skipped, exclusive, empty and vain ones are found", (t) => {
+test("tests: skipped, exclusive and unwritten tests and empty assertions are reported", (t) => {
   const source = plant(
     "test/a.test.ts",
     'test.only("a", f);',
@@ -293,7 +297,20 @@ test("tests: skipped, exclusive, empty and vain ones are found", (t) => {
   );
 });
 
-test("top level: strangers are found", (t) => {
+test("folders: lib may have 12 folders, but not 13", (t) => {
+  const folders = (count: number): string[] => Array.from({ length: count }, (_, index) => `lib/f${index}/inner/a.ts`);
+  t.deepEqual(checkFolders([...folders(12), "lib/index.ts", "cmd/cli/a.ts"]), []);
+  t.deepEqual(show(checkFolders(folders(13))), ["lib has 13 folders; the limit is 12: group related folders"]);
+});
+
+test("folders: a folder may directly contain 24 files, but not 25", (t) => {
+  const files = (folder: string, count: number): string[] => Array.from({ length: count }, (_, index) => `${folder}/${index}.ts`);
+  t.deepEqual(checkFolders([...files("lib/core", 24), ...files("lib/core/data", 24)]), []);
+  for (const folder of ["lib/core/data", "cmd"])
+    t.deepEqual(show(checkFolders(files(folder, 25))), [`${folder} has 25 files; the limit is 24: split it by subject`]);
+});
+
+test("top level: unexpected entries are reported", (t) => {
   const names = [".ci", ".npmrc", "LICENSE", "README.md", "cmd", "dist", "jest.config.js", "lib", "node_modules", "npm-debug.log", "src"];
   t.deepEqual(
     checkTopLevel(names).map(({ path }) => path),

@@ -10,7 +10,7 @@ import type { TlsIdentity, TlsPaths } from "../net/auth/tls-files.ts";
 import { invalid, permissionWarning } from "../net/auth/secret-file.ts";
 import { readTokens, type Tokens } from "../net/auth/tokens.ts";
 import { Verifier } from "../net/auth/verifier.ts";
-import { whyNotLocal } from "../net/auth/own-machine.ts";
+import { nonLocalReason } from "../net/auth/own-machine.ts";
 import type { Log } from "../core/ports.ts";
 import type { ConnectionAccess } from "../api/redis/connection.ts";
 import type { HttpTransportOptions } from "../net/transport/http.ts";
@@ -62,27 +62,28 @@ export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure 
     incoming(log) {
       if (keys === undefined && tls === undefined) return undefined;
       const verifier = keys && new Verifier(() => keys.value);
-      const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
+      const onDenied = (from: string, problem: string): void => denials.add(log, from, problem);
       incoming = createAccess({
         verifier,
         tokens: () => tokens?.value,
         clients,
         ownMachine,
         certificates: tls !== undefined,
-        onDenied: onRefused,
+        onDenied,
       });
       return incoming;
     },
     connecting(log) {
       if (keys === undefined && tls === undefined) return undefined;
-      const onRefused = (from: string, problem: string): void => denials.add(log, from, problem);
-      const whyNot = (socket: Socket): string | undefined => {
-        const isAllowed = clients !== "this machine" || whyNotLocal({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
+      const onDenied = (from: string, problem: string): void => denials.add(log, from, problem);
+      const denialFor = (socket: Socket): string | undefined => {
+        const isAllowed =
+          clients !== "this machine" || nonLocalReason({ socket, headers: {}, httpVersion: "1.1" }, ownMachine) === undefined;
         if (isAllowed) return undefined;
-        onRefused(socket.remoteAddress ?? "a closed connection", LOCAL_CLIENTS_ONLY);
+        onDenied(socket.remoteAddress ?? "a closed connection", LOCAL_CLIENTS_ONLY);
         return `DENIED ${LOCAL_CLIENTS_ONLY}`;
       };
-      return { tokens: tokens && (() => tokens.value), denialFor: whyNot, onDenied: onRefused };
+      return { tokens: tokens && (() => tokens.value), denialFor, onDenied };
     },
     about() {
       if (keys === undefined && tls === undefined) return {};

@@ -4,7 +4,7 @@
  * A certificate that peers would reject (expired, or signed by another CA) never replaces a valid one, because the node would be isolated
  * within seconds. At startup there is nothing to fall back on, so such a certificate is used with a warning.
  */
-import { readTlsFiles, whyRefused, type TlsIdentity, type TlsPaths } from "../net/auth/tls-files.ts";
+import { readTlsFiles, certificateProblem, type TlsIdentity, type TlsPaths } from "../net/auth/tls-files.ts";
 import { invalid } from "../net/auth/secret-file.ts";
 import type { Log } from "../core/ports.ts";
 import { Reloadable } from "./reloadable.ts";
@@ -29,8 +29,8 @@ const WARN_DAYS = [30, 7, 1] as const;
 export function openCertificate(paths: TlsPaths): Certificate {
   const read = (before?: TlsIdentity): TlsIdentity => {
     const renewed = readTlsFiles(paths);
-    const why = whyRefused(renewed, Date.now());
-    if (why === undefined || before === undefined || whyRefused(before, Date.now()) !== undefined) return renewed;
+    const why = certificateProblem(renewed, Date.now());
+    if (why === undefined || before === undefined || certificateProblem(before, Date.now()) !== undefined) return renewed;
     throw invalid(`peers would reject the certificate in ${paths.cert}: ${why}`);
   };
   const current = new Reloadable({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read });
@@ -51,7 +51,7 @@ export function openCertificate(paths: TlsPaths): Certificate {
         if (due < warned) log.write("warn", expiryText(daysLeft()));
         warned = due;
       };
-      const why = whyRefused(current.value, Date.now());
+      const why = certificateProblem(current.value, Date.now());
       if (why !== undefined && daysLeft() > 0) log.write("warn", `peers will reject this node's certificate: ${why}`);
       checkExpiry();
       timer = setInterval(checkExpiry, HOUR_MS);

@@ -54,10 +54,10 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
   const later = (afterMs: number, run: () => void): void => void setTimeout(run, afterMs).unref();
   const receive: Node["receive"] = (from, message, reply) => node().receive(from, message, reply);
   const unreachable: Node["unreachable"] = (to, why) => node().unreachable(to, why);
-  const visits = new ReversePolling({
+  const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,
-    visit: createHttpReversePoll(http, options.address),
+    poll: createHttpReversePoll(http, options.address),
     node: { receive, unreachable },
     membership: replica.membership,
     clock,
@@ -73,7 +73,7 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
   return {
     transport: {
       send(to, message) {
-        if (!isAtBroker(to)) visits.send(to, message);
+        if (!isAtBroker(to)) reversePolling.send(to, message);
         else if (broker === undefined) unreachable(to, "this node is not connected to a broker");
         else broker.send(to, message);
       },
@@ -85,8 +85,8 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
       get backlog() {
         return node().backlog;
       },
-      receive: (from, message, reply) => visits.request(from, message, reply),
-      visits,
+      receive: (from, message, reply) => reversePolling.request(from, message, reply),
+      reversePolling,
     },
     takePairs: (pairs) => base.memory.merge(pairs),
     get isBusy() {
@@ -94,25 +94,25 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
     },
     request: (to, peerRequest) => http.request(to, peerRequest),
     forget: (peer) => base.basePeers.forget(peer),
-    sideOf: (peer) => visits.sideOf(replica.membership.find(peer)?.route ?? peer),
+    sideOf: (peer) => reversePolling.sideOf(replica.membership.find(peer)?.route ?? peer),
     begin() {
       base = open();
       http.attach({
         receive(from, message) {
           // The connection leads back to this node. Reconnect, because a load balancer picks a node for each connection.
           if (message.kind === "pong" && message.instance === replica.self.instance) http.disconnect(from);
-          visits.receive(from, message);
+          reversePolling.receive(from, message);
         },
-        unreachable: (to, why) => visits.unreachable(to, why),
+        unreachable: (to, why) => reversePolling.unreachable(to, why),
         hungUp: (to) => node().hungUp(to),
         moving: (to, exchange, received) => node().moving(to, exchange, received),
         // A peer that uses reverse polls is unreachable, so the server at its address is something else.
-        sendToBasePeer: (to, message) => void (visits.sideOf(to) === "peer" || base.basePeers.send(to, message)),
+        sendToBasePeer: (to, message) => void (reversePolling.sideOf(to) === "peer" || base.basePeers.send(to, message)),
       });
       broker?.begin();
     },
     leave() {
-      visits.close();
+      reversePolling.close();
       base.basePeers.close();
     },
     async close() {

@@ -48,10 +48,10 @@ const RESPONSE_WAIT_MS = 3_000;
 /** How long to wait for the replies to the final pings. */
 const GOODBYE_MS = 1_000;
 /** How long a result is kept for a caller that is between two requests. */
-const RESULT_KEPT_MS = 1_000;
+const RESULT_RETENTION_MS = 1_000;
 const POLL_MS = 100;
 
-export const WHY_IT_STAYS: Readonly<Record<Exclude<LeaveResult, "left">, string>> = {
+export const LEAVE_FAILURE_MESSAGES: Readonly<Record<Exclude<LeaveResult, "left">, string>> = {
   "no-member-up": "this node stays: no other member is up to take over its data. Start one and leave again, or just stop this node",
   "members-too-old":
     "this node stays: no member that is up can confirm that it holds the data, which needs version 0.3.0. Upgrade one of them and leave again",
@@ -166,11 +166,11 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
       onResult = resolve;
       node().operate({ type: "leave" });
     });
-    if (result !== "left") throw new ConcordError("too-few-copies", WHY_IT_STAYS[result]);
+    if (result !== "left") throw new ConcordError("too-few-copies", LEAVE_FAILURE_MESSAGES[result]);
     const untilMs = performance.now() + GOODBYE_MS;
     do await pause(POLL_MS);
     while (membership.members().some(({ isUp, ping }) => isUp && ping !== undefined) && performance.now() < untilMs);
-    setTimeout(resolveLeft, RESULT_KEPT_MS);
+    setTimeout(resolveLeft, RESULT_RETENTION_MS);
   };
 
   const begin = (): Promise<void> => {
@@ -178,7 +178,7 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
       throw new ConcordError("invalid", "this node is the only member: there is no cluster to leave, and no other node holds its data");
     const begun = run();
     // A failure that no request has reported yet is kept, or a polling caller would start over without ever seeing it.
-    begun.catch(() => setTimeout(() => drop(begun), RESULT_KEPT_MS).unref());
+    begun.catch(() => setTimeout(() => drop(begun), RESULT_RETENTION_MS).unref());
     return begun;
   };
 

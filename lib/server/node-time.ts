@@ -10,7 +10,7 @@ import { decodeMeta } from "../core/rows/store-records.ts";
 import type { Clock, Log, StorageReader } from "../core/ports.ts";
 import type { ClockView } from "../core/interface/status.ts";
 import type { Store } from "../core/store/store.ts";
-import { decodeKept, encodeKept } from "../core/time/time-report.ts";
+import { decodeSavedTime, encodeSavedTime } from "../core/time/time-report.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { readBoot } from "../runtime/boot.ts";
 import { writeStateFile } from "./state-file.ts";
@@ -48,8 +48,8 @@ export interface NodeTimeDeps {
 
 export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeDeps): NodeTime {
   const path = folder === undefined ? undefined : join(folder, TIME_FILE);
-  const kept = path === undefined ? undefined : readSavedTime(path);
-  const options = { now: machine.now(), boot: readBoot, kept, stampMs: stampOf(storage), isEmpty: store.count === 0 };
+  const saved = path === undefined ? undefined : readSavedTime(path);
+  const options = { now: machine.now(), boot: readBoot, saved, stampMs: stampOf(storage), isEmpty: store.count === 0 };
   const time = new ClusterTime(options);
   const clock: Clock = { now: () => time.read(machine.now()) };
   const logClockOffset = createClockLines(log);
@@ -59,8 +59,8 @@ export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeD
     onTick() {
       const { monotonicMs } = clock.now();
       logClockOffset(time);
-      const fresh = time.takeKept(monotonicMs);
-      if (fresh !== undefined && path !== undefined) writeStateFile(path, encodeKept(fresh), "the cluster time", log);
+      const fresh = time.takeTimeToSave(monotonicMs);
+      if (fresh !== undefined && path !== undefined) writeStateFile(path, encodeSavedTime(fresh), "the cluster time", log);
     },
     about({ membership, time: timeExchange }) {
       const peers = membership.members().map((member) => [member.address, timeExchange.clockAheadMs(member)] as const);
@@ -101,9 +101,9 @@ export function offText(aheadMs: number): string {
   return `${text} ${aheadMs > 0 ? "ahead of" : "behind"}`;
 }
 
-function readSavedTime(path: string): ReturnType<typeof decodeKept> {
+function readSavedTime(path: string): ReturnType<typeof decodeSavedTime> {
   try {
-    return decodeKept(readFileSync(path, "utf8"));
+    return decodeSavedTime(readFileSync(path, "utf8"));
   } catch {
     return undefined;
   }

@@ -40,7 +40,7 @@ import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/att
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
-import { refusedOf, whyNotReady } from "./observability/health.ts";
+import { refusedOf, notReadyReason } from "./observability/health.ts";
 import { createHistory, type History } from "./observability/history.ts";
 import { lineOf, linesOfOpening } from "./observability/log-lines.ts";
 import { linkToBroker } from "./broker.ts";
@@ -202,11 +202,11 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const history = createHistory(clock, requests);
   const core = createCore(parts, options, history, () => stopping !== undefined);
   const { node, round, links, members } = core;
-  const notReady = () => (stopping === undefined ? whyNotReady(node, round.gate) : "the node is stopping");
-  const upkeep = createMaintenance({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
+  const notReady = () => (stopping === undefined ? notReadyReason(node, round.gate) : "the node is stopping");
+  const maintenance = createMaintenance({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
   const { metrics, ...reports } = createReports(parts, options, core, {
     history,
-    upkeep,
+    maintenance,
     requests,
     notReady,
     redis: () => redis,
@@ -224,7 +224,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     node.tick();
     time.onTick();
     history.onTick();
-    upkeep.onTick();
+    maintenance.onTick();
     round.check();
   };
   // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
@@ -265,12 +265,12 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.isDiscoveryDone !== false);
   const pace = createScrubPace(() => node);
-  const tallies = new EventCounters();
+  const counters = new EventCounters();
   let fail: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (fail = resolve));
 
   const onEvent = (event: ReplicaEvent): void => {
-    const line = tallies.add(event, performance.now()) ? lineOf(event) : undefined;
+    const line = counters.add(event, performance.now()) ? lineOf(event) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
     for (const listener of [kv, pace, observer, history, members]) listener.onEvent(event);
     if (event.kind === "push-dropped") links.forget(event.peer);
@@ -304,12 +304,12 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const forCommands = { kv: clientsKv, reserve, policies: store.policies, members: () => replica.membership.members() };
   const commands = createCommands({ ...parts, ...forCommands, clock, later, transport });
   links.begin();
-  return { node, kv, clientsKv, valueBytesMax, links, broker, round, pace, tallies, observer, members, commands, failed };
+  return { node, kv, clientsKv, valueBytesMax, links, broker, round, pace, counters, observer, members, commands, failed };
 }
 
 interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
   readonly history: History;
-  readonly upkeep: NodeMaintenance;
+  readonly maintenance: NodeMaintenance;
   readonly requests: AboutDeps["requests"];
   readonly notReady: () => string | undefined;
 }
@@ -317,38 +317,38 @@ interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
 /** Builds what the operator routes serve: status, health, metrics, events and the cluster view. */
 function createReports(parts: Parts, options: NodeOptions, core: Core, sources: ReportSources) {
   const { name, address, access, server, store, time } = parts;
-  const { node, kv, links, broker, tallies, observer, members } = core;
-  const { history, upkeep, requests, notReady, redis, grpc } = sources;
+  const { node, kv, links, broker, counters, observer, members } = core;
+  const { history, maintenance, requests, notReady, redis, grpc } = sources;
   const { clock } = time;
   const { replica } = node;
   const isReady = () => notReady() === undefined;
   const file = options.folder === undefined ? undefined : join(options.folder, DATA_FILE);
-  const network = { server, tallies, redis, grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
-  const metrics = createNodeMetrics({ ...network, upkeep: upkeep.families, version: VERSION, node, clock, file, isReady });
+  const network = { server, counters, redis, grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
+  const metrics = createNodeMetrics({ ...network, maintenance: maintenance.families, version: VERSION, node, clock, file, isReady });
   const attention = () => [
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members),
     ...access.attention(),
-    ...upkeep.attention(),
+    ...maintenance.attention(),
   ];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
   const others = () => ({
     version: VERSION,
     ready: isReady(),
-    refused: refusedOf(server.meter, tallies, store),
+    refused: refusedOf(server.meter, counters, store),
     attention: attention(),
     clock: time.about(replica),
     merge: options.merge ?? [],
     ...(broker && { mqtt: broker.view() }),
     ...access.about(),
-    ...upkeep.about(),
+    ...maintenance.about(),
   });
   const recent = { history: () => history.view(replica.membership), slowMs: () => history.slowMs };
   const about = createAbout({ folder: options.folder, requests, ...recent, others });
   const status = (withHistory: boolean) => ({ ...kv.status(), ...about(withHistory) });
   const cluster = createCluster({ name, address, replica, clock, links, status });
   const onRejected = (request: RejectedRequest): void => history.onRefused(request);
-  return { metrics, about, health, upkeep, events: observer, cluster, members, onRejected };
+  return { metrics, about, health, maintenance, events: observer, cluster, members, onRejected };
 }
 
 interface HandlerDeps {

@@ -22,7 +22,7 @@ export class Events {
   }
 
   /** True if an event keeps rescheduling itself without delay. A real node would be in a busy loop. */
-  get standsStill(): boolean {
+  get isStalled(): boolean {
     return this.#atOnce > AT_ONCE_MAX;
   }
 

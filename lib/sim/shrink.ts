@@ -45,8 +45,8 @@ export function sizeOf({ nodes, faults, operations }: Plan): number {
 export async function reduce<Item>(list: () => readonly Item[], accept: (rest: readonly Item[]) => Promise<boolean>): Promise<void> {
   for (let size = list().length; size >= 1; size = Math.floor(size / 2)) {
     for (let at = 0; at < list().length;) {
-      const taken = await accept([...list().slice(0, at), ...list().slice(at + size)]);
-      if (!taken) at += size;
+      const isAccepted = await accept([...list().slice(0, at), ...list().slice(at + size)]);
+      if (!isAccepted) at += size;
     }
   }
 }

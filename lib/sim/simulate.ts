@@ -75,7 +75,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
 async function run(world: World, untilMs: number): Promise<void> {
   if (world.hasPromisesToRun) await drain();
   while (world.failure === undefined && world.events.next(untilMs)) {
-    if (world.events.standsStill) world.fail("spins", "an event keeps repeating while no time passes");
+    if (world.events.isStalled) world.fail("spins", "an event keeps repeating while no time passes");
     if (!world.hasPromisesToRun) continue;
     world.hasPromisesToRun = false;
     await drain();

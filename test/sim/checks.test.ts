@@ -1,4 +1,4 @@
-/** Checks that cannot fail are worth nothing: each is fed the history that it is there to find. */
+/** Tests that the simulator's checks can fail: each check gets a history that it must detect. */
 import test from "ava";
 import { Context } from "../../lib/core/data/context.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
@@ -18,19 +18,19 @@ import { Prng } from "../../lib/sim/prng.ts";
 import { StoreObserver } from "../../lib/sim/checks/store-observer.ts";
 import { World } from "../../lib/sim/world/world.ts";
 
-interface Bench {
+interface Fixture {
   readonly world: World;
   readonly disk: Disk;
   readonly storage: Storage;
   readonly store: Store;
   readonly view: StoreObserver;
   readonly put: (key: string, text: string) => Change;
-  /** Ends the turn and makes its batch durable. */
+  /** Ends the write batch and makes it durable. */
   readonly flush: () => Promise<void>;
 }
 
-async function createBench(world = new World(generatePlan(1), false), name = "n1"): Promise<Bench> {
-  const disk = new Disk({ nowMs: () => world.events.nowMs, delayMs: () => 0, after: (_, happen) => happen() });
+async function createFixture(world = new World(generatePlan(1), false), name = "n1"): Promise<Fixture> {
+  const disk = new Disk({ nowMs: () => world.events.nowMs, delayMs: () => 0, after: (_, callback) => callback() });
   world.disks.set(name, disk);
   const storage = disk.open({ onSubmitted: () => view.endBatch() });
   const options = { name, digestKey: DEFAULT_DIGEST_KEY, random: new Prng(name), recentDeletionsMax: 10 };
@@ -38,10 +38,10 @@ async function createBench(world = new World(generatePlan(1), false), name = "n1
   const clock = new MachineClock(world.events).startTime(true);
   clock.now();
   const view: StoreObserver = new StoreObserver(world, name, clock, store);
-  const bench: Bench = {
+  const fixture: Fixture = {
     ...{ world, disk, storage, store, view },
     put(key, text) {
-      bench.view.submit([{ key, observed: undefined, records: [] }]);
+      fixture.view.submit([{ key, observed: undefined, records: [] }]);
       return store.put(key, { contentType: "", value: Buffer.from(JSON.stringify(text)), expiresAtMs: 0 }, EPOCH_MS);
     },
     async flush() {
@@ -49,11 +49,11 @@ async function createBench(world = new World(generatePlan(1), false), name = "n1
       store.markDurable();
     },
   };
-  return bench;
+  return fixture;
 }
 
-test("a good history breaks nothing", async (t) => {
-  const { world, put, flush, view, disk } = await createBench();
+test("a valid history passes all checks", async (t) => {
+  const { world, put, flush, view, disk } = await createFixture();
   const { dot } = put("a", "one");
   await flush();
   put("a", "two");
@@ -65,8 +65,8 @@ test("a good history breaks nothing", async (t) => {
   t.is(world.ledger.find(dot)?.fate, "gone");
 });
 
-test("a value that goes without a write that had seen it", async (t) => {
-  const { world, store, put, flush } = await createBench();
+test("detects a value that disappears although no write replaced it", async (t) => {
+  const { world, store, put, flush } = await createFixture();
   const { dot } = put("a", "one");
   await flush();
   store.drop(dot);
@@ -74,108 +74,108 @@ test("a value that goes without a write that had seen it", async (t) => {
   t.is(world.failure?.check, "value-lost");
 });
 
-test("a value that comes back, and one that was never written", async (t) => {
-  const bench = await createBench();
-  const other = await createBench(bench.world, "n2");
-  const { entry } = bench.put("a", "one");
-  await bench.flush();
+test("detects a resurrected value and a value that was never written", async (t) => {
+  const fixture = await createFixture();
+  const other = await createFixture(fixture.world, "n2");
+  const { entry } = fixture.put("a", "one");
+  await fixture.flush();
   other.store.merge(entry, new Context(), EPOCH_MS);
   await other.flush();
-  t.is(bench.world.failure, undefined);
-  bench.put("a", "two");
-  await bench.flush();
+  t.is(fixture.world.failure, undefined);
+  fixture.put("a", "two");
+  await fixture.flush();
   // As if the first value were new here.
-  bench.store.context.has = () => false;
-  bench.store.merge(entry, new Context(), EPOCH_MS);
-  await bench.flush();
-  t.is(bench.world.failure?.check, "value-returned");
+  fixture.store.context.has = () => false;
+  fixture.store.merge(entry, new Context(), EPOCH_MS);
+  await fixture.flush();
+  t.is(fixture.world.failure?.check, "value-returned");
 
-  const stranger = await createBench();
-  stranger.store.merge(entry, new Context(), EPOCH_MS);
-  await stranger.flush();
-  t.is(stranger.world.failure?.check, "value-from-nowhere");
+  const unrelated = await createFixture();
+  unrelated.store.merge(entry, new Context(), EPOCH_MS);
+  await unrelated.flush();
+  t.is(unrelated.world.failure?.check, "value-from-nowhere");
 });
 
-test("a value that the disk has lost may come back in the very turn that finds the loss", async (t) => {
-  const { world, store, put, flush } = await createBench();
+test("a value lost to disk damage may return in the same batch that records the loss", async (t) => {
+  const { world, store, put, flush } = await createFixture();
   const { dot, entry } = put("a", "one");
   await flush();
-  store.applyFix(losing(dot));
+  store.applyFix(lossOf(dot));
   store.merge(entry, new Context(), EPOCH_MS);
   await flush();
   t.is(world.failure, undefined);
   t.true(store.context.has(dot));
 });
 
-test("nodes are not equal before what they hold is durable", async (t) => {
-  const [one, other] = [await createBench(), await createBench()];
+test("nodes count as equal only once their state is durable", async (t) => {
+  const [one, other] = [await createFixture(), await createFixture()];
   t.true(areEqual([one, other]));
   const { entry, dot } = one.put("a", "one");
   await one.flush();
   other.store.merge(entry, new Context(), EPOCH_MS);
   t.is(other.store.summary().root, one.store.summary().root);
-  t.false(areEqual([one, other]), "a turn that gathers has no batch yet");
+  t.false(areEqual([one, other]), "the merge is not durable yet");
   await other.flush();
   t.true(areEqual([one, other]));
   for (const { store } of [one, other]) store.joinContext(Context.of([{ ...dot, counter: 2 }]));
   await one.flush();
-  t.false(areEqual([one, other]), "nor has a context that was joined a row");
+  t.false(areEqual([one, other]), "the joined context is not durable yet");
 });
 
-test("a value that counts as seen and is not there", async (t) => {
-  const bench = await createBench();
-  const other = await createBench(bench.world, "n2");
-  const { dot } = bench.put("a", "one");
-  await bench.flush();
+test("detects a value that is in the context but missing from the store", async (t) => {
+  const fixture = await createFixture();
+  const other = await createFixture(fixture.world, "n2");
+  const { dot } = fixture.put("a", "one");
+  await fixture.flush();
   other.store.joinContext(Context.of([dot]));
   await other.flush();
   other.view.checkSeen();
-  t.is(bench.world.failure?.check, "seen-but-missing");
+  t.is(fixture.world.failure?.check, "seen-but-missing");
 });
 
-test("a value that arrives before it is durable where it was written", async (t) => {
-  const bench = await createBench();
-  const other = await createBench(bench.world, "n2");
-  const { entry } = bench.put("a", "one");
+test("detects a value that is replicated before it is durable at its origin", async (t) => {
+  const fixture = await createFixture();
+  const other = await createFixture(fixture.world, "n2");
+  const { entry } = fixture.put("a", "one");
   other.store.merge(entry, new Context(), EPOCH_MS);
   await other.flush();
-  t.is(bench.world.failure?.check, "left-before-durable");
+  t.is(fixture.world.failure?.check, "left-before-durable");
 });
 
-test("an operation that no client asked for, and a sweep before its time", async (t) => {
-  const bench = await createBench();
-  bench.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: 0 }, EPOCH_MS);
-  t.is(bench.world.failure?.check, "order-of-operations");
+test("detects an operation that no client requested, and an early expiry", async (t) => {
+  const fixture = await createFixture();
+  fixture.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: 0 }, EPOCH_MS);
+  t.is(fixture.world.failure?.check, "order-of-operations");
 
-  const early = await createBench();
+  const early = await createFixture();
   early.view.submit([{ key: "a", observed: undefined, records: [] }]);
   early.store.put("a", { contentType: "", value: Buffer.from("1"), expiresAtMs: EPOCH_MS + 5_000 }, EPOCH_MS);
   early.store.sweep(EPOCH_MS + 6_000, 10, EPOCH_MS);
   t.is(early.world.failure?.check, "swept-early");
 });
 
-test("what only a lost disk knew is uncertain, and nothing else is", async (t) => {
-  const bench = await createBench();
-  const other = await createBench(bench.world, "n2");
-  const shared = bench.put("a", "one");
-  await bench.flush();
+test("only writes that were known solely to a lost disk become uncertain", async (t) => {
+  const fixture = await createFixture();
+  const other = await createFixture(fixture.world, "n2");
+  const shared = fixture.put("a", "one");
+  await fixture.flush();
   other.store.merge(shared.entry, new Context(), EPOCH_MS);
   await other.flush();
-  const lonely = bench.put("b", "two");
-  const deletion = bench.put("a", "three");
-  await bench.flush();
-  const fateOf = ({ dot }: Change) => [bench.world.ledger.find(dot)?.fate, bench.world.ledger.find(dot)?.uncertain];
+  const unreplicated = fixture.put("b", "two");
+  const deletion = fixture.put("a", "three");
+  await fixture.flush();
+  const fateOf = ({ dot }: Change) => [fixture.world.ledger.find(dot)?.fate, fixture.world.ledger.find(dot)?.uncertain];
   t.deepEqual(
-    [fateOf(shared), fateOf(lonely)],
+    [fateOf(shared), fateOf(unreplicated)],
     [
       ["gone", false],
       ["live", false],
     ],
   );
-  bench.disk.empty();
-  bench.world.recomputeFates();
+  fixture.disk.empty();
+  fixture.world.recomputeFates();
   t.deepEqual(
-    [fateOf(shared), fateOf(lonely), fateOf(deletion)],
+    [fateOf(shared), fateOf(unreplicated), fateOf(deletion)],
     [
       ["live", true],
       ["unknown", true],
@@ -184,18 +184,18 @@ test("what only a lost disk knew is uncertain, and nothing else is", async (t) =
   );
 });
 
-test("a value that the disk loses with a batch may leave at that moment; not later, and never as gone", async (t) => {
+test("a value lost to disk damage may be sent at the moment of the loss, but not later and never as a deletion", async (t) => {
   for (const { gone, waits, expected } of [
     { gone: false, waits: 0, expected: undefined },
     { gone: false, waits: 1, expected: "sent-before-durable" },
     { gone: true, waits: 0, expected: "sent-before-durable" },
   ]) {
-    const { world, disk, store, put, flush } = await createBench();
+    const { world, disk, store, put, flush } = await createFixture();
     const network = new Network(world);
     network.attach("n1", { disk, deliver: () => false, deliverReversePoll: () => false, unreachable: () => undefined });
     const { dot, entry } = put("a", "one");
     await flush();
-    store.applyFix(losing(dot));
+    store.applyFix(lossOf(dot));
     await flush();
     t.false(disk.knows(dot));
     world.events.next(world.events.nowMs + waits);
@@ -205,34 +205,34 @@ test("a value that the disk loses with a batch may leave at that moment; not lat
   }
 });
 
-test("a lost key may be said to be missing once it is known to be deleted, whatever is forgotten afterwards", async (t) => {
-  const { disk, store, put, flush } = await createBench();
+test("a lost key may be reported as absent once it is known to be deleted, even after a later loss", async (t) => {
+  const { disk, store, put, flush } = await createFixture();
   const { dot } = put("a", "one");
   await flush();
   disk.damage.hit("ea", disk.get("ea")!);
   put("b", "two");
   await flush();
   const isLost = () => disk.damage.lostOf("a").length > 0;
-  t.true(isLost(), "nobody has looked yet, and the context speaks for it");
-  store.applyFix(losing(dot));
+  t.true(isLost(), "the damage is undetected, and the context still covers the value");
+  store.applyFix(lossOf(dot));
   await flush();
-  t.true(isLost(), "it was set apart");
+  t.true(isLost(), "the key is quarantined");
   store.joinContext(Context.of([dot]));
   await flush();
-  t.false(isLost(), "it was deleted");
-  store.applyFix(losing(dot));
+  t.false(isLost(), "the key was deleted");
+  store.applyFix(lossOf(dot));
   await flush();
-  t.false(isLost(), "and that was forgotten");
+  t.false(isLost(), "the dot of the deleted value was lost again");
 });
 
-/** The disk has lost the only value of the key "a". */
-function losing(dot: Dot): ScrubFix {
+/** The scrub result for a disk that has lost the only value of key "a". */
+function lossOf(dot: Dot): ScrubFix {
   return { rows: [{ key: "ea", value: undefined }], lost: [{ dot, key: "a" }], marks: new Map(), tally: new Tally(DEFAULT_DIGEST_KEY) };
 }
 
-test("a disk: atomic batches, crashes, failures and copies", async (t) => {
+test("the simulated disk supports atomic batches, crashes, failures and copies", async (t) => {
   const queue: (() => void)[] = [];
-  const disk = new Disk({ nowMs: () => 0, delayMs: () => 1, after: (_, happen) => queue.push(happen) });
+  const disk = new Disk({ nowMs: () => 0, delayMs: () => 1, after: (_, callback) => queue.push(callback) });
   const value = Buffer.from("x");
   const write = (storage: Storage, key: string) =>
     storage.write([{ key, value }]).then(
@@ -241,7 +241,7 @@ test("a disk: atomic batches, crashes, failures and copies", async (t) => {
     );
   const first = disk.open({ onSubmitted: () => undefined });
   const written = write(first, "ea");
-  t.is(first.get("ea"), undefined, "not shown before it is durable");
+  t.is(first.get("ea"), undefined, "not visible before it is durable");
   queue.shift()!();
   t.is(await written, "durable");
   disk.takeCopy();
@@ -253,10 +253,10 @@ test("a disk: atomic batches, crashes, failures and copies", async (t) => {
   const second = disk.open({ onSubmitted: () => undefined });
   disk.state = "full";
   const refused = write(second, "ed");
-  queue.splice(0).forEach((happen) => happen());
+  queue.splice(0).forEach((callback) => callback());
   t.is(await refused, "ConcordError");
   disk.state = "well";
-  t.is(await write(second, "ee"), "ConcordError", "once refused, always refused");
+  t.is(await write(second, "ee"), "ConcordError", "after one failed write, all later writes fail");
   t.deepEqual(second.range("e", "f", 1), { rows: [{ key: "ea", value }], more: true });
   disk.restoreCopy();
   t.deepEqual([...disk.rows().keys()], ["ea"]);

@@ -1,22 +1,22 @@
-/** Rare schedules that long campaigns have found. The few hundred seeds of `npm test` would not come upon them. */
+/** Regression seeds: rare schedules found by long simulation runs. The few hundred seeds of `npm test` do not reach them. */
 import test from "ava";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 
 const FOUND: Record<string, readonly number[]> = {
-  "an answer that took seconds does not move a time that is right": [4132],
-  "a damaged record keeps no other expired value from being removed": [7921, 13_333],
-  "a row of the index that is damaged during the start does not end the node": [7733],
-  "a touch brings nothing back beside an older sibling": [11_130],
-  "a touch brings nothing back that was deleted beside a sibling, before a restart": [12_989],
+  "a reply delayed by seconds does not shift a correct cluster time": [4132],
+  "a damaged record does not block the removal of other expired values": [7921, 13_333],
+  "an index row that is damaged during startup does not stop the node": [7733],
+  "a touch does not resurrect a value next to an older sibling": [11_130],
+  "a touch does not resurrect a sibling that was deleted before a restart": [12_989],
   "a configured address is still pinged when its node was replaced": [16_110],
-  "a node that is back without its folder before it was missed is taken in": [2993],
-  "a node whose peers have gone draws no cluster id alone": [1664, 2273, 19_875],
+  "a node that returns with an empty folder before it is marked down is accepted": [2993],
+  "a node whose peers are gone does not generate a cluster id alone": [1664, 2273, 19_875],
   "a node and a copy of its folder do not get each other's messages": [9551],
-  "two groups that never met keep all promises once they have one name": [14_348, 17_301],
-  "a wrong guess of the time is not held against nodes that could not know better": [4453, 5628, 20_465],
-  "a read of two nodes may be refused when the other was forgotten a moment ago": [2902],
-  "a first node that restarts before it has heard the cluster's id is still a member": [927],
+  "two groups that never met pass all checks once they share a cluster name": [14_348, 17_301],
+  "the checks tolerate a wrong time estimate that the nodes could not have avoided": [4453, 5628, 20_465],
+  "a read from two nodes may be rejected if the other node was just forgotten": [2902],
+  "a first node that restarts before it has received the cluster id is still a member": [927],
   "an expired value that the last repair delivered is removed by the next sweep": [44_907, 45_967, 46_661],
   "a push that waited for a reverse poll may name a write that the disk has lost since": [49_621],
 };

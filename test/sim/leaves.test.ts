@@ -11,6 +11,6 @@ test.serial("nodes leave for good, return, leave together and give up, and nothi
     t.true(coverage.of(name) > 0, name);
 });
 
-test.serial("a node that leaves before the cluster has an id draws none of its own, and is accepted when it returns", async (t) => {
+test.serial("a node that leaves before the cluster has an id does not generate one, and is accepted when it returns", async (t) => {
   t.is((await simulate(generatePlan(79, { faults: ["leave", "reorder"] }))).failure, undefined);
 });

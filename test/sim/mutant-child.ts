@@ -1,10 +1,13 @@
-/** Runs the simulator until a seed fails, and says which, as often as mutants.ts asks. A process of its own, because a bug may break it in any way. */
+/**
+ * For each request from mutants.ts, runs the simulator until a seed fails and reports that seed. This is a separate process, because a
+ * planted bug may crash it.
+ */
 import { runSeeds } from "../../lib/sim/campaign.ts";
 import type { FaultName } from "../../lib/sim/plan.ts";
 import { CRASHED, type MutantResult } from "./mutant-verdict.ts";
 
-export interface Hunt {
-  /** The one that is switched on (mutant-switches.ts). */
+export interface Search {
+  /** The name of the bug to switch on (mutant-switches.ts). */
   readonly bug: string | undefined;
   readonly from: number;
   readonly count: number;
@@ -13,19 +16,19 @@ export interface Hunt {
 
 let current = { seeds: 0, seed: 0 };
 
-// A mutant may break in ways that no check foresees. That ends the hunt, and is no catch (mutant-verdict.ts).
-process.on("unhandledRejection", (error) => answer({ ...current, check: CRASHED, detail: String(error) }));
-process.on("message", (asked: Hunt) => void hunt(asked));
+// A crash ends the search, but does not count as catching the bug (mutant-verdict.ts).
+process.on("unhandledRejection", (error) => report({ ...current, check: CRASHED, detail: String(error) }));
+process.on("message", (request: Search) => void search(request));
 
-async function hunt({ bug, from, count, faults }: Hunt): Promise<void> {
+async function search({ bug, from, count, faults }: Search): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
   const onSeed = (done: number): void => void (current = { seeds: done + 1, seed: from + done });
   onSeed(0);
   const { seeds, failed } = await runSeeds({ from, count, limits: faults === undefined ? {} : { faults }, onSeed });
-  // What was thrown on the way is told first.
-  setImmediate(answer, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });
+  // Deferred, so that a pending unhandled rejection is reported first.
+  setImmediate(report, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });
 }
 
-function answer(result: MutantResult): void {
+function report(result: MutantResult): void {
   process.send!(result);
 }

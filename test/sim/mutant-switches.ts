@@ -1,26 +1,26 @@
 /**
- * Plants many bugs into one copy of a source, each behind a switch: the function that has the bug begins with "if this one is switched on", followed by
- * its whole body with the bug. So one process tries them all, with code that is optimised once.
+ * Plants many bugs in one copy of a source file, each behind a switch. The affected function starts with a conditional that contains a
+ * patched copy of its body. One process can then test all bugs, and the code is JIT-compiled only once.
  */
 import { createRequire } from "node:module";
 import type TypeScript from "typescript";
 import type { Mutant } from "./mutant-table.ts";
 
-// To import it, Node would first go through its nine megabytes twice.
+// With `import`, Node would first scan this 9 MB module twice.
 const ts = createRequire(import.meta.url)("typescript") as typeof TypeScript;
 
 type Bug = Pick<Mutant, "name" | "find" | "replace">;
 
-/** A bug is on while `globalThis.plantedBug` is its name. `left`: those that lie in no one function, and are not in the text. */
-export function withSwitches<B extends Bug>(text: string, bugs: readonly B[]): { readonly text: string; readonly left: readonly B[] } {
+/** A bug is on while `globalThis.plantedBug` equals its name. `unplanted` lists the bugs that are not inside a single function. */
+export function withSwitches<B extends Bug>(text: string, bugs: readonly B[]): { readonly text: string; readonly unplanted: readonly B[] } {
   const source = ts.createSourceFile("source.ts", text, ts.ScriptTarget.Latest);
-  const left: B[] = [];
+  const unplanted: B[] = [];
   const additions: { readonly at: number; readonly code: string }[] = [];
   for (const bug of bugs) {
     const from = text.indexOf(bug.find);
     const body = bodyAround(source, source, from, from + bug.find.length);
     if (body === undefined) {
-      left.push(bug);
+      unplanted.push(bug);
       continue;
     }
     const at = body.getStart(source) + 1;
@@ -28,10 +28,10 @@ export function withSwitches<B extends Bug>(text: string, bugs: readonly B[]): {
     additions.push({ at, code: `if (globalThis.plantedBug === ${JSON.stringify(bug.name)}) {${changed};return;}` });
   }
   additions.sort((a, b) => b.at - a.at);
-  return { text: additions.reduce((all, { at, code }) => all.slice(0, at) + code + all.slice(at), text), left };
+  return { text: additions.reduce((all, { at, code }) => all.slice(0, at) + code + all.slice(at), text), unplanted };
 }
 
-/** Of the innermost function that has all of the text between its braces. */
+/** The body of the innermost function that contains the whole range. */
 function bodyAround(source: TypeScript.SourceFile, node: TypeScript.Node, from: number, to: number): TypeScript.Node | undefined {
   return ts.forEachChild(node, (child) => {
     if (child.getStart(source) >= from || child.end <= to) return undefined;

@@ -1,9 +1,8 @@
 /**
- * The planted bugs: each a mistake that somebody could make in a weak hour, written as a replacement in one source file. The product has
- * no switch for them, so nothing of them can ever run by accident.
+ * The planted bugs: plausible mistakes, each written as a text replacement in one source file. The product contains no switches for them,
+ * so they cannot run by accident.
  *
- * `find` must occur exactly once; a mutant whose text is gone fails the command, so that the table grows old with the code and not
- * behind its back.
+ * `find` must occur exactly once. Otherwise the command fails, which keeps this table in step with the code.
  */
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
@@ -11,7 +10,7 @@ import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
-import { VISIT_MUTANTS } from "./mutants-of-visits.ts";
+import { REVERSE_POLL_MUTANTS } from "./mutants-of-reverse-poll.ts";
 import { TIME_MUTANTS } from "./mutants-of-time.ts";
 import { TOUCH_MUTANTS } from "./mutants-of-touches.ts";
 
@@ -47,7 +46,7 @@ const durability: readonly Mutant[] = [
     replace: "return (this.#inFlight === undefined || this.replica.store.pendingRows === 0) && !this.#open.isEmpty;",
   },
   {
-    name: "goes on after a failed batch",
+    name: "the node continues after a failed batch",
     file: "lib/cluster/node/node.ts",
     find: "(error: unknown) => this.#fail(error),",
     replace: `() => {
@@ -62,7 +61,7 @@ const durability: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "lost entries are not noticed, and the context speaks for them",
+    name: "lost entries are not detected, and the context still covers them",
     file: "lib/core/store/store-open.ts",
     find: "const finding = meta.count > SCRUB_AT_OPEN_MAX ? undefined : new Scrub(store).runToEnd();",
     replace: "const finding = undefined;",
@@ -71,27 +70,27 @@ const durability: readonly Mutant[] = [
 
 const visibility: readonly Mutant[] = [
   {
-    name: "lost entries are noticed, and the context is kept",
+    name: "lost entries are detected, but the context is kept",
     file: "lib/core/store/store-open.ts",
     find: "for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL]) await clear(storage, prefix);",
     replace: "for (const prefix of [INDEX, EXPIRY, SEVERAL]) await clear(storage, prefix);",
   },
   {
-    name: "a turn does not see its own writes",
+    name: "a write batch does not see its own writes",
     from: 2,
     file: "lib/core/rows/overlay.ts",
     find: "if (pending !== undefined) return pending;",
     replace: "",
   },
   {
-    name: "a turn does not see the batch that is on its way",
+    name: "a write batch does not see the batch in flight",
     from: 3,
     file: "lib/core/rows/overlay.ts",
     find: "return this.#writing.size === 0 ? undefined : this.#writing.get(key);",
     replace: "return undefined;",
   },
   {
-    name: "a reader is shown what is not yet durable",
+    name: "a reader sees data that is not yet durable",
     from: 3,
     file: "lib/cluster/node/kv.ts",
     find: "() => storage.get(entryAt(key))",
@@ -116,59 +115,59 @@ const causality: readonly Mutant[] = [
     replace: "if (this.#counter !== 9) this.#counter++;",
   },
   {
-    name: "a token counts for everything that the key holds",
+    name: "a token covers all values of the key",
     from: 3,
     file: "lib/core/store/local-write.ts",
     find: "if (policy === undefined) return observed;",
     replace: "if (policy === undefined) return dotsOf(before);",
   },
   {
-    name: "an incarnation is kept although another life of it goes on",
+    name: "an incarnation is kept although another process uses it",
     from: 4,
     file: "lib/core/store/store.ts",
-    find: "this.#dots.renounce();",
+    find: "this.#dots.rotate();",
     replace: "this.#touch();",
   },
   {
-    name: "a write forgets what its token had seen elsewhere",
+    name: "a write ignores the dots that its token saw on other nodes",
     from: 3,
     file: "lib/core/store/store.ts",
     find: "for (const seen of observed) this.#see(seen);",
     replace: "",
   },
   {
-    name: "a write says that it had seen what it had not",
+    name: "a write claims dots that it has not seen",
     from: 3,
     file: "lib/core/store/store.ts",
     find: "entry: { key, record, gone: observed } };",
     replace: "entry: { key, record, gone: [...observed, ...dotsOf(before)] } };",
   },
   {
-    name: "a merge keeps only what arrives",
+    name: "a merge keeps only the incoming values",
     from: 3,
     file: "lib/core/store/store.ts",
     find: "const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);",
     replace: "const merged = remove(theirs.length > 0 ? theirs : merge(before, this.context, theirs, theirContext), entry.gone);",
   },
   {
-    name: "a merge takes what was seen and removed here",
+    name: "a merge accepts values that were already removed here",
     from: 3,
     file: "lib/core/data/entry.ts",
     find: "else keepUnlessSeen(theirs[j++]!, myContext, merged);",
     replace: "else merged.push(theirs[j++]!);",
   },
   {
-    name: "concurrent values are told apart by their time alone",
+    name: "concurrent values are resolved by timestamp alone",
     file: "lib/core/data/entry.ts",
     find: "if (a.writer !== b.writer) return a.writer < b.writer ? -1 : 1;",
     replace: "if (a.writer !== b.writer) return 0;",
     from: 71,
   },
   {
-    name: "a clock far ahead drags the others along",
+    name: "a clock that is far ahead advances the other clocks",
     from: 84,
     file: "lib/core/data/time.ts",
-    find: "if (isFarAhead(heard, nowMs)) return last;",
+    find: "if (isFarAhead(received, nowMs)) return last;",
     replace: "",
   },
 ];
@@ -192,7 +191,7 @@ const digests: readonly Mutant[] = [
 
 const expiry: readonly Mutant[] = [
   {
-    name: "what has expired is removed without a dot",
+    name: "an expired value is removed without a dot",
     from: 2,
     file: "lib/core/store/store.ts",
     find: "const change = this.remove(key, [dot], nowMs);",
@@ -202,7 +201,7 @@ const expiry: readonly Mutant[] = [
         const change = undefined as Change | undefined;`,
   },
   {
-    name: "others' values are swept by this node's clock at once",
+    name: "values from other nodes are swept without a grace period",
     from: 2,
     file: "lib/core/store/expiry.ts",
     find: "=== ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;",
@@ -212,20 +211,20 @@ const expiry: readonly Mutant[] = [
 
 const operations: readonly Mutant[] = [
   {
-    name: "what a client demands is not looked at",
+    name: "the condition of a write is ignored",
     file: "lib/cluster/replica/operations.ts",
     find: "if (isDemanded && !isMet(",
     replace: 'if (isDemanded && condition.kind === "present" && !isMet(',
   },
   {
-    name: "a tag also names what has expired",
+    name: "a tag includes expired values",
     file: "lib/core/data/condition.ts",
     find: "tagOf(digestKey, key, dotsShown(unexpired, nowMs))",
     replace: "tagOf(digestKey, key, dotsShown(siblings, nowMs))",
     from: 60,
   },
   {
-    name: "a touch settles conflicts",
+    name: "a touch resolves conflicts",
     from: 10,
     file: "lib/cluster/replica/operations.ts",
     find: "observed: dotsOf(touches), isStored: true, touches }",
@@ -235,20 +234,20 @@ const operations: readonly Mutant[] = [
 
 const reads: readonly Mutant[] = [
   {
-    name: "a read counts a node too many",
+    name: "a read counts one node too many",
     file: "lib/cluster/replica/reads.ts",
     find: "if (1 + read.answered >= read.copies",
     replace: "if (2 + read.answered >= read.copies",
   },
   {
-    name: "a read is answered before what it brought is merged",
+    name: "a read returns before the fetched values are merged",
     file: "lib/cluster/replica/reads.ts",
     find: 'const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");',
     replace: "const outcome = { ...this.#store.merge({ ...entry, record: new Uint8Array(0), gone: [] }, new Context(), now.wallMs) };",
     from: 43,
   },
   {
-    name: "what the answerer of a read never heard of counts as deleted there",
+    name: "a read treats values that the peer never saw as deleted",
     file: "lib/cluster/replica/reads.ts",
     find: "held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot))",
     replace: "held.filter((dot) => !includesDot(live, dot))",
@@ -258,14 +257,14 @@ const reads: readonly Mutant[] = [
 
 const merging: readonly Mutant[] = [
   {
-    name: "a write that merges replaces only what its writer had read, and yet takes up all",
+    name: "a merging write absorbs all values but replaces only those its writer read",
     from: 6,
     file: "lib/core/store/local-write.ts",
     find: "if (policy === undefined) return observed;",
     replace: "if (policy !== undefined || true) return observed;",
   },
   {
-    name: "a write that merges takes up only what its writer had read",
+    name: "a merging write absorbs only the values that its writer read",
     file: "lib/core/store/local-write.ts",
     find: "return stored(policy, { contentType, value, held, read: observed, expiries, dot, stamp });",
     replace: `const readHeld = observed === undefined ? held : held.filter((sibling) => includesDot(observed, sibling.dot));
@@ -273,61 +272,61 @@ const merging: readonly Mutant[] = [
     from: 17,
   },
   {
-    name: "an increment begins from nothing",
+    name: "an increment starts from zero",
     from: 41,
     file: "lib/core/store/local-write.ts",
     find: "return increment(held, dot, input.increment);",
     replace: "return increment(held.length > 1 ? [] : held, dot, input.increment);",
   },
   {
-    name: "of a counter's shares the older is taken",
+    name: "the older share of a counter wins",
     file: "lib/core/policy/counter.ts",
     find: "if (share.counter > (joined.get(name)?.counter ?? 0)) joined.set(name, share);",
     replace: "if (share.counter < (joined.get(name)?.counter ?? Infinity)) joined.set(name, share);",
     from: 41,
   },
   {
-    name: "a key whose conflict has ended stays in the list of conflicts",
+    name: "a resolved key stays in the list of conflicts",
     from: 3,
     file: "lib/core/store/live-set.ts",
     find: "if (siblings.length > 1 !== before.length > 1) this",
     replace: "if (siblings.length > 1) this",
   },
   {
-    name: "what comes to a key that holds nothing is taken although it was seen before",
+    name: "an empty key accepts a value that was already seen",
     from: 17,
     file: "lib/core/store/arrival.ts",
     find: "if (context.has(dot) || dot.incarnation === incarnation) return undefined;",
     replace: "if (dot.incarnation === incarnation) return undefined;",
   },
   {
-    name: "a key that a client has written counts as new when a peer brings it",
+    name: "a key written by a client counts as new when a peer sends it",
     from: 2,
     file: "lib/core/store/live-set.ts",
     find: "this.#newKeys?.note(key);\n    this.#overlay.set(",
     replace: "this.#overlay.set(",
   },
   {
-    name: "a row that has changed its length is written as it was before",
+    name: "the row table packs its stale rows instead of its current rows",
     from: 2,
     file: "lib/core/rows/row-table.ts",
     find: "if (this.counts(row)) pack.addRow(rows, row);",
     replace: "if (!this.counts(row)) pack.addRow(rows, row);",
   },
   {
-    name: "a plain write leaves the old value in digest and index",
+    name: "a fast-path write leaves the old value in the digest and index",
     file: "lib/core/store/live-set.ts",
     find: "this.#setStoredLive(key, old, false);",
     replace: "",
   },
   {
-    name: "a key that a plain write has made counts as new when a peer brings it",
+    name: "a key created on the fast path counts as new when a peer sends it",
     file: "lib/core/store/live-set.ts",
     find: "this.#newKeys?.note(key);\n    this.#tally.keyCount++;",
     replace: "this.#tally.keyCount++;",
   },
   {
-    name: "a plain write takes several values for one",
+    name: "a fast-path write treats several values as one",
     from: 3,
     file: "lib/core/data/codec.ts",
     find: "record[0] !== 1 || ",
@@ -339,7 +338,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...[...durability, ...visibility, ...causality, ...digests, ...expiry],
   ...REPAIR_MUTANTS,
   ...DAMAGE_MUTANTS,
-  ...VISIT_MUTANTS,
+  ...REVERSE_POLL_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
   ...TOUCH_MUTANTS,

@@ -1,4 +1,4 @@
-/** What counts as the catch of a planted bug: each way in which one only seems to be caught. */
+/** Tests when a planted bug counts as caught, including the cases in which it only seems to be. */
 import { readFileSync } from "node:fs";
 import test from "ava";
 import { MUTANTS } from "./mutant-table.ts";
@@ -9,26 +9,26 @@ const BROKEN: MutantResult = { seeds: 5, seed: 5, check: "write-lost", detail: "
 const verdictOf = (result: Partial<MutantResult>, unchanged?: string): Promise<string | undefined> =>
   whyNotCaught({ ...BROKEN, ...result }, () => Promise.resolve(unchanged));
 
-test("a promise that is broken with the bug and kept without it is a catch", async (t) => {
+test("a bug is caught if a check fails with it and passes without it", async (t) => {
   t.is(await verdictOf({}), undefined);
   t.is(await verdictOf({ check: "node-failed", detail: "n1 stopped: Error: the count of its entries is -1" }), undefined);
 });
 
-test("a bug that nothing shows, a crash and a seed that fails anyway are none", async (t) => {
+test("a bug is not caught if it survives, only crashes, or its seed fails anyway", async (t) => {
   t.is(await verdictOf({ seeds: 2_000, seed: undefined, check: undefined }), "survived 2000 seeds");
   const crash = "ReferenceError: x is not defined\n    at y";
-  const why = "it crashes with seed 5, and breaks no promise: ";
+  const why = "seed 5 crashes without failing a check: ";
   t.is(await verdictOf({ check: CRASHED, detail: crash }), `${why}ReferenceError: x is not defined`);
   t.is(await verdictOf({ check: "node-failed", detail: `n1 stopped: ${crash}` }), `${why}n1 stopped: ReferenceError: x is not defined`);
   t.is(await verdictOf({}, "digest-wrong"), "seed 5 fails without the bug as well: digest-wrong");
 });
 
-test("faults are called by their names", (t) => {
+test("unknown fault names are rejected", (t) => {
   t.is(problemOf({ faults: ["loss", "flip-bits"] }), undefined);
-  t.regex(problemOf({ faults: ["los" as "loss"] }) ?? "", /^no fault is called "los": one of loss, duplicate, /);
+  t.regex(problemOf({ faults: ["los" as "loss"] }) ?? "", /^unknown fault "los": choose from loss, duplicate, /);
 });
 
-test("each planted bug still has its one place in the sources", (t) => {
+test("the text of each planted bug occurs exactly once in its source file", (t) => {
   const misplaced = MUTANTS.filter(({ file, find }) => readFileSync(file, "utf8").split(find).length !== 2);
   t.deepEqual(
     misplaced.map(({ name }) => name),

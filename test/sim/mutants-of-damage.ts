@@ -1,4 +1,4 @@
-/** The planted bugs of damaged records: of what leaves the context, of the marks, and of what readers are told. */
+/** Planted bugs in the handling of damaged records: context updates, quarantine marks and read results. */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 export const DAMAGE_MUTANTS: readonly Mutant[] = [
@@ -10,27 +10,27 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
     replace: "if (lost.length < 0) changed.add(lost[0]!.dot.incarnation);",
   },
   {
-    name: "lost dots leave the context, and not the disk's record of it",
+    name: "lost dots are removed from the context in memory but not on disk",
     file: "lib/core/store/quarantine.ts",
     find: "for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);",
     replace: "for (const { dot } of lost) this.#context.remove(dot);",
   },
   {
-    name: "the mark of a lost key does not outlive the process",
+    name: "the quarantine mark of a lost key does not survive a restart",
     file: "lib/core/store/quarantine.ts",
     find: "this.#overlay.set(markAt(key), encodeMark(joinMarks(known, mark)));",
     replace: "if (encodeMark(joinMarks(known, mark)).length < 0) this.#overlay.set(markAt(key), undefined);",
     from: 13,
   },
   {
-    name: "a lost key is shown as one that nobody wrote",
+    name: "a lost key is reported as never written",
     file: "lib/cluster/node/kv.ts",
     find: "if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);",
     replace: "",
     from: 13,
   },
   {
-    name: "a record that cannot be read is shown as one that is not there",
+    name: "an unreadable record is reported as absent",
     file: "lib/cluster/node/kv.ts",
     find: "    throw damagedReadError(error);",
     replace: "    return undefined as never;",

@@ -1,16 +1,16 @@
-/** Bugs in keys without a policy whose writes say themselves how they merge (store/local-write.ts). */
+/** Planted bugs in keys without a policy, where each write specifies how it merges (lib/core/store/local-write.ts). */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 export const PARTS_MUTANTS: readonly Mutant[] = [
   {
-    name: "what a write says of how it merges is not listened to",
+    name: "the merge mode of a write is ignored",
     from: 6,
     file: "lib/core/store/local-write.ts",
     find: "(input.parts ?? policyHeld(held))",
     replace: "policyHeld(held)",
   },
   {
-    name: "who counts in an object takes over what others have added",
+    name: "an increment of a property absorbs the shares of other nodes",
     from: 8,
     file: "lib/core/policy/parts.ts",
     find: "part.isShare === true && part.dot.incarnation === dot.incarnation && increments.has(part.name)",

@@ -1,4 +1,4 @@
-/** The planted bugs of membership and placement: addresses taken for nodes, nodes that meet late or never, a copied folder that nobody notices. */
+/** Planted bugs in membership: addresses mistaken for nodes, nodes that meet late or never, and undetected copies of a folder. */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 export const PEER_MUTANTS: readonly Mutant[] = [
@@ -10,21 +10,21 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     faults: ["spelled-peers"],
   },
   {
-    name: "a copied folder goes on under the id of its original",
+    name: "a copied folder keeps the id of its original",
     file: "lib/cluster/replica/identity.ts",
     find: "this.#id = newIncarnation(this.#random);",
     replace: "",
     faults: ["restart-twin"],
   },
   {
-    name: "the list of members is told to nobody",
+    name: "the member list is never gossiped",
     file: "lib/cluster/replica/member-exchange.ts",
     find: "if (known === hash) return",
     replace: "if (known !== undefined || hash !== undefined) return",
     faults: ["different-peers"],
   },
   {
-    name: "a node forms a cluster before it has met those that it was told of",
+    name: "a node forms a cluster before it has met all known members",
     from: 149,
     file: "lib/cluster/replica/member-exchange.ts",
     find: "if (this.#identity.hasId || this.#isWaiting) return;",
@@ -32,14 +32,14 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     faults: ["different-peers", "late-start", "split"],
   },
   {
-    name: "cluster identity: a node without an id is refused",
+    name: "cluster identity: a node without an id is rejected",
     file: "lib/cluster/membership/cluster-identity.ts",
     find: 'if (either((one) => one.ids.length === 0)) return "together";',
     replace: 'if (a.ids.length + b.ids.length === 0) return "together";',
     faults: ["different-peers"],
   },
   {
-    name: "cluster identity: a first node that has lost its folder is not taken back",
+    name: "cluster identity: a first node that lost its folder is not readmitted",
     from: 36,
     file: "lib/cluster/membership/cluster-identity.ts",
     find: "one.isAlone && (one.isNew || other.knowsYourAddress)",
@@ -47,7 +47,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     faults: ["different-peers", "restart-empty"],
   },
   {
-    name: "one of the peers is taken for one that holds nothing",
+    name: "one peer is treated as storing no data",
     file: "lib/core/data/placement.ts",
     find: "holdersOf: (_partition, peers) => peers,",
     replace: "holdersOf: (_partition, peers) => peers.slice(1),",

@@ -1,4 +1,4 @@
-/** The planted bugs of repairs: of the exchange, of the sketch, and of the messages that carry both. The others are in mutant-table.ts. */
+/** Planted bugs in repair: the exchange, the sketch and their messages. mutant-table.ts collects all planted bugs. */
 import type { FaultName } from "../../lib/sim/plan.ts";
 
 export interface Mutant {
@@ -6,9 +6,9 @@ export interface Mutant {
   readonly file: string;
   readonly find: string;
   readonly replace: string;
-  /** The only faults in whose presence it shows: the others would keep the simulator busy. All of them by default. */
+  /** Restricts the simulation to the faults that expose the bug, to save time. Default: all faults. */
   readonly faults?: readonly FaultName[];
-  /** The first of the seeds, 1 by default. Where the first that shows a bug is known, those before it need not be played in vain each time. */
+  /** The first seed to try. Default: 1. Set it to a seed that is known to catch the bug, to save time. */
   readonly from?: number;
 }
 
@@ -39,21 +39,21 @@ const repair: readonly Mutant[] = [
     replace: "if (live) this.#drops.push(dot);",
   },
   {
-    name: "what a full push dropped stays",
+    name: "removals that a repair finds are not applied",
     file: "lib/cluster/repair/finish.ts",
     find: "const outcome = this.#store.drop(dot);",
     replace: "const outcome = counts.dropped < 0 ? this.#store.drop(dot) : undefined;",
     from: 7,
   },
   {
-    name: "deletions are judged by their number, whatever the peer's books say",
+    name: "removals are judged by their count, ignoring the peer's removal accounting",
     from: 32,
     file: "lib/core/store/guards.ts",
     find: "if (unaccounted === 0) return true;",
     replace: "if (unaccounted === 0) return this.allowsWithoutProof(removals, held);",
   },
   {
-    name: "what a verified repair has shown to be gone is not entered in the books",
+    name: "removals from a verified repair are missing from the removal accounting",
     from: 2,
     file: "lib/core/store/store.ts",
     find: "this.tally.gone += news.dotCount();",
@@ -67,14 +67,14 @@ const repair: readonly Mutant[] = [
     from: 11,
   },
   {
-    name: "a page that was made in several turns tells what was seen when it was finished",
+    name: "a page built in several steps reports the context from its last step",
     file: "lib/cluster/repair/answer.ts",
     find: "context: this.#began?.context ?? this.#bound() };",
     replace: "context: relativeTo(seen, this.#store.context) };",
     from: 79,
   },
   {
-    name: "a page is the last although something was written while it was made",
+    name: "a page is marked as last although a write arrived while it was built",
     file: "lib/cluster/repair/answer.ts",
     find: "(this.#began !== undefined && !sameSummary(this.#began.summary, summary))",
     replace: "false",
@@ -91,14 +91,14 @@ const repair: readonly Mutant[] = [
 
 const sketch: readonly Mutant[] = [
   {
-    name: "a sketch drifts: what goes stays in it",
+    name: "a sketch drifts: removed dots stay in it",
     from: 2,
     file: "lib/cluster/repair/sketches.ts",
     find: "else this.#tables.remove(incarnationLow32(dot.incarnation), dot.counter);",
     replace: "",
   },
   {
-    name: "a sketch drifts: only one of its tables follows",
+    name: "a sketch drifts: only one of its tables is updated",
     from: 2,
     file: "lib/cluster/repair/sketch.ts",
     find: "large.put(mapping, low, high, sign);",
@@ -111,14 +111,14 @@ const sketch: readonly Mutant[] = [
     replace: "combineCells(words, begin, end, half >> 1, 1);",
   },
   {
-    name: "what a sketch shows is dropped without verification",
+    name: "differences from a sketch are dropped without verification",
     file: "lib/cluster/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
     from: 218,
   },
   {
-    name: "the context is joined when a sketch is decoded, before what it shows to be missing has come",
+    name: "the context is joined after decoding a sketch, before the missing entries arrive",
     file: "lib/cluster/repair/pull.ts",
     find: "this.#requests.fetch(missing, theirs);",
     replace: "this.#requests.fetch(missing, theirs);\n      this.#store.joinContext(theirs);",
@@ -135,7 +135,7 @@ const messages: readonly Mutant[] = [
     replace: "if (this.#inFlight === undefined || exchange < 0) return undefined;",
   },
   {
-    name: "an answer says that it had seen what came after it",
+    name: "a reply claims dots that were written after it was built",
     file: "lib/core/data/relative-context.ts",
     find: "gained: context.clone()",
     replace: "gained: context",

@@ -1,9 +1,9 @@
-/** The planted bug of the time that nodes share. */
+/** Planted bugs in the cluster time. */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 export const TIME_MUTANTS: readonly Mutant[] = [
   {
-    name: "values live by the machine's own clock",
+    name: "values expire by the local clock instead of the cluster time",
     file: "lib/core/time/cluster-time.ts",
     find: "const ms = Math.floor(monotonicMs + this.#shiftMs);",
     replace: "const ms = wallMs;",

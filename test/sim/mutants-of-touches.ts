@@ -1,23 +1,23 @@
-/** Bugs in what becomes of a touch that crosses something else (store/touches.ts). */
+/** Planted bugs in touches that are concurrent with other operations (lib/core/store/touches.ts). */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 export const TOUCH_MUTANTS: readonly Mutant[] = [
   {
-    name: "a touch that crossed a deletion brings the value back",
+    name: "a touch that is concurrent with a deletion resurrects the value",
     file: "lib/core/store/touches.ts",
     find: "return resolve(outcome, touches ?? { copies: [], outlived: [] }, here, nowMs);",
     replace: "return outcome;",
     from: 169,
   },
   {
-    name: "it is not written down that a value was deleted before its time",
+    name: "the deletion of a value before its expiry is not recorded",
     file: "lib/core/store/touches.ts",
     find: "if (latest !== undefined && !this.has(key, latest)) this.#add({ key, stamp: latest });",
     replace: "if (latest === undefined) this.#add({ key, stamp: { ms: 0, tick: 0 } });",
     from: 169,
   },
   {
-    name: "who has seen a value does not replace its copies",
+    name: "a write that has seen a value does not replace its touched copies",
     from: 8,
     file: "lib/core/store/touches.ts",
     find: "return copies.length === 0 ? observed : [...observed, ...dotsOf(copies)];",

@@ -1,16 +1,16 @@
 /**
- * `npm run sim:mutants`: plants each bug of mutant-table.ts into a copy of the sources and lets the simulator loose on it. A bug that no
- * seed finds means that a check is blind, and fails the command. What counts as found is said in mutant-verdict.ts.
+ * `npm run sim:mutants`: plants each bug from mutant-table.ts in a copy of the sources and runs the simulator on it. If no seed catches a
+ * bug, the checks have a gap and the command fails. mutant-verdict.ts defines "caught".
  *
- * Most bugs share one copy and one process, where they are switched on in turn (mutant-switches.ts). With `--apart` each has its own, which takes
- * three times as long and has to give the same. Other arguments are a part of the names of those that are to be tried.
+ * Most bugs share one copy and one process, and are switched on one at a time (mutant-switches.ts). With `--apart` each bug gets its own,
+ * which takes three times as long and must give the same result. Other arguments select bugs by a part of their name.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin } from "esbuild";
 import { ROOT } from "../support/launch.ts";
-import type { Hunt } from "./mutant-child.ts";
+import type { Search } from "./mutant-child.ts";
 import { withSwitches } from "./mutant-switches.ts";
 import { MUTANTS, type Mutant } from "./mutant-table.ts";
 import { CRASHED, problemOf, whyNotCaught, type MutantResult } from "./mutant-verdict.ts";
@@ -18,7 +18,7 @@ import { CRASHED, problemOf, whyNotCaught, type MutantResult } from "./mutant-ve
 const SEEDS_MAX = 2_000;
 
 const CHILD = join(ROOT, "test/sim/mutant-child.ts");
-/** Inside of node_modules: from there the copies find the libraries. */
+/** Inside node_modules, so that the copies can resolve their dependencies. */
 const COPIES = join(ROOT, "node_modules/.cache");
 
 interface Row {
@@ -29,10 +29,10 @@ interface Row {
   readonly seconds: number;
 }
 
-/** The simulator and all that it needs in one file, and the process that runs it. */
+/** A bundle of the simulator, and the process that runs it. */
 interface Copy {
-  /** Returns what is wrong when there is no result. */
-  hunt(hunt: Hunt): Promise<MutantResult | string>;
+  /** Returns an error message if there is no result. */
+  search(search: Search): Promise<MutantResult | string>;
   close(): void;
 }
 
@@ -43,9 +43,9 @@ const only = process.argv
 const chosen = MUTANTS.filter(({ name }) => name.includes(only));
 const startedMs = performance.now();
 const rows: Row[] = [];
-/** What the unchanged program makes of a seed, by the seed and the faults: many bugs show with the same few. */
+/** Results of the unchanged program, cached by seed and faults. Many bugs are caught by the same few seeds. */
 const unchanged = new Map<string, MutantResult | string>();
-const apart = new Set(chosen.filter((mutant) => process.argv.includes("--apart") || flawOf(mutant) !== undefined));
+const isolated = new Set(chosen.filter((mutant) => process.argv.includes("--apart") || definitionError(mutant) !== undefined));
 mkdirSync(COPIES, { recursive: true });
 const folder = mkdtempSync(join(COPIES, "mutants-"));
 const shared = createCopy("shared", sourcesWithSwitches());
@@ -55,8 +55,8 @@ try {
     rows.push(row);
     console.log(lineOf(row));
   }
-  // A bug that had left something behind in the process would have had all later ones caught.
-  const after = checkIn(await shared.hunt({ bug: undefined, from: 1, count: 3, faults: undefined }));
+  // If a bug had corrupted the shared process, all later bugs would wrongly count as caught.
+  const after = failedCheckOf(await shared.search({ bug: undefined, from: 1, count: 3, faults: undefined }));
   if (after !== undefined) throw new Error(`with all bugs switched off, the copy fails: ${after}`);
 } finally {
   shared.close();
@@ -75,53 +75,53 @@ function textOf(file: string): string {
   return readFileSync(join(ROOT, file), "utf8");
 }
 
-/** What is wrong with the mutant itself. */
-function flawOf(mutant: Mutant): string | undefined {
+/** Validates the mutant's definition against its source file. */
+function definitionError(mutant: Mutant): string | undefined {
   const times = textOf(mutant.file).split(mutant.find).length - 1;
   return times === 1 ? problemOf(mutant) : `its text occurs ${times} times in ${mutant.file}`;
 }
 
-/** By file. The bugs that can have no switch are set apart. */
+/** Returns the patched text of each file. Bugs that cannot have a switch are added to `isolated`. */
 function sourcesWithSwitches(): Map<string, string> {
   const sources = new Map<string, string>();
   for (const file of new Set(chosen.map((mutant) => mutant.file))) {
-    const { text, left } = withSwitches(
+    const { text, unplanted } = withSwitches(
       textOf(file),
-      chosen.filter((mutant) => mutant.file === file && !apart.has(mutant)),
+      chosen.filter((mutant) => mutant.file === file && !isolated.has(mutant)),
     );
     sources.set(file, text);
-    for (const mutant of left) apart.add(mutant);
+    for (const mutant of unplanted) isolated.add(mutant);
   }
   return sources;
 }
 
 async function runMutant(mutant: Mutant): Promise<Row> {
   const beganMs = performance.now();
-  const outcome = flawOf(mutant) ?? (await huntFor(mutant));
+  const outcome = definitionError(mutant) ?? (await searchFor(mutant));
   const result = typeof outcome === "string" ? undefined : outcome;
-  const problem = typeof outcome === "string" ? outcome : await whyNotCaught(outcome, (seed) => playUnchanged(seed, mutant));
+  const problem = typeof outcome === "string" ? outcome : await whyNotCaught(outcome, (seed) => runUnchanged(seed, mutant));
   return { mutant, result, problem, seconds: (performance.now() - beganMs) / 1000 };
 }
 
-function huntFor(mutant: Mutant): Promise<MutantResult | string> {
+function searchFor(mutant: Mutant): Promise<MutantResult | string> {
   const { name, file, find, replace, from = 1, faults } = mutant;
-  const hunt = { bug: name, from, count: SEEDS_MAX, faults };
-  if (!apart.has(mutant)) return shared.hunt(hunt);
+  const search = { bug: name, from, count: SEEDS_MAX, faults };
+  if (!isolated.has(mutant)) return shared.search(search);
   const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
-  return own.hunt(hunt).finally(() => own.close());
+  return own.search(search).finally(() => own.close());
 }
 
-async function playUnchanged(seed: number, { faults }: Mutant): Promise<string | undefined> {
+async function runUnchanged(seed: number, { faults }: Mutant): Promise<string | undefined> {
   const name = `${seed} ${faults?.join(" ") ?? ""}`;
-  if (!unchanged.has(name)) unchanged.set(name, await shared.hunt({ bug: undefined, from: seed, count: 1, faults }));
-  return checkIn(unchanged.get(name)!);
+  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults }));
+  return failedCheckOf(unchanged.get(name)!);
 }
 
-function checkIn(outcome: MutantResult | string): string | undefined {
+function failedCheckOf(outcome: MutantResult | string): string | undefined {
   return typeof outcome === "string" ? outcome : outcome.check;
 }
 
-/** `sources`: what stands in place of these files. */
+/** `sources` maps paths to the text that replaces those files. */
 function createCopy(name: string, sources: ReadonlyMap<string, string>): Copy {
   const path = join(folder, `${name}.mjs`);
   const compiled = compile(path, sources);
@@ -130,23 +130,23 @@ function createCopy(name: string, sources: ReadonlyMap<string, string>): Copy {
     child?.kill("SIGKILL");
     child = undefined;
   };
-  const hunt = async (asked: Hunt): Promise<MutantResult | string> => {
-    const outcome = (await compiled) ?? (await ask((child ??= fork(path, { cwd: ROOT, execArgv: [] })), asked));
+  const search = async (request: Search): Promise<MutantResult | string> => {
+    const outcome = (await compiled) ?? (await requestSearch((child ??= fork(path, { cwd: ROOT, execArgv: [] })), request));
     if (typeof outcome === "string" || outcome.check === CRASHED) close();
     return outcome;
   };
-  return { hunt, close };
+  return { search, close };
 }
 
-function ask(child: ChildProcess, hunt: Hunt): Promise<MutantResult | string> {
+function requestSearch(child: ChildProcess, search: Search): Promise<MutantResult | string> {
   return new Promise((resolve) => {
-    child.removeAllListeners("exit").once("exit", () => resolve("its process has ended without a result"));
+    child.removeAllListeners("exit").once("exit", () => resolve("the child process exited without a result"));
     child.once("message", (result: MutantResult) => resolve(result));
-    child.send(hunt, () => undefined);
+    child.send(search, () => undefined);
   });
 }
 
-/** Returns what is wrong. Types are not looked at: some of the bugs are of the kind that a compiler would complain about. */
+/** Returns an error message on failure. Types are not checked, because some planted bugs would be type errors. */
 function compile(outfile: string, sources: ReadonlyMap<string, string>): Promise<string | undefined> {
   const planting: Plugin = {
     name: "plants the bugs",

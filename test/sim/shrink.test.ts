@@ -1,4 +1,4 @@
-/** The shrinker, on planted failures: what they need stays, all else goes. */
+/** Tests the shrinker on artificial failures: it must keep only what the failure needs. */
 import test from "ava";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import type { Plan } from "../../lib/sim/plan.ts";
@@ -22,7 +22,7 @@ test("a failure that needs two operations and a fault shrinks to these", async (
   t.true(smallest.nodes.length < plan.nodes.length);
 });
 
-test("nodes that a failure does not need go, and everything that speaks of them", async (t) => {
+test("unneeded nodes are removed, along with all references to them", async (t) => {
   const plan = planted();
   const smallest = await shrink(plan, async ({ operations }) => operations.some(({ node }) => node === "n3"), { runsMax: 5_000 });
   t.deepEqual(
@@ -37,13 +37,13 @@ test("nodes that a failure does not need go, and everything that speaks of them"
   t.deepEqual(smallest.faults, []);
 });
 
-test("a failure that needs nothing shrinks to one node and nothing that happens", async (t) => {
+test("an unconditional failure shrinks to one node with no operations or faults", async (t) => {
   const smallest = await shrink(planted(), async () => true, { runsMax: 5_000 });
   t.is(sizeOf(smallest), 1);
   t.is((await simulate(smallest)).failure, undefined);
 });
 
-test("it stops when its runs are used up", async (t) => {
+test("shrinking stops after runsMax runs", async (t) => {
   let runs = 0;
   const fails = async (): Promise<boolean> => ++runs > 0 && false;
   const plan = planted();

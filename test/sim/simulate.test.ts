@@ -1,4 +1,4 @@
-/** The simulator itself: it repeats itself to the byte, its seeds differ, and a handful of them keep all promises. */
+/** Tests the simulator itself: runs are deterministic, seeds differ, and a sample of seeds passes all checks. */
 import test from "ava";
 import { runSeeds } from "../../lib/sim/campaign.ts";
 import { Coverage } from "../../lib/sim/coverage.ts";
@@ -12,18 +12,18 @@ test("the same seed gives the same run, to the last byte", async (t) => {
     const first = await simulate(generatePlan(seed), { transcript: true });
     const second = await simulate(generatePlan(seed), { transcript: true });
     t.deepEqual(first.transcript, second.transcript, `seed ${seed}`);
-    t.true(first.transcript.length > 50, `seed ${seed} tells what happens`);
+    t.true(first.transcript.length > 50, `seed ${seed} has a transcript`);
     t.deepEqual(first.coverage, second.coverage);
   }
 });
 
-test("a transcript is only a record: without it the run is the same", async (t) => {
+test("recording a transcript does not change the run", async (t) => {
   const plan = generatePlan(3);
-  const told = await simulate(plan, { transcript: true });
+  const recorded = await simulate(plan, { transcript: true });
   const silent = await simulate(plan);
   t.deepEqual(silent.transcript, []);
-  t.deepEqual(silent.coverage, told.coverage);
-  t.is(silent.rounds, told.rounds);
+  t.deepEqual(silent.coverage, recorded.coverage);
+  t.is(silent.rounds, recorded.rounds);
 });
 
 test("different seeds give different plans", (t) => {
@@ -31,7 +31,7 @@ test("different seeds give different plans", (t) => {
   t.is(plans.size, 50);
 });
 
-test("a handful of seeds keep all promises, and most things happen in them", async (t) => {
+test("a sample of seeds passes all checks and covers most events", async (t) => {
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 25 });
   t.is(failed?.outcome.failure, undefined);
   t.is(seeds, 25);
@@ -39,11 +39,11 @@ test("a handful of seeds keep all promises, and most things happen in them", asy
   t.true(coverage.missing().length < 12, `never happened: ${coverage.missing().join(", ")}`);
 });
 
-test("a long step while a batch waits for returning clients: the node does not spin, so time goes on", async (t) => {
+test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {
   for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
 });
 
-test("limits of a plan are kept", (t) => {
+test("generated plans respect their limits", (t) => {
   for (let seed = 0; seed < 20; seed++) {
     const plan = generatePlan(seed, { nodes: 5, operations: 12, faults: ["loss", "pause"] });
     t.is(plan.nodes.length, 5);
@@ -53,21 +53,21 @@ test("limits of a plan are kept", (t) => {
   }
 });
 
-/** Faults that are in what the nodes are told, and in when they start. */
-const IN_THE_NODES = new Map<string, (node: PlannedNode) => boolean>([
+/** Faults that are part of a node's configuration or start time, and not scheduled events. */
+const NODE_CONFIG_FAULTS = new Map<string, (node: PlannedNode) => boolean>([
   ["different-peers", ({ peers }) => peers.length < 3],
   ["late-start", ({ startMs }) => startMs > 0],
   ["spelled-peers", ({ peers }) => peers.some((peer) => peer.includes("~"))],
 ]);
 
-test("every fault has its plans, in order of time, before the end", (t) => {
+test("every kind of fault is generated, in time order and before the end of the plan", (t) => {
   for (const name of FAULT_NAMES) {
     const plans = Array.from({ length: 5 }, (_, seed) => generatePlan(seed, { nodes: 3, faults: [name] }));
     const planned = plans.flatMap(({ faults }) => faults);
-    const isOf = IN_THE_NODES.get(name);
-    if (isOf !== undefined)
+    const hasFault = NODE_CONFIG_FAULTS.get(name);
+    if (hasFault !== undefined)
       t.true(
-        plans.some(({ nodes }) => nodes.some(isOf)),
+        plans.some(({ nodes }) => nodes.some(hasFault)),
         name,
       );
     else t.true(planned.length >= 5, name);
@@ -80,7 +80,7 @@ test("every fault has its plans, in order of time, before the end", (t) => {
   }
 });
 
-test("coverage names what is missing, and adds up", (t) => {
+test("coverage counts can be added, and list the missing events", (t) => {
   const one = new Coverage();
   one.count("loss");
   const other = new Coverage();
@@ -93,19 +93,19 @@ test("coverage names what is missing, and adds up", (t) => {
   t.regex(one.lines().join("\n"), /loss 3/);
 });
 
-test("streams of chance: the same for the same label, apart from each other, and uniform", (t) => {
+test("random streams are reproducible by label, independent and uniform", (t) => {
   const draw = (prng: Prng) => Array.from({ length: 8 }, () => prng.uint32());
   const root = new Prng("a");
   const before = draw(root.fork("x"));
   draw(root);
-  t.deepEqual(draw(root.fork("x")), before, "whatever was drawn meanwhile");
+  t.deepEqual(draw(root.fork("x")), before, "draws from the parent do not affect a fork");
   t.notDeepEqual(draw(root.fork("y")), before);
   const counts = [0, 0, 0, 0];
-  const dice = new Prng("dice");
-  for (let i = 0; i < 40_000; i++) counts[dice.below(4)]!++;
+  const prng = new Prng("dice");
+  for (let i = 0; i < 40_000; i++) counts[prng.below(4)]!++;
   t.true(
     counts.every((count) => Math.abs(count - 10_000) < 500),
     String(counts),
   );
-  t.true(draw(dice).every((value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32));
+  t.true(draw(prng).every((value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32));
 });

@@ -4,7 +4,7 @@
  */
 import { ClusterTime } from "../../lib/core/time/cluster-time.ts";
 import type { BootReading, Now } from "../../lib/core/ports.ts";
-import { decodeKept, encodeKept } from "../../lib/core/time/time-report.ts";
+import { decodeSavedTime, encodeSavedTime } from "../../lib/core/time/time-report.ts";
 
 export const WORLD_MS = 1_800_000_000_000;
 
@@ -15,7 +15,7 @@ export class TestMachine {
   /** The oscillator's drift, in parts per million. */
   readonly ppm: number;
   time: ClusterTime | undefined;
-  #kept: string | undefined;
+  #saved: string | undefined;
   #run = 0;
   #boot = 1;
   /** The true time that its monotonic clock has missed while asleep and while halted. */
@@ -49,9 +49,9 @@ export class TestMachine {
 
   start(world: { readonly trueMs: number }): void {
     this.#run++;
-    const kept = this.#kept === undefined ? undefined : decodeKept(this.#kept);
+    const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
     const boot = () => this.#reading(world.trueMs);
-    this.time = new ClusterTime({ now: this.now(world.trueMs), boot, kept, stampMs: 0, isEmpty: kept === undefined });
+    this.time = new ClusterTime({ now: this.now(world.trueMs), boot, saved, stampMs: 0, isEmpty: saved === undefined });
   }
 
   /** Stops the process. With `offMs`, the machine also reboots with that clock offset. */
@@ -78,8 +78,8 @@ export class TestMachine {
   }
 
   keep(trueMs: number): void {
-    const kept = this.time?.takeKept(this.now(trueMs).monotonicMs);
-    if (kept !== undefined) this.#kept = encodeKept(kept);
+    const saved = this.time?.takeTimeToSave(this.now(trueMs).monotonicMs);
+    if (saved !== undefined) this.#saved = encodeSavedTime(saved);
   }
 }
 

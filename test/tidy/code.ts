@@ -1,42 +1,40 @@
-/**
- * Rules for what a file says: names that would make a run unrepeatable, sizes, head comments, and the marks of unfinished work.
- */
+/** Rules for file contents: non-deterministic globals, sizes, head comments, and markers of unfinished work. */
 import ts from "typescript";
 import { lineOf, visit, type Finding, type Source } from "./source.ts";
 
-/** Files that must give the same run for the same seed. */
-const repeatable = /^lib\/(core|cluster|sim)\//;
+/** Files that must behave identically for the same seed. */
+const DETERMINISTIC = /^lib\/(core|cluster|sim)\//;
 
-const instead = {
-  clock: "take a Clock (lib/core/ports.ts), or nowMs as an argument",
-  random: "take a Random (lib/core/ports.ts)",
+const ADVICE = {
+  clock: "use a Clock (lib/core/ports.ts), or pass nowMs as an argument",
+  random: "use a Random (lib/core/ports.ts)",
   timer: "count ticks: time arrives as input",
-  network: "answer with an Output, which a Transport (lib/core/ports.ts) carries",
-  process: "take what is needed as an argument",
+  network: "return an Output for the Transport (lib/core/ports.ts) to send",
+  process: "pass the value as an argument",
   order: "compare with < and >, which are the same on every machine",
 } as const;
 
-/** Names of globals, and, with a leading dot, of properties of whatever object. */
+/** Names of globals. A leading dot means a property of any object. */
 const banned: ReadonlyMap<string, string> = new Map([
-  ["Date", instead.clock],
-  ["performance", instead.clock],
-  ["Math.random", instead.random],
-  ["crypto", instead.random],
-  ["randomUUID", instead.random],
-  [".randomUUID", instead.random],
-  ["setTimeout", instead.timer],
-  ["setInterval", instead.timer],
-  ["fetch", instead.network],
-  ["process", instead.process],
-  ["globalThis", instead.process],
-  [".localeCompare", instead.order],
+  ["Date", ADVICE.clock],
+  ["performance", ADVICE.clock],
+  ["Math.random", ADVICE.random],
+  ["crypto", ADVICE.random],
+  ["randomUUID", ADVICE.random],
+  [".randomUUID", ADVICE.random],
+  ["setTimeout", ADVICE.timer],
+  ["setInterval", ADVICE.timer],
+  ["fetch", ADVICE.network],
+  ["process", ADVICE.process],
+  ["globalThis", ADVICE.process],
+  [".localeCompare", ADVICE.order],
 ]);
 
 const limits = { fileLines: 600, functionLines: 70 } as const;
 
 /** Globals that core, cluster and sim must not touch. */
 export function checkGlobals(source: Source): Finding[] {
-  if (!repeatable.test(source.path)) return [];
+  if (!DETERMINISTIC.test(source.path)) return [];
   const findings: Finding[] = [];
   visit(source.tree, (node) => {
     const name = nameUsed(node);
@@ -49,12 +47,12 @@ export function checkGlobals(source: Source): Finding[] {
 
 export function checkFileSize({ path, text }: Source): Finding[] {
   const lines = text.trimEnd().split("\n").length;
-  return lines <= limits.fileLines ? [] : [{ path, message: `has ${lines} lines, ${limits.fileLines} at most: split it by subject` }];
+  return lines <= limits.fileLines ? [] : [{ path, message: `has ${lines} lines; the limit is ${limits.fileLines}: split it by subject` }];
 }
 
 /**
- * Functions that are too long. The lines of a named function inside another count for the inner one alone: a factory is as long
- * as what it does itself, not as all the methods that it returns. A callback has no name and counts where it stands.
+ * Finds functions that are too long. A named inner function is counted separately, so a factory is not charged for its methods. An
+ * anonymous callback counts towards the enclosing function.
  */
 export function checkFunctionSize(source: Source): Finding[] {
   const findings: Finding[] = [];
@@ -62,7 +60,7 @@ export function checkFunctionSize(source: Source): Finding[] {
     if (!ts.isFunctionLike(node) || !("body" in node) || node.body === undefined) return;
     const lines = ownLines(source, node);
     if (lines <= limits.functionLines) return;
-    const message = `${nameOf(node) ?? "a function"} has ${lines} lines, ${limits.functionLines} at most: name its parts`;
+    const message = `${nameOf(node) ?? "a function"} has ${lines} lines; the limit is ${limits.functionLines}: extract functions`;
     findings.push({ path: source.path, line: lineOf(source, node), message });
   });
   return findings;
@@ -70,14 +68,14 @@ export function checkFunctionSize(source: Source): Finding[] {
 
 export function checkHeadComment({ path, text }: Source): Finding[] {
   if (/^(#!.*\n)?\/\*\*/.test(text)) return [];
-  return [{ path, line: 1, message: "opens without a head comment (/**): say what the file is, and why it is so" }];
+  return [{ path, line: 1, message: "has no head comment (/**): describe the file's purpose" }];
 }
 
-/** Marks of work put off. They are read in comments too, so this rule alone reads the text. */
-export function checkMarks(path: string, text: string): Finding[] {
+/** Finds markers of unfinished work. They usually occur in comments, so this rule reads the raw text. */
+export function checkMarkers(path: string, text: string): Finding[] {
   return text.split("\n").flatMap((line, index) => {
     const mark = /\b(?:FIX[M]E|TO[D]O|X[X]X)\b/.exec(line)?.[0];
-    return mark === undefined ? [] : [{ path, line: index + 1, message: `says ${mark}: do it now, or write down why not` }];
+    return mark === undefined ? [] : [{ path, line: index + 1, message: `contains ${mark}: finish the work, or document the limitation` }];
   });
 }
 
@@ -89,12 +87,12 @@ export function checkTests(source: Source): Finding[] {
     const called = node.expression.getText(source.tree);
     const unfinished = /^(?:test|t)\b.*\.(?:only|skip|todo)$/.test(called);
     if (!unfinished && called !== "t.pass") return;
-    findings.push({ path: source.path, line: lineOf(source, node), message: `calls ${called}(): every test runs, and can fail` });
+    findings.push({ path: source.path, line: lineOf(source, node), message: `calls ${called}(): every test must run and be able to fail` });
   });
   return findings;
 }
 
-/** The name that this node uses: a global's, or a property's with its dot. A declared or assigned property's name is no use. */
+/** The global that this node refers to, or the property with a leading dot. Declaring a property does not count as a use. */
 function nameUsed(node: ts.Node): string | undefined {
   if (!ts.isIdentifier(node)) return undefined;
   const { parent } = node;
@@ -124,7 +122,7 @@ function spanOf(source: Source, node: ts.Node): number {
   return end - lineOf(source, node) + 2;
 }
 
-/** A function's own name, or that of the constant or property which holds it. */
+/** The function's own name, or the name of the constant or property that holds it. */
 function nameOf(node: ts.SignatureDeclaration): string | undefined {
   if (node.name !== undefined) return node.name.getText();
   if (ts.isConstructorDeclaration(node)) return "constructor";

@@ -1,6 +1,6 @@
 /**
- * Who may import whom. The table below is the architecture: the values of core know nobody, and only the composition roots
- * (serve, sim, cmd) know everybody. A type-only import counts like any other: to name a thing is to know it.
+ * The import rules. The layer table defines the architecture: core depends on nothing, and only the composition roots (server, sim, cmd)
+ * combine many layers. Type-only imports count as dependencies too.
  */
 import { isBuiltin } from "node:module";
 import { importsOf, type Finding, type Import, type Source } from "./source.ts";
@@ -8,9 +8,9 @@ import { importsOf, type Finding, type Import, type Source } from "./source.ts";
 interface Layer {
   /** Layers, or single files of a layer, that this one may import, besides itself. */
   readonly from: readonly string[];
-  /** The same, but for types alone. */
+  /** Additional layers from which only types may be imported. */
   readonly typesFrom?: readonly string[];
-  /** Whether it may use modules of Node, or which of its files may use which. */
+  /** Whether the layer may import Node's built-in modules, or the allowed modules for each file. */
   readonly node: boolean | Readonly<Record<string, readonly string[]>>;
 }
 
@@ -59,7 +59,7 @@ const layers: Readonly<Record<string, Layer>> = {
       "lib/client/formats/values.ts": ["node:buffer"],
     },
   },
-  // Runs only in browsers, and knows a node through its HTTP API.
+  // Runs only in browsers, and uses only the node's HTTP API.
   web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"], node: false },
   server: {
     from: [
@@ -88,8 +88,8 @@ const layers: Readonly<Record<string, Layer>> = {
 };
 
 /**
- * Each library's home. A file: only that one may import it, so that replacing the library means rewriting one file. A folder: its
- * files share the library's idiom (routes, commands). A library without a line here may not be imported by lib or cmd.
+ * Where each library may be imported. A single file means that replacing the library changes only that file. A folder is for libraries that
+ * shape all of its files (routes, commands). Unlisted libraries may not be imported by lib or cmd.
  */
 export const libraries: Readonly<Record<string, string>> = {
   "@hono/node-server": "lib/net/listener/adapter.ts",
@@ -112,35 +112,32 @@ export const libraries: Readonly<Record<string, string>> = {
   "prom-client": "lib/runtime/metrics.ts",
 };
 
-/** They do not come with the package: who wants what they are for installs them, and they are loaded only then. */
+/** Libraries that users install themselves for optional features. They are loaded on demand. */
 export const optionalLibraries: Readonly<Record<string, string>> = {
   aedes: "lib/net/mqtt/packages.ts",
   mqtt: "lib/net/mqtt/packages.ts",
   redis: "cmd/commands/files/redis.ts",
 };
 
-/** The same of those that are built into the page: whoever installs the package has no need of them. */
-export const librariesOfPage: Readonly<Record<string, string>> = { preact: "lib/web/" };
+/** Libraries that are bundled into the web page, so users do not install them. */
+export const pageLibraries: Readonly<Record<string, string>> = { preact: "lib/web/" };
 
-/** They come with the package though it does not use them: lib/server/README.md shows programs that import them. */
-export const librariesForPrograms: readonly string[] = [];
-
-/** Imports of lib and cmd that the table does not allow. */
+/** Finds imports in lib and cmd that the tables do not allow. */
 export function checkImports(sources: readonly Source[]): Finding[] {
   return sources.flatMap((source) => {
     const name = layerOf(source.path);
     const layer = name === undefined ? undefined : layers[name];
     if (name === undefined || layer === undefined) {
-      return [{ path: source.path, message: `belongs to no layer: give it a line in the table of test/tidy/imports.ts` }];
+      return [{ path: source.path, message: `belongs to no layer: add it to the layer table in test/tidy/imports.ts` }];
     }
     return importsOf(source).flatMap((imported) => {
-      const message = refuse(source.path, name, layer, imported);
+      const message = violationOf(source.path, name, layer, imported);
       return message === undefined ? [] : [{ path: source.path, line: imported.line, message }];
     });
   });
 }
 
-/** What the package exports, the page, and the program. */
+/** Entry points: the package exports, the web page and the command line. */
 const roots: readonly string[] = [
   "lib/index.ts",
   "lib/client/sdk/connect.ts",
@@ -150,7 +147,7 @@ const roots: readonly string[] = [
   "cmd/main.ts",
 ];
 
-/** Cycles of imports, each once, at its first file by name. */
+/** Reports each import cycle once, at its alphabetically first file. */
 export function checkCycles(sources: readonly Source[]): Finding[] {
   const edges = new Map(sources.map((source) => [source.path, pathsImportedBy(source)]));
   const findings: Finding[] = [];
@@ -170,8 +167,8 @@ export function checkCycles(sources: readonly Source[]): Finding[] {
 }
 
 /**
- * Files of lib that nothing needs. What is reachable from a root, an example or a test is alive, except that a file's
- * own test does not keep it alive: code that only its test calls is dead code with a test. Judged only once both roots exist.
+ * Finds files in lib that are not reachable from an entry point, an example or a test. A file's own test does not count, because code that
+ * only its test calls is still dead. The check is skipped if lib/index.ts or cmd/main.ts is missing.
  */
 export function checkDeadFiles(sources: readonly Source[]): Finding[] {
   const edges = new Map(sources.map((source) => [source.path, pathsImportedBy(source)]));
@@ -179,23 +176,24 @@ export function checkDeadFiles(sources: readonly Source[]): Finding[] {
   const alive = [...edges.keys()].filter((path) => roots.includes(path) || path.startsWith("examples/") || path.endsWith(".test.ts"));
   return (
     [...edges.keys()]
-      // The compiler reads declarations of other people's modules by itself.
-      .filter((path) => path.startsWith("lib/") && !path.endsWith(".d.ts") && !reach(alive, path, edges))
-      .map((path) => ({ path, message: "nothing but its own test needs this file: use it or remove it" }))
+      // The compiler loads declaration files without an import.
+      .filter((path) => path.startsWith("lib/") && !path.endsWith(".d.ts") && !isReachable(alive, path, edges))
+      .map((path) => ({ path, message: "is imported only by its own test, or not at all: use it or remove it" }))
   );
 }
 
-function refuse(path: string, name: string, layer: Layer, imported: Import): string | undefined {
-  if (imported.path !== undefined) return refuseFile(name, layer, imported.path, imported.typeOnly);
-  if (isBuiltin(imported.specifier)) return refuseBuiltin(path, name, layer, imported.specifier);
+function violationOf(path: string, name: string, layer: Layer, imported: Import): string | undefined {
+  if (imported.path !== undefined) return fileViolation(name, layer, imported.path, imported.typeOnly);
+  if (isBuiltin(imported.specifier)) return builtinViolation(path, name, layer, imported.specifier);
   const library = imported.specifier.split("/", imported.specifier.startsWith("@") ? 2 : 1).join("/");
-  const home = libraries[library] ?? optionalLibraries[library] ?? librariesOfPage[library];
-  if (home === undefined) return `imports ${library}, which has no home: give it a line in test/tidy/imports.ts, or do without`;
-  const atHome = home.endsWith("/") ? path.startsWith(home) : path === home;
-  return atHome ? undefined : `imports ${library}, which only ${home} may import`;
+  const owner = libraries[library] ?? optionalLibraries[library] ?? pageLibraries[library];
+  if (owner === undefined)
+    return `imports ${library}, which is not in the library table: add it to test/tidy/imports.ts, or remove the import`;
+  const isOwner = owner.endsWith("/") ? path.startsWith(owner) : path === owner;
+  return isOwner ? undefined : `imports ${library}, which only ${owner} may import`;
 }
 
-function refuseFile(name: string, layer: Layer, target: string, typeOnly: boolean): string | undefined {
+function fileViolation(name: string, layer: Layer, target: string, typeOnly: boolean): string | undefined {
   const other = layerOf(target);
   if (other === name) return undefined;
   const allowed = typeOnly ? [...layer.from, ...(layer.typesFrom ?? [])] : layer.from;
@@ -204,11 +202,11 @@ function refuseFile(name: string, layer: Layer, target: string, typeOnly: boolea
   return `${name} may not import ${target}: it may import ${list}`;
 }
 
-function refuseBuiltin(path: string, name: string, layer: Layer, specifier: string): string | undefined {
+function builtinViolation(path: string, name: string, layer: Layer, specifier: string): string | undefined {
   if (!specifier.startsWith("node:")) return `imports ${specifier}: write node:${specifier}`;
   if (layer.node === true) return undefined;
   if (layer.node !== false && layer.node[path]?.includes(specifier) === true) return undefined;
-  return `imports ${specifier}: ${name} touches the world only through the ports of lib/core/ports.ts`;
+  return `imports ${specifier}: ${name} may do I/O only through the ports of lib/core/ports.ts`;
 }
 
 function layerOf(path: string): string | undefined {
@@ -223,11 +221,11 @@ function pathsImportedBy(source: Source): string[] {
 
 function describeCycle(cycle: readonly string[]): Finding {
   const first = cycle.indexOf([...cycle].sort()[0] ?? "");
-  const turned = [...cycle.slice(first), ...cycle.slice(0, first)];
-  return { path: turned[0] ?? "", message: `imports itself: ${[...turned, turned[0]].join(" → ")}` };
+  const rotated = [...cycle.slice(first), ...cycle.slice(0, first)];
+  return { path: rotated[0] ?? "", message: `imports itself: ${[...rotated, rotated[0]].join(" → ")}` };
 }
 
-function reach(starts: readonly string[], target: string, edges: ReadonlyMap<string, readonly string[]>): boolean {
+function isReachable(starts: readonly string[], target: string, edges: ReadonlyMap<string, readonly string[]>): boolean {
   const isOwnTest = ownTestsOf(target);
   const seen = new Set(starts.filter((root) => !isOwnTest(root)));
   for (const path of seen) {
@@ -237,7 +235,7 @@ function reach(starts: readonly string[], target: string, edges: ReadonlyMap<str
   return false;
 }
 
-/** test/core/data/dot.test.ts and test/core/dot.laws.test.ts are the own tests of lib/core/data/dot.ts. */
+/** A file's own tests mirror its path, with an optional suffix: test/core/data/dot.test.ts for lib/core/data/dot.ts. */
 function ownTestsOf(path: string): (test: string) => boolean {
   const stem = path.replace(/^lib\//, "test/").replace(/\.ts$/, "");
   return (test) => test.startsWith(stem) && ".-".includes(test[stem.length]!);

@@ -1,19 +1,15 @@
-/**
- * One source file as the rules see it: its path, its text, its syntax tree, and what it imports.
- *
- * The rules read the tree of the TypeScript compiler, not the text, so that a name in a comment or in a string is not a use of it.
- */
+/** A parsed source file and its imports. The rules inspect the syntax tree, so a name in a comment or a string does not count as a use. */
 import { dirname, join } from "node:path/posix";
 import ts from "typescript";
 
 export interface Source {
-  /** From the root of the project, with forward slashes: "lib/core/data/dot.ts". */
+  /** Relative to the project root, with forward slashes: "lib/core/data/dot.ts". */
   readonly path: string;
   readonly text: string;
   readonly tree: ts.SourceFile;
 }
 
-/** One broken rule. */
+/** A violation of a rule. */
 export interface Finding {
   readonly path: string;
   readonly line?: number;
@@ -23,7 +19,7 @@ export interface Finding {
 export interface Import {
   /** As written: "./dot.ts", "node:crypto", "hono/cors". */
   readonly specifier: string;
-  /** The file meant, from the root of the project; undefined for a package or a module of Node. */
+  /** The imported file, relative to the project root. Undefined for a package or a built-in module. */
   readonly path: string | undefined;
   readonly typeOnly: boolean;
   readonly line: number;
@@ -41,12 +37,12 @@ export function lineOf(source: Source, node: ts.Node): number {
   return source.tree.getLineAndCharacterOfPosition(node.getStart(source.tree)).line + 1;
 }
 
-export function visit(node: ts.Node, see: (node: ts.Node) => void): void {
-  see(node);
-  ts.forEachChild(node, (child) => visit(child, see));
+export function visit(node: ts.Node, callback: (node: ts.Node) => void): void {
+  callback(node);
+  ts.forEachChild(node, (child) => visit(child, callback));
 }
 
-/** Static and dynamic imports, re-exports, import types, and `new URL("./x.ts", import.meta.url)`, which starts a child with a file. */
+/** Finds static and dynamic imports, re-exports, import types, and `new URL("./x.ts", import.meta.url)` (used to start workers). */
 export function importsOf(source: Source): Import[] {
   const found: Import[] = [];
   visit(source.tree, (node) => {

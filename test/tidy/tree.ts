@@ -1,9 +1,9 @@
-/** Reads the project from the disk, for the rules to judge. */
+/** Reads the project's files for the rules. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { ROOT as root } from "../support/launch.ts";
 import { createSource, type Source } from "./source.ts";
 
-/** All TypeScript files below these folders, in order of their paths; a folder that does not exist yet has none. */
+/** All TypeScript files under these folders, sorted by path. A missing folder counts as empty. */
 export function readSources(folders: readonly string[]): Source[] {
   return folders
     .flatMap((folder) => listFiles(folder))

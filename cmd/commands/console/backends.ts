@@ -65,8 +65,8 @@ export function remoteBackend(client: Client, name: string, connection: NodeConn
       return nodesOf(name, (await client.status()).peers);
     },
     async run(line) {
-      const { runRemoteCommand: runElsewhere } = await import("../../../lib/api/redis/remote-command.ts");
-      return runElsewhere(connection, line);
+      const { runRemoteCommand } = await import("../../../lib/api/redis/remote-command.ts");
+      return runRemoteCommand(connection, line);
     },
     async keys(prefix, limit) {
       const keys: string[] = [];

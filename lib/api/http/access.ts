@@ -10,7 +10,7 @@
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Context, MiddlewareHandler, Next } from "hono";
-import { whyNotLocal, type Elsewhere, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
+import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
@@ -64,11 +64,11 @@ interface Denial {
 const DISCARD = { bytesMax: 0, timeMs: 500 } as const;
 
 export function createAccess(options: AccessOptions): Access {
-  const { verifier, certificates, clients, onDenied: onRefused } = options;
+  const { verifier, certificates, clients, onDenied } = options;
 
   const deny = async (c: Context<HttpEnv>, { status, problem, headers }: Denial): Promise<Response> => {
     const { incoming } = c.env;
-    onRefused(incoming.socket.remoteAddress ?? "a closed connection", problem);
+    onDenied(incoming.socket.remoteAddress ?? "a closed connection", problem);
     return reject(c, status, problem, { ...headers, ...(await discardBody(incoming)) });
   };
 
@@ -95,7 +95,7 @@ export function createAccess(options: AccessOptions): Access {
     needsToken: clients === "token",
     denialFor(incoming, effect) {
       const denial = checkClient(options, incoming, effect === "write" ? "rw" : "ro");
-      if (denial !== undefined) onRefused(incoming.socket.remoteAddress ?? "a closed connection", denial.problem);
+      if (denial !== undefined) onDenied(incoming.socket.remoteAddress ?? "a closed connection", denial.problem);
       return denial;
     },
     authorize: (match) => async (c, next) => {
@@ -165,8 +165,8 @@ function tokenIn({ authorization = "" }: IncomingMessage["headers"]): string | u
 function checkClient({ tokens, clients, ownMachine }: AccessOptions, incoming: IncomingMessage, needed: Role): Denial | undefined {
   if (clients === "anybody") return undefined;
   if (clients === "this machine") {
-    const why = whyNotLocal(incoming, ownMachine);
-    return why === undefined ? undefined : { status: 403, problem: ELSEWHERE[why] };
+    const why = nonLocalReason(incoming, ownMachine);
+    return why === undefined ? undefined : { status: 403, problem: NON_LOCAL_MESSAGES[why] };
   }
   const token = tokenIn(incoming.headers);
   if (token === undefined) return { status: 401, problem: "a token is needed here: Authorization: Bearer TOKEN", headers: FOR_BEARERS };
@@ -185,7 +185,7 @@ const OWN_MACHINE_ONLY = "without tokens this node answers clients on its own ma
 const WITH_TOKENS = "start it with --token-file=FILE (concord keygen --tokens FILE makes one), and send Authorization: Bearer TOKEN";
 
 /** The error message for each reason. */
-const ELSEWHERE: Readonly<Record<Elsewhere, string>> = {
+const NON_LOCAL_MESSAGES: Readonly<Record<NonLocalReason, string>> = {
   elsewhere: `${OWN_MACHINE_ONLY}: ${WITH_TOKENS}`,
   forwarded: `${OWN_MACHINE_ONLY}, and a proxy has forwarded this request: ${WITH_TOKENS}`,
   "strange-name": `${OWN_MACHINE_ONLY}, by a name that it knows: use localhost, an IP address, or the name that it was given with --address`,

@@ -31,7 +31,7 @@ import type { OperationName, Operations } from "./v1/operations.ts";
 export interface AppDeps {
   readonly meter: Meter;
   readonly health: Health;
-  readonly upkeep: Maintenance;
+  readonly maintenance: Maintenance;
   /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
   readonly kv: Kv & SeparateWrites;
@@ -118,13 +118,14 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
 
 /** The handler of each row. The /v1 handlers and their schema library are loaded by the first request that needs them. */
 function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
-  const { kv, policies, inbox, takePairs, log, health, upkeep, about, valueBytesMax, stopping, access, events, cluster, members } = deps;
+  const { kv, policies, inbox, takePairs, log, health, maintenance, about, valueBytesMax, stopping, access, events, cluster, members } =
+    deps;
   const bodies = createBodies(valueBytesMax);
   const handlers: Handlers = {
     store: createStoreRoutes(kv, takePairs, bodies),
     key: createKeyRoutes(kv, bodies),
     peer: createPeerRoute(inbox, bodies),
-    operator: createOperatorRoutes(kv, health, upkeep, about),
+    operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),
     page: createPageRoute(log),
   };

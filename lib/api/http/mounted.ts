@@ -5,7 +5,7 @@
 import { IncomingMessage, type ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Hono } from "hono";
-import { whyNotLocal } from "../../net/auth/own-machine.ts";
+import { nonLocalReason } from "../../net/auth/own-machine.ts";
 import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
 import { RETRY } from "./exchange/http-response.ts";
@@ -52,7 +52,7 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     const mount = splitUrl(incoming, path);
     if (mount === undefined) return jsonError(404, `this node answers under ${path}`);
     if (app === undefined || isClosed) return jsonError(503, "this node is stopping; use another one", RETRY);
-    if (ownMachineOnly && whyNotLocal(incoming, { names }) !== undefined) return jsonError(403, ELSEWHERE);
+    if (ownMachineOnly && nonLocalReason(incoming, { names }) !== undefined) return jsonError(403, NON_LOCAL_MESSAGES);
     const reread = isBodyConsumed(incoming) ? rebuildRequest(incoming) : undefined;
     if (reread?.ok === false) return jsonError(500, reread.problem);
     const startedMs = performance.now();
@@ -131,7 +131,8 @@ async function feed(incoming: IncomingMessage, body: Request["body"]): Promise<v
 }
 
 const NO_BINDINGS = "the program must be served by @hono/node-server: the node needs the raw request";
-const ELSEWHERE = "without a cluster key this node answers its own machine only: give createNode a clusterKeyFile, or set insecure";
+const NON_LOCAL_MESSAGES =
+  "without a cluster key this node answers its own machine only: give createNode a clusterKeyFile, or set insecure";
 
 /** Stands in for Node's response in `node.fetch`. Nothing is buffered for a socket, so "close" listeners run at once. */
 function noSocket(): Bindings["outgoing"] {

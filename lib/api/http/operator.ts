@@ -51,7 +51,7 @@ const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "accep
 export function createOperatorRoutes(
   kv: Kv,
   health: Health,
-  upkeep: Maintenance,
+  maintenance: Maintenance,
   about: (withHistory?: boolean) => Readonly<Record<string, unknown>>,
 ): OperatorRoutes {
   return {
@@ -78,9 +78,9 @@ export function createOperatorRoutes(
 
     scrub: () => json(`{"scrub":${kv.scrub()}}`, 202),
 
-    backup: () => httpResponse(upkeep.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
+    backup: () => httpResponse(maintenance.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
 
-    compact: () => json(`{"compaction":${upkeep.compact()}}`, 202),
+    compact: () => json(`{"compaction":${maintenance.compact()}}`, 202),
 
     /** Only known peers are accepted, so this route can do nothing that anti-entropy would not do anyway. */
     async repair({ query }) {

@@ -48,7 +48,7 @@ interface Common {
 }
 
 /** A route with a plain handler. Its errors are `{"error":…}` or `{"message":…}`. */
-interface PlainRoute extends Common {
+interface BaseRoute extends Common {
   readonly handle: (handlers: Handlers) => Handler;
   readonly errorField?: "message";
 }
@@ -58,7 +58,7 @@ interface DescribedRoute extends Common {
   readonly operation: OperationName;
 }
 
-export type Route = PlainRoute | DescribedRoute;
+export type Route = BaseRoute | DescribedRoute;
 
 // prettier-ignore
 export const ROUTES: readonly Route[] = [

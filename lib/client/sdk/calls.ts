@@ -66,8 +66,8 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
   ): Promise<Reply | undefined> =>
     inOrder(key, async () => {
       const token = options.token ?? memory?.seenOf(key)?.token;
-      const carriesToken = options.token !== undefined || !isConditional(options);
-      const headers = { ...conditionHeaders(options), ...(carriesToken ? tokenHeader(token) : {}) };
+      const sendsToken = options.token !== undefined || !isConditional(options);
+      const headers = { ...conditionHeaders(options), ...(sendsToken ? tokenHeader(token) : {}) };
       const attempt = make(headers);
       const repeatable = attempt.request.method === "DELETE" && "concord-token" in headers && !isConditional(options);
       const before =

@@ -17,7 +17,7 @@ import { elementsIn } from "./json-text.ts";
 import { createNodes, type Nodes } from "./nodes.ts";
 import { onAbort } from "./signals.ts";
 import type { Connection, RangeOptions } from "./types.ts";
-import { AS_TEXT, encodeText, typeOf, type Carried, type TextOrBytes } from "./value.ts";
+import { AS_TEXT, encodeText, typeOf, type WireValue, type TextOrBytes } from "./value.ts";
 import { followEvents, type StreamEvent } from "./watch.ts";
 
 export type { Comparison, SideGain } from "../../core/interface/status.ts";
@@ -298,7 +298,7 @@ async function readEntry(nodes: Nodes, store: Store, key: string): Promise<Clien
   } catch (error) {
     if (!hasNoSuchRoute(error)) throw error;
     const reply = await sendRequest(nodes, "GET", `/store/key?key=${encodeText(key)}`, { accepted: [200, 404] });
-    return isMissing(reply) ? undefined : entryIn({ key, ...(AS_TEXT.parse(textIn(reply)) as Carried) });
+    return isMissing(reply) ? undefined : entryIn({ key, ...(AS_TEXT.parse(textIn(reply)) as WireValue) });
   }
 }
 
@@ -374,7 +374,7 @@ function isMissing(reply: Reply): boolean {
 }
 
 /** An entry in the base protocol's format. */
-interface Pair extends Carried {
+interface Pair extends WireValue {
   readonly key: string;
   /** Remaining time to live in seconds. */
   readonly ttl?: number;

@@ -3,9 +3,9 @@ import { parseJsonReply, type Reply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
 import { timeLeft } from "./parts.ts";
 import type { Calls, CallOptions, Conflict, ConflictCalls, Prefixed, Sibling } from "./types.ts";
-import { encodeKey, encodeText, needsKeyInBody, jsonOf, typeOf, type Carried, type ValueCodec } from "./value.ts";
+import { encodeKey, encodeText, needsKeyInBody, jsonOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
-interface ListedSibling extends Carried {
+interface ListedSibling extends WireValue {
   readonly dot: string;
   readonly node: string;
   readonly time: string;

@@ -3,12 +3,12 @@ import { ClientError } from "./error.ts";
 import { parseJsonReply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
 import type { Entry, FolderOptions, RangeOptions } from "./types.ts";
-import { encodeText, typeOf, type Carried } from "./value.ts";
+import { encodeText, typeOf, type WireValue } from "./value.ts";
 
 /** About 50 kB without values. With values, the node also ends a page after 1 MiB. */
 const PAGE_KEYS = 1_000;
 
-interface ListedEntry extends Carried {
+interface ListedEntry extends WireValue {
   readonly key: string;
   readonly bytes: number;
   readonly siblings?: number;

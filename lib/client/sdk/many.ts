@@ -13,7 +13,7 @@ import type { Nodes } from "./nodes.ts";
 import type { SessionMemory } from "./session.ts";
 import { onAbort } from "./signals.ts";
 import type { BatchOperation, BatchResult, CopiesOptions, Found, IncrementOperation, ManyCalls, SeenOfKey } from "./types.ts";
-import { carry, encodeText, jsonOf, typeOf, type Carried, type ValueCodec } from "./value.ts";
+import { toWireValue, encodeText, jsonOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 /** A node's limit per request. */
 const KEYS_MAX = 1_000;
@@ -38,7 +38,7 @@ export interface ReadManyOptions extends CopiesOptions {
 export type ReadMany = (keys: readonly string[], options?: ReadManyOptions) => Promise<FoundByKey>;
 
 interface ReadResponse {
-  readonly entries: readonly (Carried & {
+  readonly entries: readonly (WireValue & {
     readonly key: string;
     readonly siblings?: number;
     readonly expiresIn?: number;
@@ -208,7 +208,7 @@ function catchUpRequest(
   return seen.size === 0 ? undefined : { ...readRequest([...seen.keys()], seen), signal, accepted: [200, 404, 405] };
 }
 
-interface EncodedOperation extends Carried {
+interface EncodedOperation extends WireValue {
   readonly op: string;
   readonly key: string;
   readonly token?: string | undefined;
@@ -227,7 +227,7 @@ function encodeOperation(operation: Operation, codec: ValueCodec, memory: Sessio
   if (op === "increment") return { op, key, by: operation.by, ttl, ...condition };
   const token = operation.token ?? (isUnconditional ? memory?.seenOf(key)?.token : undefined);
   if (op === "delete") return { op, key, token, ...condition };
-  if (op === "put") return { op, key, ...carry(operation.value, operation.contentType, codec), ttl, token, ...condition };
+  if (op === "put") return { op, key, ...toWireValue(operation.value, operation.contentType, codec), ttl, token, ...condition };
   // Untyped callers can pass any `op`. The node's error response lists the valid ones.
   return { op, key };
 }

@@ -21,7 +21,7 @@ export interface ValueCodec {
   decode(bytes: Uint8Array<ArrayBuffer>, contentType: string): unknown;
   /** Parses a JSON response with embedded values. Extract each one with `valueOf`. */
   parse(json: string): unknown;
-  valueOf(carried: Carried): unknown;
+  valueOf(wire: WireValue): unknown;
 }
 
 /** The type of values with `json: "text"`: a string is JSON text, and any other value is bytes. */
@@ -39,10 +39,10 @@ export const AS_TEXT: ValueCodec = {
   },
   decode: (bytes, contentType) => (isJson(contentType) ? new TextDecoder().decode(bytes) : bytes),
   parse: (json) => JSON.parse(valuesAsTexts(json)) as unknown,
-  valueOf(carried) {
-    const { value, contentType = JSON_TYPE, encoding } = carried;
+  valueOf(wire) {
+    const { value, contentType = JSON_TYPE, encoding } = wire;
     if (value === undefined || (encoding === undefined && isJson(contentType))) return value;
-    return valueOf({ ...carried, value: JSON.parse(value as string) as unknown });
+    return valueOf({ ...wire, value: JSON.parse(value as string) as unknown });
   },
 };
 
@@ -105,24 +105,24 @@ function rejectLossy(_name: string, part: unknown): unknown {
 }
 
 /** The properties that represent a value inside a JSON request or response. */
-export interface Carried {
+export interface WireValue {
   readonly value?: unknown;
   readonly contentType?: string;
   readonly encoding?: string;
 }
 
-export function valueOf({ value, contentType, encoding }: Carried): unknown {
+export function valueOf({ value, contentType, encoding }: WireValue): unknown {
   if (encoding === "base64") return bytesOf(String(value));
   // Non-JSON text arrives as a string. Return bytes, as `get` does.
   return contentType === undefined || isJson(contentType) ? value : new TextEncoder().encode(String(value));
 }
 
-export function typeOf({ contentType }: Carried): string {
+export function typeOf({ contentType }: WireValue): string {
   return contentType ?? JSON_TYPE;
 }
 
 /** Encodes a value for a batch request. */
-export function carry(value: unknown, contentType?: string, codec = AS_JAVASCRIPT): Carried {
+export function toWireValue(value: unknown, contentType?: string, codec = AS_JAVASCRIPT): WireValue {
   const encoded = codec.encode(value, contentType);
   if (encoded.contentType === JSON_TYPE && typeof encoded.body === "string") return { value };
   const bytes = typeof encoded.body === "string" ? new TextEncoder().encode(encoded.body) : encoded.body;

@@ -10,7 +10,7 @@ import type { Stream } from "./exchange.ts";
 import { reachableShare, type Nodes } from "./nodes.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "./types.ts";
-import { encodeText, typeOf, type Carried, type ValueCodec } from "./value.ts";
+import { encodeText, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 /** Three heartbeat intervals. */
 const IDLE_TIMEOUT_MS = 15_000;
@@ -126,7 +126,7 @@ function isMalformedData(error: unknown): boolean {
 function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unknown> | undefined {
   if (event === "reset") return { kind: "reset" };
   if (event !== "put" && event !== "delete" && event !== "expire") return undefined;
-  const payload = codec.parse(data) as Carried & { readonly key: string; readonly token: string };
+  const payload = codec.parse(data) as WireValue & { readonly key: string; readonly token: string };
   const { key, token } = payload;
   return event === "put"
     ? { kind: "put", key, value: codec.valueOf(payload), contentType: typeOf(payload), token }

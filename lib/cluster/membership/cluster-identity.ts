@@ -34,19 +34,19 @@ export class ClusterIdentity {
   #isAlone: boolean;
 
   /** `isEmpty`: nothing was ever written to the store. */
-  constructor(name: string, kept: SavedCluster | undefined, isEmpty: boolean) {
+  constructor(name: string, saved: SavedCluster | undefined, isEmpty: boolean) {
     // Discard an id that no other node shares and that protects no data.
-    const ids = kept === undefined || (kept.isAlone && isEmpty) ? [] : kept.ids;
-    const isRenamed = name !== "" && kept?.name !== undefined && kept.name !== name;
+    const ids = saved === undefined || (saved.isAlone && isEmpty) ? [] : saved.ids;
+    const isRenamed = name !== "" && saved?.name !== undefined && saved.name !== name;
     this.name = name;
-    this.#storedName = name === "" ? (kept?.name ?? "") : name;
+    this.#storedName = name === "" ? (saved?.name ?? "") : name;
     // A new name gives up the old ids. Otherwise a renamed copy of a folder would still belong to the original's cluster.
     this.#ids = isRenamed && ids.length > 0 ? [shortHash(DEFAULT_DIGEST_KEY, new TextEncoder().encode(name))] : ids;
     // A store that restarts with data and an id is a cluster of its own, not a member that has just lost its disk.
-    this.#isAlone = ids.length === 0 && kept?.isAlone !== false;
+    this.#isAlone = ids.length === 0 && saved?.isAlone !== false;
   }
 
-  get kept(): SavedCluster {
+  get saved(): SavedCluster {
     return { ids: this.#ids, isAlone: this.#isAlone, name: this.#storedName };
   }
 

@@ -51,11 +51,11 @@ export class LivenessGossip {
 
   /** Undefined while nothing is known about the member. `silentMsMax` is the longest time that gossip needs to reach this node. */
   isUp(id: string, silentMsMax: number, nowMs: number): boolean | undefined {
-    const heardMs = this.#lastSeenMs.get(id);
-    if (heardMs === undefined) return undefined;
+    const seenAtMs = this.#lastSeenMs.get(id);
+    if (seenAtMs === undefined) return undefined;
     const suspicion = this.isSuspected(id) ? this.#suspicions.get(id) : undefined;
     if (suspicion !== undefined && (suspicion.isSure || nowMs - suspicion.receivedMs >= REFUTE_MS)) return false;
-    return nowMs - heardMs <= silentMsMax;
+    return nowMs - seenAtMs <= silentMsMax;
   }
 
   /** `ids` lists all members, in the same order as on the receiver. */
@@ -73,8 +73,8 @@ export class LivenessGossip {
   merge(ids: readonly string[], { ages, missed }: LivenessReport, nowMs: number): void {
     if (ages.length !== ids.length) return;
     for (const [at, id] of ids.entries()) {
-      const heardMs = nowMs - ages[at]! * 1_000;
-      if (ages[at]! < AGE_MAX && heardMs > this.lastSeenMs(id)) this.#lastSeenMs.set(id, heardMs);
+      const seenAtMs = nowMs - ages[at]! * 1_000;
+      if (ages[at]! < AGE_MAX && seenAtMs > this.lastSeenMs(id)) this.#lastSeenMs.set(id, seenAtMs);
     }
     for (const { at, age, isSure } of missed) {
       const id = ids[at];
@@ -92,6 +92,6 @@ export class LivenessGossip {
   }
 }
 
-function ageOf(heardMs: number, nowMs: number): number {
-  return Math.min(AGE_MAX, Math.ceil((nowMs - heardMs) / 1_000));
+function ageOf(seenAtMs: number, nowMs: number): number {
+  return Math.min(AGE_MAX, Math.ceil((nowMs - seenAtMs) / 1_000));
 }

@@ -11,7 +11,7 @@ import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { ByteWriter } from "../../core/data/bytes.ts";
 import {
   ADDRESSES_MAX,
-  BELONGS,
+  MEMBERSHIP_STATES,
   MEMBERS_MAX,
   type MembershipState,
   type SavedMember,
@@ -42,11 +42,11 @@ export class MemberList {
   #ids: readonly string[] | undefined;
 
   /** `wallMs` is the initial version, so it exceeds that of the previous run. If the clock was set back, a later merge raises it. */
-  constructor(own: () => OwnRow, hasJoined: boolean, kept: readonly SavedMember[], wallMs: number) {
+  constructor(own: () => OwnRow, hasJoined: boolean, saved: readonly SavedMember[], wallMs: number) {
     this.#own = own;
     this.#hasJoined = hasJoined;
     this.#version = Math.max(1, Math.floor(wallMs));
-    for (const row of kept) this.#rows.set(row.id, row);
+    for (const row of saved) this.#rows.set(row.id, row);
   }
 
   /** Equal on nodes that have the same members. */
@@ -78,7 +78,7 @@ export class MemberList {
   }
 
   /** The rows to save for the next start. */
-  get kept(): readonly SavedMember[] {
+  get saved(): readonly SavedMember[] {
     return [...this.#rows.values()];
   }
 
@@ -91,7 +91,7 @@ export class MemberList {
     const { id, name, instance, address } = this.#own();
     const belongs = this.#hasLeft ? "left" : "here";
     const ownRow: GossipMember = { id, name, instance, version: this.#version, belongs, hasJoined: this.#hasJoined, addresses: [address] };
-    const others = this.kept.map(({ goneMs: _, ...row }) => {
+    const others = this.saved.map(({ goneMs: _, ...row }) => {
       const route = routeOf(row.id);
       return route === undefined ? row : { ...row, addresses: mergeAddresses([...row.addresses.slice(0, 1), route], row.addresses) };
     });
@@ -138,7 +138,7 @@ export class MemberList {
 
   /** Drops the oldest rows of departed members. */
   onTick(wallMs: number): void {
-    const gone = this.kept.filter(({ goneMs }) => goneMs > 0).sort((a, b) => a.goneMs - b.goneMs);
+    const gone = this.saved.filter(({ goneMs }) => goneMs > 0).sort((a, b) => a.goneMs - b.goneMs);
     const tooMany = gone.length - GONE_MAX;
     for (const [at, { id, goneMs }] of gone.entries()) if (at < tooMany || wallMs - goneMs > GONE_FOR_MS) this.#rows.delete(id);
   }
@@ -163,7 +163,7 @@ export class MemberList {
     const isNewer =
       known === undefined ||
       received.version > known.version ||
-      (received.version === known.version && BELONGS.indexOf(received.belongs) > BELONGS.indexOf(known.belongs));
+      (received.version === known.version && MEMBERSHIP_STATES.indexOf(received.belongs) > MEMBERSHIP_STATES.indexOf(known.belongs));
     const goneMs = isGone ? (known !== undefined && known.goneMs > 0 ? known.goneMs : Math.max(1, wallMs)) : 0;
     if (isNewer) this.#rows.set(received.id, { ...received, goneMs });
     else if (received.version === known.version)

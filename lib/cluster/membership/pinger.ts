@@ -95,10 +95,10 @@ export class Pinger {
     for (const member of this.#membership.members()) {
       const isPinged = this.#gossip?.isPinged(member.id) !== false;
       if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
-      const isElsewhere = this.#gossip?.isSeenElsewhere(member) === true;
-      if (isElsewhere && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
-      const elsewhere = isElsewhere ? "; other nodes can reach it" : "";
-      outputs.push(...this.#updateStatus(member, isPinged ? `no answer within the timeout${elsewhere}` : "no member can reach it", now));
+      const isReachableByOthers = this.#gossip?.isSeenElsewhere(member) === true;
+      if (isReachableByOthers && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
+      const suffix = isReachableByOthers ? "; other nodes can reach it" : "";
+      outputs.push(...this.#updateStatus(member, isPinged ? `no answer within the timeout${suffix}` : "no member can reach it", now));
       if (isPinged && this.#isDue(member, now)) outputs.push(this.#ping(member, summary(), now));
       else if (isPinged) outputs.push(...this.#repeatPing(member, summary, now));
     }
@@ -161,7 +161,7 @@ export class Pinger {
   }
 
   #markRefused(pinged: Member, why: string, now: Now): Output[] {
-    Object.assign(pinged, { ping: undefined, isToBeAskedAgain: false, whyDown: why });
+    Object.assign(pinged, { ping: undefined, needsAnotherPing: false, whyDown: why });
     pinged.detector.onRefused();
     if (pinged.isUp) return this.#updateStatus(pinged, why, now);
     // Emit no peer-down event: it would repeat the report of the refusal.

@@ -46,10 +46,10 @@ export class RefusedNodes {
   }
 
   /** Returns true when the refusal is to be reported for the first time. */
-  add(instance: string, refusal: RefusedNode, monotonicMs: number): boolean {
+  add(instance: string, rejection: RefusedNode, monotonicMs: number): boolean {
     const known = this.#entries.get(instance);
-    const times = refusal.isForeign ? 1 + (known?.times ?? 0) : 0;
-    this.#entries.set(instance, { ...refusal, peer: known?.peer ?? refusal.peer, times, lastMs: monotonicMs });
+    const times = rejection.isForeign ? 1 + (known?.times ?? 0) : 0;
+    this.#entries.set(instance, { ...rejection, peer: known?.peer ?? rejection.peer, times, lastMs: monotonicMs });
     if (this.#entries.size > ENTRIES_MAX) this.#entries.delete(this.#entries.keys().next().value!);
     return times === REPORT_FROM;
   }

@@ -124,7 +124,7 @@ export function createKv(deps: KvDeps): NodeKv {
 
     async holders(key) {
       const bytes = checkKey(key);
-      const result = await node.askHolders(bytes);
+      const result = await node.queryHolders(bytes);
       if (!result.ok) throw result.error;
       return holdersOf(deps, read(bytes), node.replica.membership.members(), result.held ?? []);
     },

@@ -102,7 +102,7 @@ export class Node {
   }
 
   /** Asks all peers which values of the key they hold. */
-  askHolders(key: EntryKey): Promise<WriteResult> {
+  queryHolders(key: EntryKey): Promise<WriteResult> {
     return this.#request((ticket) => ({ type: "holders", ticket, key }));
   }
 
@@ -126,8 +126,8 @@ export class Node {
   }
 
   /** A node's address was discovered through a third party. */
-  sighted(sighting: Omit<Extract<Input, { readonly type: "sighted" }>, "type">): void {
-    this.#notify({ type: "sighted", ...sighting });
+  discovered(discovery: Omit<Extract<Input, { readonly type: "sighted" }>, "type">): void {
+    this.#notify({ type: "sighted", ...discovery });
   }
 
   /** The transport could not reach a peer. */
@@ -135,9 +135,9 @@ export class Node {
     this.#notify({ type: "unreachable", to, why });
   }
 
-  /** A slow exchange is still making progress. `heard`: part of its reply has arrived. */
-  moving(to: string, exchange: number, heard: boolean): void {
-    this.#notify({ type: "moving", to, exchange, isReceiving: heard });
+  /** A slow exchange is still making progress. `isReceiving`: part of its reply has arrived. */
+  moving(to: string, exchange: number, isReceiving: boolean): void {
+    this.#notify({ type: "moving", to, exchange, isReceiving });
   }
 
   /** A peer has closed its connection, so it may have stopped. */

@@ -36,7 +36,7 @@ export interface ReversePollingDeps {
    * Sends a message as a poll. With `waits`, the response may take `WAIT_MS` and carries the peer's next message, or undefined if it has
    * none. The result is "failed" if the peer was not reached.
    */
-  readonly visit: (to: string, message: Message, waits: boolean, onResponse: (received: Message | undefined | "failed") => void) => void;
+  readonly poll: (to: string, message: Message, waits: boolean, onResponse: (received: Message | undefined | "failed") => void) => void;
   readonly node: PollingNode;
   readonly membership: Pick<Replica["membership"], "find">;
   readonly clock: Clock;
@@ -221,7 +221,7 @@ export class ReversePolling implements Transport {
     setBounded(this.#polled, peer, polled);
     polled.open++;
     const sentMs = this.#nowMs;
-    this.#deps.visit(peer, ping, true, (received) => {
+    this.#deps.poll(peer, ping, true, (received) => {
       polled.open--;
       if (this.#polled.get(peer) !== polled) return;
       // An immediate empty response comes from a node that is stopping, or from a proxy.
@@ -248,7 +248,7 @@ export class ReversePolling implements Transport {
     if (received.kind === "ping") setBounded(this.#pongs, received.instance, 0);
     const message = received.kind === "ping" ? { ...received, address: peer } : received;
     this.#deps.node.receive(peer, message, (reply) => {
-      if (reply !== undefined && !this.#isClosed) this.#deps.visit(peer, reply, false, () => undefined);
+      if (reply !== undefined && !this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);
     });
   }
 }

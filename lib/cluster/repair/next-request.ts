@@ -85,12 +85,12 @@ export class RequestPlanner {
 
   request(exchange: number): RepairRequest {
     const request = this.#next(exchange);
-    const goesOnFrom = this.#previousExchange;
+    const continuesFrom = this.#previousExchange;
     // If this request has to be retried, the stream has failed, so the retry must not continue it.
     this.#previousExchange = undefined;
     this.#sentContext = request.seen;
     this.#hasSentSketch = request.sketch !== undefined;
-    return { ...request, continuesFrom: goesOnFrom };
+    return { ...request, continuesFrom };
   }
 
   #next(exchange: number): RepairRequest {

@@ -64,7 +64,7 @@ const GOSSIP_HOPS_MAX = 5;
 const RECENT_CONTACT_MS = 5_000;
 
 /** A refused node is reported for at least this long after its last ping. */
-const REFUSAL_MS_MIN = 30_000;
+const REJECTION_MS_MIN = 30_000;
 
 /** How long a node may be alone before it reports that. Nodes with `--peers` are often started by hand, one after the other. */
 const ALONE_MS = { join: 3_000, peers: 30_000 };
@@ -106,7 +106,7 @@ export class MemberExchange implements GossipView {
     this.#gossipPeers = gossipPeers;
     this.#joins = joins;
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
-    this.#refusals = new RefusedNodes(Math.max(REFUSAL_MS_MIN, 3 * pings.pingEveryMs));
+    this.#refusals = new RefusedNodes(Math.max(REJECTION_MS_MIN, 3 * pings.pingEveryMs));
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
     // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
     // they will contact it.
@@ -116,7 +116,7 @@ export class MemberExchange implements GossipView {
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
-    return { name: this.#identity.name, ids: this.#identity.kept.ids };
+    return { name: this.#identity.name, ids: this.#identity.saved.ids };
   }
 
   /** Nodes of other clusters that this node has met recently. */
@@ -157,7 +157,7 @@ export class MemberExchange implements GossipView {
       membership.findNode({ id, instance: "" }) !== undefined ||
       // A peer that has pinged this node but not answered it yet is known only by its address.
       addresses.some((address) => membership.find(address)?.id === "");
-    return { cluster: this.#identity.kept, members: this.#memberList.kept.filter(shouldSave) };
+    return { cluster: this.#identity.saved, members: this.#memberList.saved.filter(shouldSave) };
   }
 
   onPing(ping: Ping, now: Now): GossipResult {
@@ -173,7 +173,7 @@ export class MemberExchange implements GossipView {
     if (result.isForeign !== undefined || id === "") return result;
     // A different node answers at a member's address, so the member's folder was wiped or it has none. A member that has only moved will
     // refute this.
-    for (const { id: old, belongs, hasJoined, addresses } of this.#memberList.kept) {
+    for (const { id: old, belongs, hasJoined, addresses } of this.#memberList.saved) {
       // Behind a load balancer different members answer at one address, so a joined member is only replaced at its own.
       const isReplaced = addresses[0] === from || (old === before && (!hasJoined || addresses[0] === pong.address));
       if (old !== id && belongs === "here" && isReplaced) this.#memberList.forget(old, "replaced", now.wallMs);
@@ -206,8 +206,8 @@ export class MemberExchange implements GossipView {
     return this.#liveness.isUp(id, this.#silentMsMax, monotonicMs);
   }
 
-  isSeenElsewhere({ id, lastSeenMs: lastHeardMs }: Member): boolean {
-    return this.#liveness.lastSeenMs(id) > lastHeardMs;
+  isSeenElsewhere({ id, lastSeenMs }: Member): boolean {
+    return this.#liveness.lastSeenMs(id) > lastSeenMs;
   }
 
   /** The peers that receive pushes from this node. They forward the writes to the remaining members. */
@@ -316,17 +316,17 @@ export class MemberExchange implements GossipView {
 
   #clusterInfoFor(address: string, peer: Member | undefined, { id, instance }: NodeIds): ClusterGossip {
     const { membership } = this.#deps;
-    const { name, kept } = this.#identity;
+    const { name, saved } = this.#identity;
     return {
-      ids: kept.ids,
+      ids: saved.ids,
       name,
       isWaiting: this.#isWaiting,
-      isAlone: kept.isAlone,
+      isAlone: saved.isAlone,
       isNew: this.#deps.isNew(),
       // Matched by instance, because a copy of a listed peer's folder has the same persistent id.
       listsYou: membership.find(address)?.listed === true || membership.findNode({ id: "", instance })?.listed === true,
       // A named folder may be a renamed copy, whose member list is that of another cluster.
-      knowsYou: this.#isCurrentMember(id) && (kept.name === "" || this.#reports.has(id)),
+      knowsYou: this.#isCurrentMember(id) && (saved.name === "" || this.#reports.has(id)),
       knowsYourAddress: this.#knowsAddress(address, peer),
       isJoining: this.#isJoining,
     };
@@ -363,15 +363,15 @@ export class MemberExchange implements GossipView {
 
   #knowsAddress(address: string, peer: Member | undefined): boolean {
     if (peer?.wasMet === true || peer?.isUp === true) return true;
-    return this.#memberList.kept.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
+    return this.#memberList.saved.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }
 
   #receive(ping: Ping, address: string, now: Now): GossipResult {
     const { instance, extras, name } = ping;
     if (instance === this.#deps.self.instance) return { isForeign: undefined, discovered: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
-    const refusal = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
-    if (refusal !== undefined) return refusal;
+    const rejection = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
+    if (rejection !== undefined) return rejection;
     if (ping.kind === "pong" && members === undefined && id !== "") this.#memberList.enter({ id, name, instance, address }, now.wallMs);
     const list = members?.list ?? [];
     const { version } = this.#memberList;
@@ -382,10 +382,10 @@ export class MemberExchange implements GossipView {
 
   #recordReport(id: string, cluster: ClusterGossip | undefined, members: MemberGossip | undefined, { monotonicMs }: Now): void {
     const { hash, ids } = this.#memberList;
-    const hearsay = members?.hash === hash ? members.liveness : undefined;
-    if (hearsay !== undefined) this.#liveness.merge(ids, hearsay, monotonicMs);
+    const liveness = members?.hash === hash ? members.liveness : undefined;
+    if (liveness !== undefined) this.#liveness.merge(ids, liveness, monotonicMs);
     this.#liveness.markSeen(id, monotonicMs);
-    this.#reports.set(id, { cluster, hash: members?.hash, missed: hearsay?.missed.map(({ at }) => ids[at]).join("") ?? "" });
+    this.#reports.set(id, { cluster, hash: members?.hash, missed: liveness?.missed.map(({ at }) => ids[at]).join("") ?? "" });
   }
 
   /** Applies the identity rule. Returns undefined if the two nodes belong together. */
@@ -430,9 +430,9 @@ export class MemberExchange implements GossipView {
   /** Restores the saved members. A forgotten member is not contacted, even if it is a configured peer. */
   #restoreMembers(now: Now): void {
     const { membership } = this.#deps;
-    const here = this.#memberList.kept.filter(({ belongs }) => belongs === "here");
+    const here = this.#memberList.saved.filter(({ belongs }) => belongs === "here");
     const used = new Set(here.flatMap(({ addresses }) => addresses));
-    for (const { belongs, addresses } of this.#memberList.kept) {
+    for (const { belongs, addresses } of this.#memberList.saved) {
       for (const address of belongs === "forgotten" ? addresses : []) {
         const member = membership.find(address);
         if (member !== undefined && !used.has(address)) membership.remove(member);
@@ -480,7 +480,7 @@ export class MemberExchange implements GossipView {
       if (report !== undefined && report.cluster === undefined) return true;
       return report?.cluster?.ids.length === 0 && !report.cluster.isWaiting && report.hash === hash && self.id < id;
     };
-    const listed = this.#memberList.kept.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
+    const listed = this.#memberList.saved.flatMap(({ id, belongs }) => (belongs === "here" ? id : []));
     const met = membership.members().flatMap(({ id, isUp }) => (isUp && id !== "" ? id : []));
     if ([...listed, ...met].every(agrees)) this.#identity.form(newIncarnation(random));
   }

@@ -98,9 +98,9 @@ export class OwnDotsCheck {
 
   /** Returns undefined if the peer's context is plausible. */
   refuse(from: string, context: Context): Output[] | undefined {
-    const { incarnation, counter, rotations: renouncing } = this.#store;
+    const { incarnation, counter, rotations } = this.#store;
     if (incarnation === undefined || context.highest(incarnation) <= counter) return undefined;
-    if (!renouncing.allows()) {
+    if (!rotations.allows()) {
       return [refusedOf(from, new PeerFault("context", "it claims to have seen writes that this node never made"))];
     }
     this.#store.rotateIncarnation();

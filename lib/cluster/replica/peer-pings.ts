@@ -49,8 +49,7 @@ export class PeerPings {
   nameOf(from: string, { extras }: Message): string {
     const { membership } = this.#deps;
     const known = extras?.id === undefined ? undefined : membership.findNode({ id: extras.id, instance: "" });
-    const member =
-      known ?? membership.find(from) ?? membership.members().find(({ advertisedAddress: toldAddress }) => toldAddress === from);
+    const member = known ?? membership.find(from) ?? membership.members().find(({ advertisedAddress }) => advertisedAddress === from);
     return member?.address ?? from;
   }
 
@@ -146,10 +145,10 @@ export class PeerPings {
   }
 
   /** A slow message is not lost, and a peer that sends part of a response is up. */
-  onProgress({ to, exchange, isReceiving: heard }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
+  onProgress({ to, exchange, isReceiving }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
     const { membership, puller, comparer, pusher } = this.#deps;
     for (const each of [puller, comparer, pusher]) each.onProgress(exchange, now);
-    if (heard) membership.find(to)?.detector.onProgress(now.monotonicMs);
+    if (isReceiving) membership.find(to)?.detector.onProgress(now.monotonicMs);
     return [];
   }
 

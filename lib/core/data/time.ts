@@ -37,9 +37,9 @@ export function nextStamp(last: Stamp, nowMs: number): Stamp {
 }
 
 /** Advances the clock past a timestamp received from a peer, so that later writes do not appear older than that value. */
-export function followStamp(last: Stamp, heard: Stamp, nowMs: number): Stamp {
-  if (isFarAhead(heard, nowMs)) return last;
-  return compareStamps(heard, last) > 0 ? heard : last;
+export function followStamp(last: Stamp, received: Stamp, nowMs: number): Stamp {
+  if (isFarAhead(received, nowMs)) return last;
+  return compareStamps(received, last) > 0 ? received : last;
 }
 
 export function isFarAhead(stamp: Stamp, nowMs: number): boolean {

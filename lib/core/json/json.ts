@@ -78,8 +78,8 @@ function nextLine(scan: Scan): number {
   return next;
 }
 
-function ofPair(refusal: JsonError, index: number, key: string | undefined): JsonError {
-  return { ...refusal, problem: inPair(refusal.problem, index, key) };
+function ofPair(jsonError: JsonError, index: number, key: string | undefined): JsonError {
+  return { ...jsonError, problem: inPair(jsonError.problem, index, key) };
 }
 
 /** Adds the pair's index and key to an error message, so that the pair can be found among thousands. */

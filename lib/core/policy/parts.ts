@@ -166,11 +166,11 @@ export interface PartsWrite {
  * Parts that the writer sent back unchanged do not count as written: they stay as they are, or stay removed. Parts that the writer had not
  * seen are kept.
  */
-export function writeParts({ held, writerSeen: sight, value, expiries, dot, stamp }: PartsWrite): Parts {
+export function writeParts({ held, writerSeen, value, expiries, dot, stamp }: PartsWrite): Parts {
   const joined = unexpiredParts(joinParts(held), stamp.ms);
-  const taken = joinRemoved(held.map((state) => state.removed));
+  const removed = joinRemoved(held.map((state) => state.removed));
   const counted = countedIn(joined);
-  const wasSeen = (part: Part): boolean => hasSeen(sight, part.dot);
+  const wasSeen = (part: Part): boolean => hasSeen(writerSeen, part.dot);
   const asRead = latestParts(joined.filter(wasSeen));
   const own: Part[] = [];
   const kept = new Set<string>();
@@ -179,7 +179,7 @@ export function writeParts({ held, writerSeen: sight, value, expiries, dot, stam
    * then added again under the new dot, so that it survives.
    */
   const heldSeen = highest(held);
-  const hasReadMore = [...sight.seen].some(([incarnation, counter]) => counter > (heldSeen.get(incarnation) ?? 0));
+  const hasReadMore = [...writerSeen.seen].some(([incarnation, counter]) => counter > (heldSeen.get(incarnation) ?? 0));
   /** Counters that this write sets. Their shares are kept, and subtracted from the new value. */
   const set = new Set<string>();
   for (const part of new Map(value.map((named) => [named.name, named])).values()) {
@@ -188,7 +188,7 @@ export function writeParts({ held, writerSeen: sight, value, expiries, dot, stam
     if (expiresAtMs === undefined && isSame(part, asRead.get(part.name))) {
       kept.add(part.name);
       if (hasReadMore && shares === undefined) own.push({ ...part, dot, stamp });
-    } else if (expiresAtMs !== undefined || !wasRemovedSinceRead(part, taken, sight)) {
+    } else if (expiresAtMs !== undefined || !wasRemovedSinceRead(part, removed, writerSeen)) {
       const number = shares && numberIn(part);
       if (number !== undefined) set.add(part.name);
       const rest = number && textOfDecimal(addDecimals(number, negative(shares.sum)));
@@ -200,8 +200,8 @@ export function writeParts({ held, writerSeen: sight, value, expiries, dot, stam
   const left = joined
     .filter((part) => !stays(part))
     .map((part) => removalOf(dot, part, counted.has(part.name) ? asRead.get(part.name) : part));
-  const seen = highest([{ seen: heldSeen }, sight]).set(dot.incarnation, dot.counter);
-  return { seen, parts: [...joined.filter(stays), ...own], removed: [...left, ...taken].slice(0, REMOVED_MAX) };
+  const seen = highest([{ seen: heldSeen }, writerSeen]).set(dot.incarnation, dot.counter);
+  return { seen, parts: [...joined.filter(stays), ...own], removed: [...left, ...removed].slice(0, REMOVED_MAX) };
 }
 
 export interface PartsIncrement {
@@ -224,9 +224,9 @@ export function incrementParts({ held, increments, dot, stamp }: PartsIncrement)
     return { name, value: textOfDecimal(before.reduce(addDecimals, by)), dot, stamp, isShare: true };
   });
   const left = replaced.map((part) => removalOf(dot, part, shown.get(part.name)));
-  const taken = joinRemoved(held.map((state) => state.removed));
+  const removed = joinRemoved(held.map((state) => state.removed));
   const seen = highest(held).set(dot.incarnation, dot.counter);
-  return { seen, parts: [...joined.filter((part) => !isReplaced(part)), ...own], removed: [...left, ...taken].slice(0, REMOVED_MAX) };
+  return { seen, parts: [...joined.filter((part) => !isReplaced(part)), ...own], removed: [...left, ...removed].slice(0, REMOVED_MAX) };
 }
 
 /** `shown`: the part as a reader saw it. */
@@ -235,10 +235,10 @@ function removalOf(by: Dot, { dot, ...part }: Part, shown: Named = part): Remove
 }
 
 /** Whether the part existed when the writer read the value, and another write has removed it since. */
-function wasRemovedSinceRead(part: Named, taken: readonly RemovedPart[], sight: WriterSeen): boolean {
-  if (taken.length === 0) return false;
+function wasRemovedSinceRead(part: Named, removed: readonly RemovedPart[], writerSeen: WriterSeen): boolean {
+  if (removed.length === 0) return false;
   const hash = hashOfPart(part);
-  return taken.some((one) => one.hash === hash && hasSeen(sight, one.dot) && !mayHaveSeen(sight, one.by));
+  return removed.some((one) => one.hash === hash && hasSeen(writerSeen, one.dot) && !mayHaveSeen(writerSeen, one.by));
 }
 
 /**
@@ -275,7 +275,7 @@ function placedAt(dot: Dot, { ms, tick }: Stamp): Omit<Part, "name" | "value"> {
 }
 
 /** Groups the parts by write: `{"seen":{"<incarnation>":7},"by":[["<incarnation>",7,<ms>,<tick>,{…}],…]}`. */
-export function encodeParts({ seen, parts, removed: taken }: Parts, form: PartsFormat): string {
+export function encodeParts({ seen, parts, removed }: Parts, format: PartsFormat): string {
   const writes = new Map<string, Part[]>();
   let last: Part | undefined;
   let together: Part[] = [];
@@ -289,9 +289,9 @@ export function encodeParts({ seen, parts, removed: taken }: Parts, form: PartsF
     together.push(part);
     last = part;
   }
-  const by = [...[...writes].map(([write, its]) => `[${write},${form.write(its)}]`), ...encodeRemoved(taken, form.write([]))];
-  const sight = [...seen].map(([incarnation, counter]) => `"${formatIncarnation(incarnation)}":${counter}`).sort();
-  return `{"seen":{${sight.join(",")}},"by":[${by.join(",")}]}`;
+  const by = [...[...writes].map(([write, its]) => `[${write},${format.write(its)}]`), ...encodeRemoved(removed, format.write([]))];
+  const counters = [...seen].map(([incarnation, counter]) => `"${formatIncarnation(incarnation)}":${counter}`).sort();
+  return `{"seen":{${counters.join(",")}},"by":[${by.join(",")}]}`;
 }
 
 function isOfSameWrite(a: Part, b: Part): boolean {
@@ -304,7 +304,7 @@ function nameOfWrite(part: Part): string {
 }
 
 /** Returns undefined if the text is not output of encodeParts. */
-export function decodeParts(text: string, form: PartsFormat): Parts | undefined {
+export function decodeParts(text: string, format: PartsFormat): Parts | undefined {
   const checked = validateJson(text);
   if (!checked.ok) return undefined;
   const [seenText, byText, ...others] = propertiesOf(checked.text) ?? [];
@@ -316,10 +316,10 @@ export function decodeParts(text: string, form: PartsFormat): Parts | undefined 
     seen.set(dot.incarnation, dot.counter);
   }
   const parts: Part[] = [];
-  const taken: RemovedPart[] = [];
+  const removed: RemovedPart[] = [];
   let by: Dot | undefined;
   for (const one of elementsOf(byText.value) ?? []) {
-    const write = readWrite(one, form);
+    const write = readWrite(one, format);
     if (write === undefined) return undefined;
     const { named, dot, stamp } = write;
     // Avoid the spread where possible: it is several times slower, and there may be thousands of parts.
@@ -327,15 +327,15 @@ export function decodeParts(text: string, form: PartsFormat): Parts | undefined 
     else for (const part of named) parts.push({ ...part, ...placedAt(dot, stamp) });
     if (named.length > 0) continue;
     if (stamp.ms === 0) by = dot;
-    else if (by !== undefined) taken.push({ dot, by, hash: stamp.ms });
+    else if (by !== undefined) removed.push({ dot, by, hash: stamp.ms });
   }
-  return { seen, parts, removed: taken };
+  return { seen, parts, removed };
 }
 
-function readWrite(text: string, form: PartsFormat): { named: readonly Named[]; dot: Dot; stamp: Stamp } | undefined {
+function readWrite(text: string, format: PartsFormat): { named: readonly Named[]; dot: Dot; stamp: Stamp } | undefined {
   const [name = "", counter = "", ms = "", tick = "", value = "", ...others] = elementsOf(text) ?? [];
   const dot = readDot(name, counter);
-  const named = form.read(value);
+  const named = format.read(value);
   if (dot === undefined || named === undefined || others.length > 0 || !COUNT.test(ms) || !COUNT.test(tick)) return undefined;
   return { named, dot, stamp: { ms: Number(ms), tick: Number(tick) } };
 }
@@ -365,8 +365,8 @@ function hasSeen({ seen }: Pick<WriterSeen, "seen">, dot: Dot): boolean {
 }
 
 /** In case of doubt the dot counts as seen. The part is then added again, so nothing is lost. */
-function mayHaveSeen(sight: WriterSeen, dot: Dot): boolean {
-  return hasSeen(sight, dot) || (!sight.isWhole && !sight.seen.has(dot.incarnation));
+function mayHaveSeen(writerSeen: WriterSeen, dot: Dot): boolean {
+  return hasSeen(writerSeen, dot) || (!writerSeen.isWhole && !writerSeen.seen.has(dot.incarnation));
 }
 
 function comparePlaced(a: Part, b: Part): number {
@@ -426,10 +426,10 @@ function hashOfPart({ name, value }: Property): number {
 }
 
 /** Encodes removals as elements of `by`. `none` is the text for a write without parts. */
-function encodeRemoved(taken: readonly RemovedPart[], none: string): string[] {
+function encodeRemoved(removed: readonly RemovedPart[], none: string): string[] {
   const texts: string[] = [];
   let last: Dot | undefined;
-  for (const { dot, by, hash } of taken.slice(0, REMOVED_MAX)) {
+  for (const { dot, by, hash } of removed.slice(0, REMOVED_MAX)) {
     if (last === undefined || !sameDot(last, by)) texts.push(elementOf(by, 0, none));
     texts.push(elementOf(dot, hash, none));
     last = by;

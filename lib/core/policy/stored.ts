@@ -233,33 +233,33 @@ interface Decoded {
   shown: string | undefined;
 }
 
-function storedParts(name: string, needs: string, form: PartsFormat): StoredPartsFormat {
+function storedParts(name: string, needs: string, format: PartsFormat): StoredPartsFormat {
   const contentType = CONTENT_TYPE_PREFIX + name;
-  const decode = cachedParser((value): Decoded => ({ state: decodeParts(textOf({ value }), form), shown: undefined }));
+  const decode = cachedParser((value): Decoded => ({ state: decodeParts(textOf({ value }), format), shown: undefined }));
 
   /** An ordinary value is read as parts that all come from one write. */
   const read = (sibling: Sibling): Parts | undefined => {
     if (sibling.contentType === contentType) return decode(sibling.value).state;
-    const named = sibling.contentType === "" ? form.read(textOf(sibling)) : undefined;
+    const named = sibling.contentType === "" ? format.read(textOf(sibling)) : undefined;
     const { dot, stamp } = sibling;
     return named && { seen: new Map([[dot.incarnation, dot.counter]]), parts: named.map((part) => ({ ...part, dot, stamp })), removed: [] };
   };
 
-  const store = (parts: Parts): Stored => ({ contentType, value: bytesOf(encodeParts(parts, form)) });
+  const store = (parts: Parts): Stored => ({ contentType, value: bytesOf(encodeParts(parts, format)) });
 
   return {
     contentType,
     needs,
     read,
     store,
-    takes: (json) => form.read(json) !== undefined,
+    takes: (json) => format.read(json) !== undefined,
     show(siblings, nowMs) {
       const only = siblings.length === 1 && siblings[0]!.contentType === contentType ? decode(siblings[0]!.value) : undefined;
       if (only?.shown !== undefined) return only.shown;
       const states = only === undefined ? siblings.map(read) : [only.state];
       if (states.includes(undefined)) return undefined;
       const parts = joinParts(states as Parts[]);
-      const shown = form.write([...latestParts(unexpiredParts(parts, nowMs)).values()]);
+      const shown = format.write([...latestParts(unexpiredParts(parts, nowMs)).values()]);
       if (only !== undefined && parts.every(({ expiresAtMs }) => expiresAtMs === undefined)) only.shown = shown;
       return shown;
     },
@@ -271,8 +271,8 @@ function storedParts(name: string, needs: string, form: PartsFormat): StoredPart
       const { dot, stamp } = write;
       const expiries = write.expiries && new Map([...write.expiries].map(([property, atMs]) => [propertyNamed(property), atMs]));
       const held = write.held.flatMap((sibling) => read(sibling) ?? []);
-      const sight = write.read === undefined ? { seen: highest(held), isWhole: true } : seenByWriter(write.read, write.held, read);
-      return store(writeParts({ held, writerSeen: sight, value: form.read(textOf(write))!, expiries, dot, stamp }));
+      const writerSeen = write.read === undefined ? { seen: highest(held), isWhole: true } : seenByWriter(write.read, write.held, read);
+      return store(writeParts({ held, writerSeen, value: format.read(textOf(write))!, expiries, dot, stamp }));
     },
   };
 }

@@ -36,17 +36,17 @@ export class DotSource {
   }
 
   /** Makes the next write use a new incarnation. */
-  renounce(): void {
+  rotate(): void {
     this.#incarnation = undefined;
     this.#counter = 0;
   }
 
   /** Sketches use only the low 32 bits of an incarnation, so those must be unique too. */
   #fresh(seen: Context): Incarnation {
-    const taken = new Set<number>();
-    for (const known of seen.incarnations()) taken.add(incarnationLow32(known));
+    const used = new Set<number>();
+    for (const known of seen.incarnations()) used.add(incarnationLow32(known));
     let incarnation = newIncarnation(this.#random);
-    while (taken.has(incarnationLow32(incarnation))) incarnation = newIncarnation(this.#random);
+    while (used.has(incarnationLow32(incarnation))) incarnation = newIncarnation(this.#random);
     return incarnation;
   }
 }

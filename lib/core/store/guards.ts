@@ -55,9 +55,9 @@ export class RemovalGuard {
   }
 
   /** Whether `removals` of the `held` values may be removed. The decision is all or nothing. */
-  allows(removals: number, held: number, { unaccounted, newDeletions: goneNews }: Evidence): boolean {
+  allows(removals: number, held: number, { unaccounted, newDeletions }: Evidence): boolean {
     if (removals === 0) return true;
-    if (unaccounted === undefined) return goneNews >= removals || this.allowsWithoutProof(removals, held);
+    if (unaccounted === undefined) return newDeletions >= removals || this.allowsWithoutProof(removals, held);
     if (unaccounted === 0) return true;
     this.#refused += removals;
     return false;

@@ -83,7 +83,7 @@ export class LiveSet {
     this.#countNew(key);
   }
 
-  /** Fast path of `replace` for a local write (plain-write.ts). */
+  /** Fast path of `replace` for a local write (fast-write.ts). */
   replaceFast(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
     this.#overlay.setFrom(entryAt(key), written.memory, written.length);
     if (old !== undefined) {

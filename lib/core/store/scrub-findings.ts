@@ -141,8 +141,8 @@ function* choices(count: number, size: number): Generator<(i: number) => boolean
   else if (size === count) yield () => true;
   else if (count <= CHOICES_MAX && size > 0 && size < count) {
     for (let bits = 0; bits < 1 << count; bits++) {
-      const taken = Array.from({ length: count }, (_, i) => (bits >> i) & 1).filter((bit) => bit === 1).length;
-      if (taken === size) yield (i) => ((bits >> i) & 1) === 1;
+      const setBits = Array.from({ length: count }, (_, i) => (bits >> i) & 1).filter((bit) => bit === 1).length;
+      if (setBits === size) yield (i) => ((bits >> i) & 1) === 1;
     }
   }
 }

@@ -57,7 +57,7 @@ export class Store {
   readonly #live: LiveSet;
   readonly #stamps: Stamps;
   readonly #dots: DotSource;
-  readonly #plainRecords: FastRecordEncoder;
+  readonly #fastRecords: FastRecordEncoder;
   #changed = false;
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
@@ -74,7 +74,7 @@ export class Store {
     this.context = context;
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
-    this.#plainRecords = new FastRecordEncoder(options.name);
+    this.#fastRecords = new FastRecordEncoder(options.name);
     this.tally = new Tally(options.digestKey, meta);
     this.durable = this.#written = this.tally.totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context);
@@ -156,7 +156,7 @@ export class Store {
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
   }
 
-  /** Fast path of `put` (plain-write.ts). Returns undefined, and changes nothing, if the write or the key does not qualify. */
+  /** Fast path of `put` (fast-write.ts). Returns undefined, and changes nothing, if the write or the key does not qualify. */
   putFast(key: EntryKey, input: LocalWrite, nowMs: number): FastChange | undefined {
     if (!qualifiesForFastPath(input) || mergesValues(this.policies.of(key))) return undefined;
     const record = this.#live.recordOf(key);
@@ -169,7 +169,7 @@ export class Store {
     const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
     const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
     const change = new FastChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
-    this.#live.replaceFast(key, old, this.#plainRecords.encode(dot, this.#stamps.latest, input, digest));
+    this.#live.replaceFast(key, old, this.#fastRecords.encode(dot, this.#stamps.latest, input, digest));
     this.quarantine.onChange(key, true);
     return change;
   }
@@ -269,7 +269,7 @@ export class Store {
 
   /** Makes the next write use a new incarnation, because the current one may no longer be unique. */
   rotateIncarnation(): void {
-    this.#dots.renounce();
+    this.#dots.rotate();
   }
 
   /** Marks the store as inconsistent. Its metadata record is removed, which forces a rebuild when it is next opened. */

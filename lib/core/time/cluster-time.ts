@@ -30,8 +30,8 @@ export interface ClusterTimeOptions {
   /** The machine's own clocks. */
   readonly now: Now;
   readonly boot: () => BootReading;
-  readonly kept: SavedTime | undefined;
-  /** The latest durable timestamp, or 0. Without `kept`, it is a lower bound for the time. */
+  readonly saved: SavedTime | undefined;
+  /** The latest durable timestamp, or 0. Without `saved`, it is a lower bound for the time. */
   readonly stampMs: number;
   /** The store is empty, so a wrong guess cannot remove anything. */
   readonly isEmpty: boolean;
@@ -62,17 +62,17 @@ export class ClusterTime {
   #steppedMs = 0;
   #isInMajority = false;
   #tickedMs: number;
-  #kept: { readonly shiftMs: number; readonly atMs: number; readonly trust: Trust } | undefined;
+  #saved: { readonly shiftMs: number; readonly atMs: number; readonly trust: Trust } | undefined;
 
-  constructor({ now, boot, kept, stampMs, isEmpty }: ClusterTimeOptions) {
+  constructor({ now, boot, saved, stampMs, isEmpty }: ClusterTimeOptions) {
     this.#readBoot = boot;
     this.#isEmpty = isEmpty;
     this.#boot = boot();
     this.#startedMs = this.#tickedMs = now.monotonicMs;
     this.#clockShiftMs = now.wallMs - now.monotonicMs;
-    const start = timeAtStart(now.wallMs, this.#boot, kept, stampMs);
+    const start = timeAtStart(now.wallMs, this.#boot, saved, stampMs);
     this.#shiftMs = this.#guessShiftMs = start.ms - now.monotonicMs;
-    this.#leastShiftMs = (kept?.told.ms ?? 0) - now.monotonicMs;
+    this.#leastShiftMs = (saved?.told.ms ?? 0) - now.monotonicMs;
     this.#bornMs = now.monotonicMs - start.ageMs;
     this.#trust = start.trust;
     this.#errorMs = start.errorMs;
@@ -153,11 +153,11 @@ export class ClusterTime {
   }
 
   /** The state to save for the next start; undefined if the saved state is still accurate. */
-  takeKept(monotonicMs: number): SavedTime | undefined {
-    const kept = this.#kept;
-    const isFresh = kept !== undefined && monotonicMs - kept.atMs < KEEP_EVERY_MS && kept.trust === this.#trust;
-    if (isFresh && Math.abs(kept.shiftMs - this.#shiftMs) < KEEP_ERROR_MS) return undefined;
-    this.#kept = { shiftMs: this.#shiftMs, atMs: monotonicMs, trust: this.#trust };
+  takeTimeToSave(monotonicMs: number): SavedTime | undefined {
+    const saved = this.#saved;
+    const isFresh = saved !== undefined && monotonicMs - saved.atMs < KEEP_EVERY_MS && saved.trust === this.#trust;
+    if (isFresh && Math.abs(saved.shiftMs - this.#shiftMs) < KEEP_ERROR_MS) return undefined;
+    this.#saved = { shiftMs: this.#shiftMs, atMs: monotonicMs, trust: this.#trust };
     return { told: this.report(monotonicMs), boot: this.#readBoot() };
   }
 

@@ -15,10 +15,10 @@ export interface TimeAtStart {
 const COUNT_ERROR_MS = 500;
 
 /** `stampMs`: the latest durable timestamp, or 0. It is used for folders from versions that did not save the time. */
-export function timeAtStart(clockMs: number, boot: BootReading, kept: SavedTime | undefined, stampMs: number): TimeAtStart {
-  if (kept === undefined) return guessed(clockMs + STAMP_AHEAD_MAX_MS < stampMs ? stampMs : clockMs);
-  const { told } = kept;
-  const passedMs = passedSince(kept.boot, boot);
+export function timeAtStart(clockMs: number, boot: BootReading, saved: SavedTime | undefined, stampMs: number): TimeAtStart {
+  if (saved === undefined) return guessed(clockMs + STAMP_AHEAD_MAX_MS < stampMs ? stampMs : clockMs);
+  const { told } = saved;
+  const passedMs = passedSince(saved.boot, boot);
   if (passedMs !== undefined) return { ms: told.ms + passedMs, errorMs: told.errorMs, ageMs: told.ageMs + passedMs, trust: told.trust };
   // The machine was rebooted. Its clock may have its old offset or may have been corrected. Use the earlier result, so that nothing expires
   // too soon.

@@ -37,12 +37,12 @@ export interface SavedTime {
 }
 
 /** One human-readable line. */
-export function encodeKept(kept: SavedTime): string {
-  return `${JSON.stringify(kept)}\n`;
+export function encodeSavedTime(saved: SavedTime): string {
+  return `${JSON.stringify(saved)}\n`;
 }
 
 /** Undefined for invalid text. The node then behaves as on its first start. */
-export function decodeKept(text: string): SavedTime | undefined {
+export function decodeSavedTime(text: string): SavedTime | undefined {
   try {
     const { told, boot } = JSON.parse(text) as SavedTime;
     const numbers = [told.ms, told.clockMs, told.guessMs, told.errorMs, told.ageMs, told.trust, boot.uptimeMs, boot.countedMs];

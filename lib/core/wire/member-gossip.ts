@@ -97,9 +97,9 @@ export const CLUSTER_IDS_MAX = 16;
 
 const ADDRESS_BYTES_MAX = 1_024;
 /** In order of precedence: if two rows have the same version, the state that is later in this list wins. */
-export const BELONGS: readonly MembershipState[] = ["here", "replaced", "forgotten", "left"];
+export const MEMBERSHIP_STATES: readonly MembershipState[] = ["here", "replaced", "forgotten", "left"];
 
-export function writeMembers(writer: ByteWriter, { hash, list, liveness: hearsay }: MemberGossip): void {
+export function writeMembers(writer: ByteWriter, { hash, list, liveness }: MemberGossip): void {
   writer.fixedChars(hash);
   writer.varint(list?.length ?? 0);
   for (const { id, name, instance, version, belongs, hasJoined, addresses } of list ?? []) {
@@ -107,14 +107,14 @@ export function writeMembers(writer: ByteWriter, { hash, list, liveness: hearsay
     writer.fixedChars(instance);
     writer.text(name);
     writer.varint(version);
-    writer.uint8(BELONGS.indexOf(belongs) + (hasJoined ? BELONGS.length : 0));
+    writer.uint8(MEMBERSHIP_STATES.indexOf(belongs) + (hasJoined ? MEMBERSHIP_STATES.length : 0));
     writer.varint(addresses.length);
     for (const address of addresses) writer.text(address);
   }
-  if (hearsay === undefined) return;
-  writer.bytes(hearsay.ages);
-  writer.varint(hearsay.missed.length);
-  for (const { at, isSure, age } of hearsay.missed) {
+  if (liveness === undefined) return;
+  writer.bytes(liveness.ages);
+  writer.varint(liveness.missed.length);
+  for (const { at, isSure, age } of liveness.missed) {
     writer.varint(2 * at + (isSure ? 1 : 0));
     writer.uint8(age);
   }
@@ -141,10 +141,10 @@ function readMember(reader: ByteReader): GossipMember {
   const [id, instance, name] = [reader.fixedChars(8), reader.fixedChars(8), reader.text(NAME_BYTES_MAX)];
   const version = reader.varint(Number.MAX_SAFE_INTEGER);
   const state = reader.uint8();
-  const belongs = BELONGS[state % BELONGS.length]!;
-  if (state >= 2 * BELONGS.length) throw malformed("a member in an unknown state");
+  const belongs = MEMBERSHIP_STATES[state % MEMBERSHIP_STATES.length]!;
+  if (state >= 2 * MEMBERSHIP_STATES.length) throw malformed("a member in an unknown state");
   const addresses = Array.from({ length: reader.varint(ADDRESSES_MAX) }, () => reader.text(ADDRESS_BYTES_MAX));
-  return { id, name, instance, version, belongs, hasJoined: state >= BELONGS.length, addresses };
+  return { id, name, instance, version, belongs, hasJoined: state >= MEMBERSHIP_STATES.length, addresses };
 }
 
 type Flags = [boolean, boolean, boolean, boolean, boolean, boolean, boolean];
@@ -180,7 +180,8 @@ export function decodeRemembered(text: string): Remembered | undefined {
     const { cluster, members } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs } = row;
-      const isValid = typeof name === "string" && Number.isSafeInteger(version) && BELONGS.includes(belongs) && Number.isFinite(goneMs);
+      const isValid =
+        typeof name === "string" && Number.isSafeInteger(version) && MEMBERSHIP_STATES.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
       return {
         id: charsOf(row.id),

@@ -202,8 +202,8 @@ export interface PartHead {
 
 const CONTINUES = 2 ** 31;
 
-export function* framePartSteps(message: Message, goesOn = false): Steps<Buffer> {
-  return withHead(yield* encodeSteps(message), goesOn ? CONTINUES : 0);
+export function* framePartSteps(message: Message, continues = false): Steps<Buffer> {
+  return withHead(yield* encodeSteps(message), continues ? CONTINUES : 0);
 }
 
 export function* pagePartSteps(entries: readonly WireEntry[]): Steps<Buffer> {

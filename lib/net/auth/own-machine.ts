@@ -10,7 +10,7 @@ import { hostname, networkInterfaces } from "node:os";
 import { isLoopback } from "./loopback.ts";
 
 /** Why a request does not count as local. */
-export type Elsewhere = "elsewhere" | "forwarded" | "strange-name";
+export type NonLocalReason = "elsewhere" | "forwarded" | "strange-name";
 
 export interface OwnMachineOptions {
   /** Host names of this machine, in addition to localhost. */
@@ -23,10 +23,10 @@ export function isFromLoopback({ socket }: Pick<IncomingMessage, "socket">): boo
 }
 
 /** Undefined for a local request. */
-export function whyNotLocal(
+export function nonLocalReason(
   incoming: Pick<IncomingMessage, "socket" | "headers" | "httpVersion">,
   { names, addresses = ownAddresses }: OwnMachineOptions,
-): Elsewhere | undefined {
+): NonLocalReason | undefined {
   const isLocal = isFromLoopback(incoming);
   if (!isLocal && !addresses().has(addressOf(incoming.socket.remoteAddress))) return "elsewhere";
   if (isForwarded(incoming)) return "forwarded";

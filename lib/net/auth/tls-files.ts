@@ -53,7 +53,7 @@ export function readTlsCa(path: string): string {
 }
 
 /** Why peers will reject this well-formed certificate. Undefined if they will accept it. */
-export function whyRefused({ cert, ca }: TlsTexts, nowMs: number): string | undefined {
+export function certificateProblem({ cert, ca }: TlsTexts, nowMs: number): string | undefined {
   const [own, ...intermediates] = certificatesIn(cert);
   if (own === undefined) return "it is empty";
   if (nowMs > expiryOf(own)) return `it expired on ${own.validTo}`;

@@ -45,7 +45,7 @@ export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
     warnedMs = nowMs();
     warn(text);
   };
-  const refused = ({ code, message }: NodeJS.ErrnoException): void => {
+  const onError = ({ code, message }: NodeJS.ErrnoException): void => {
     if (code === "EMFILE") warnRarely(`cannot accept connections: this process has reached its open-file limit; ${RAISE_LIMIT}`);
     else if (code === "ENFILE")
       warnRarely("cannot accept connections: this machine has reached its open-file limit; raise fs.file-max with sysctl");
@@ -55,7 +55,7 @@ export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
     try {
       closeSync(openSync(devNull, "r"));
     } catch (error) {
-      refused(error as NodeJS.ErrnoException);
+      onError(error as NodeJS.ErrnoException);
     }
   };
   const timer = setInterval(check, CHECK_EVERY_MS).unref();
@@ -65,7 +65,7 @@ export function watchOpenFiles(options: OpenFilesOptions): OpenFiles {
       if (connectionsMax === connectionsWanted) return;
       warnRarely(`dropping connections: the limit of ${openFilesMax} open files allows only ${connectionsMax} connections; ${RAISE_LIMIT}`);
     },
-    onError: refused,
+    onError,
     stop: () => clearInterval(timer),
   };
 }

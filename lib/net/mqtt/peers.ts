@@ -24,7 +24,7 @@ export interface ServedNode {
   unreachable(to: string, why: string): void;
   moving(to: string, exchange: number, isResponding: boolean): void;
   /** A node was discovered at the broker. Ids are in their internal format: eight characters, one per byte. */
-  sighted(sighting: { readonly address: string; readonly name: string; readonly id: string; readonly instance: string }): void;
+  discovered(discovery: { readonly address: string; readonly name: string; readonly id: string; readonly instance: string }): void;
 }
 
 export interface BrokerPeersDeps extends Pick<ExchangesDeps, "keys" | "timeoutMs" | "onRefused">, Pick<PresenceDeps, "self" | "silenceMs"> {
@@ -76,12 +76,12 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     publish: (hello) => publish(nodesTopic, hello),
     onPresent({ id, instance, name }, address) {
       known.add(address);
-      node().sighted({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
+      node().discovered({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
     },
     onLeft: (address) => node().unreachable(address, "it has left the broker"),
   });
 
-  const answer = async (from: string, frame: Uint8Array): Promise<ExchangeResponse> => {
+  const handleRequest = async (from: string, frame: Uint8Array): Promise<ExchangeResponse> => {
     if (!isAtBroker(from)) return { status: 400, body: Buffer.from("the sender must have an mqtt: address") };
     const { stopped, backlog } = node();
     if (stopped !== undefined || backlog.isFull) return { status: 503, body: NO_BODY };
@@ -111,7 +111,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     ...deps,
     self: () => ({ from: deps.address(), at: deps.self().instance }),
     publish: (instance, payload) => publish(inboxOf(instance), payload),
-    handleRequest: answer,
+    handleRequest,
   });
 
   const exchange = async (to: string, message: Message): Promise<void> => {

@@ -57,7 +57,7 @@ export class Presence {
 
   /** Handles a hello, which may be this node's own. */
   receive(payload: Uint8Array, nowMs: number): void {
-    const { self, keys, onPresent: onHere, onLeft, onRefused } = this.#deps;
+    const { self, keys, onPresent, onLeft, onRefused } = this.#deps;
     const hello = readHello(Buffer.from(payload).toString("utf8"));
     if (hello === undefined) return;
     const { node, leaves, text, mac } = hello;
@@ -77,7 +77,7 @@ export class Presence {
     if (known === undefined && this.#nodes.size >= NODES_MAX) return;
     this.#nodes.set(address, { node, lastSeenMs: nowMs });
     if (known?.node.instance !== node.instance) this.announce();
-    onHere(node, address);
+    onPresent(node, address);
   }
 
   /** The instance id of the node with this address; undefined if that node is not connected. */

@@ -97,7 +97,7 @@ export class PageStream {
   async #read(exchange: number): Promise<RepairAnswer | undefined> {
     const head = await this.#readBytes(PART_HEAD_BYTES);
     if (head === undefined) return undefined;
-    const { isPage, continues: goesOn, bytes }: PartHead = readPartHead(head);
+    const { isPage, continues, bytes }: PartHead = readPartHead(head);
     const part = await this.#readBytes(bytes);
     if (part === undefined) return undefined;
     const length = PART_HEAD_BYTES + bytes;
@@ -108,7 +108,7 @@ export class PageStream {
     const decoded = await runDeferred(decodeSteps(part), setImmediate);
     if (!decoded.ok || decoded.message.kind !== "repair-answer")
       throw new ConcordError("malformed", "a part of the stream is not a repair answer");
-    const is = this.#reader === undefined ? "first" : goesOn ? "frame" : "last";
+    const is = this.#reader === undefined ? "first" : continues ? "frame" : "last";
     this.#reader ??= new PageReader(decoded.message);
     if (is === "last") {
       this.#isFinished = true;
@@ -152,15 +152,15 @@ export interface Paging {
  */
 export async function nextStreamedPage(
   peer: Paging,
-  { exchange, continuesFrom: goesOnFrom, bytesMax }: RepairRequest,
+  { exchange, continuesFrom, bytesMax }: RepairRequest,
 ): Promise<RepairAnswer | "given up" | undefined> {
   const { pages } = peer;
   // A comparison may run during a repair and must not close its stream.
   if (pages === undefined || bytesMax === 0) return undefined;
-  const goesOn = goesOnFrom !== undefined && goesOnFrom === pages.answered;
-  const page = goesOn ? await pages.next(exchange) : undefined;
+  const continues = continuesFrom !== undefined && continuesFrom === pages.answered;
+  const page = continues ? await pages.next(exchange) : undefined;
   if (peer.pages !== pages) return page ?? "given up";
-  if (!goesOn) pages.close();
+  if (!continues) pages.close();
   if (pages.isFinished) peer.pages = undefined;
   return page;
 }

@@ -48,7 +48,7 @@ export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Ba
     stream() {
       if (streams >= STREAMS_MAX) throw new ConcordError("overloaded", `${STREAMS_MAX} backups are being taken already; try again`);
       streams++;
-      const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, whyOf);
+      const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, reasonOf);
       const end = (): void => void streams--;
       return new ReadableStream<Uint8Array>(
         {
@@ -107,7 +107,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
     } catch (error) {
       if (options.stopping.aborted) return;
       dueMs = monotonicMs + Math.min(everyMs, RETRY_MS);
-      failed = { atMs: nowMs, why: whyOf(error) };
+      failed = { atMs: nowMs, why: reasonOf(error) };
       log.write("warn", `backup failed: ${failed.why}`);
     }
   };
@@ -148,7 +148,7 @@ export function backupNames(node: string): BackupNames {
 }
 
 /** Explains a failure to a client, which cannot see the log. */
-function whyOf(error: unknown): string {
+function reasonOf(error: unknown): string {
   if (error instanceof ConcordError && error.code === "damaged")
     return `${error.message}; the node is scrubbing its data now: try again when concord scrub reports no lost keys`;
   return error instanceof Error ? error.message : String(error);

@@ -6,7 +6,7 @@ import type { Node } from "../../cluster/node/node.ts";
 import type { EventCounters } from "./counters.ts";
 
 /** Undefined if the node is ready for clients. */
-export function whyNotReady(node: Pick<Node, "stopped">, gate: Pick<Gate, "isOpen">): string | undefined {
+export function notReadyReason(node: Pick<Node, "stopped">, gate: Pick<Gate, "isOpen">): string | undefined {
   if (node.stopped !== undefined) return node.stopped.message;
   return gate.isOpen ? undefined : "the first round with the peers is not over";
 }
@@ -22,11 +22,11 @@ export interface RejectionCounts {
   readonly valuesFarAhead: number;
 }
 
-export function refusedOf(meter: Meter, tallies: EventCounters, store: Store): RejectionCounts {
+export function refusedOf(meter: Meter, counters: EventCounters, store: Store): RejectionCounts {
   return {
     requests: Object.fromEntries(meter.refused),
-    peers: Object.fromEntries(tallies.refused),
+    peers: Object.fromEntries(counters.refused),
     valuesKept: store.removals.refused,
-    valuesFarAhead: tallies.stampsFarAhead,
+    valuesFarAhead: counters.stampsFarAhead,
   };
 }

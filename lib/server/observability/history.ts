@@ -42,7 +42,7 @@ export interface History {
   onEvent(event: ReplicaEvent): void;
   /** Call about once a second. */
   onTick(): void;
-  onRefused(refusal: RejectedRequest): void;
+  onRefused(rejection: RejectedRequest): void;
   /** The 99th percentile of the latency in the current minute. Undefined without requests. */
   readonly slowMs: number | undefined;
   view(membership: Pick<Membership, "find">): object;
@@ -103,8 +103,8 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
       before = now;
       minuteMs = monotonicMs;
     },
-    onRefused(refusal) {
-      refusals.unshift({ ...refusal, fromMs: clock.now().monotonicMs });
+    onRefused(rejection) {
+      refusals.unshift({ ...rejection, fromMs: clock.now().monotonicMs });
       refusals.length = Math.min(refusals.length, REJECTIONS_MAX);
     },
     get slowMs() {
@@ -136,7 +136,7 @@ export function createHistory(clock: Clock, requests: () => ClientRequests): His
         })),
         refusals: refusals
           .filter(({ fromMs }) => fromMs >= oldestMs)
-          .map(({ fromMs, ...refusal }) => ({ atMs: toWallMs(fromMs), ...refusal })),
+          .map(({ fromMs, ...rejection }) => ({ atMs: toWallMs(fromMs), ...rejection })),
       };
     },
   };

@@ -5,7 +5,7 @@ import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
 import { isAtBroker } from "../../net/mqtt/link.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
-import { WHY_IT_STAYS } from "../members.ts";
+import { LEAVE_FAILURE_MESSAGES } from "../members.ts";
 
 export interface Line {
   readonly level: LogLevel;
@@ -29,7 +29,9 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "leave-started":
       return info("Leaving the cluster: writes are refused while another member takes over the data");
     case "leave-ended":
-      return event.result === "left" ? info(`Left the cluster: ${event.holder} holds the data`) : warn(WHY_IT_STAYS[event.result]);
+      return event.result === "left"
+        ? info(`Left the cluster: ${event.holder} holds the data`)
+        : warn(LEAVE_FAILURE_MESSAGES[event.result]);
     case "all-peers-up":
       return info("All peers are up");
     case "sibling-created":

@@ -20,7 +20,7 @@ export interface MetricsDeps {
   readonly server: Pick<HttpServer, "meter" | "connections">;
   readonly node: Node;
   readonly clock: Clock;
-  readonly tallies: EventCounters;
+  readonly counters: EventCounters;
   /** The data file. Undefined for an in-memory node. */
   readonly file: string | undefined;
   readonly isReady: () => boolean;
@@ -29,7 +29,7 @@ export interface MetricsDeps {
   readonly grpc: () => Pick<GrpcEndpoint, "counts">;
   readonly redis: () => Pick<RedisServer, "connections" | "counts">;
   /** The metrics of backups and compaction. */
-  readonly upkeep: readonly Family[];
+  readonly maintenance: readonly Family[];
   /** Undefined if no broker is configured. */
   readonly broker: Pick<BrokerLink, "view"> | undefined;
 }
@@ -50,7 +50,7 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
     ...peerMetrics(deps),
     ...repairMetrics(deps),
     ...storeMetrics(deps),
-    ...deps.upkeep,
+    ...deps.maintenance,
     ...processMetrics(deps, lag),
   ];
   let loading: Promise<Metrics> | undefined;
@@ -63,7 +63,7 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
   };
 }
 
-function httpMetrics({ server: { meter }, server, tallies }: MetricsDeps): Family[] {
+function httpMetrics({ server: { meter }, server, counters }: MetricsDeps): Family[] {
   const used = (): RouteMeter[] => meter.routes.filter(({ classes }) => classes.some((count) => count > 0));
   const nameOf = (route: RouteMeter): string => (route === meter.other ? "other" : `${route.method} ${route.path}`);
   return [
@@ -92,7 +92,7 @@ function httpMetrics({ server: { meter }, server, tallies }: MetricsDeps): Famil
       name: "concord_refused_total",
       help: "Rejected input by reason: HTTP requests (source http) and contents of peer messages (source peer).",
       labels: ["source", "reason"],
-      read: () => [...labelled(meter.refused, "http"), ...labelled(tallies.refused, "peer")],
+      read: () => [...labelled(meter.refused, "http"), ...labelled(counters.refused, "peer")],
     },
     gauge("concord_http_connections", "Open connections.", () => server.connections),
     counter(
@@ -195,8 +195,8 @@ function secondsOf(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : ms / 1000;
 }
 
-function repairMetrics({ tallies }: MetricsDeps): Family[] {
-  const { repaired } = tallies;
+function repairMetrics({ counters }: MetricsDeps): Family[] {
+  const { repaired } = counters;
   const byDirection = (name: string, help: string, received: () => number, sent: () => number): Family => ({
     kind: "counter",
     name,
@@ -213,7 +213,7 @@ function repairMetrics({ tallies }: MetricsDeps): Family[] {
       name: "concord_repairs_total",
       help: "Repairs started by this node, by strategy (kind) and result.",
       labels: ["kind", "result"],
-      read: () => tallies.repairs.map(({ kind, result, count }) => ({ labels: { kind, result }, value: count })),
+      read: () => counters.repairs.map(({ kind, result, count }) => ({ labels: { kind, result }, value: count })),
     },
     byDirection(
       "concord_repair_bytes_total",
@@ -228,13 +228,13 @@ function repairMetrics({ tallies }: MetricsDeps): Family[] {
       () => repaired.entriesOut,
     ),
     counter("concord_repair_removed_values_total", "Values removed by repairs because a peer had removed them.", () => repaired.dropped),
-    counter("concord_push_keys_dropped_total", "Keys dropped from a full push queue and left to repair.", () => tallies.pushesDropped),
-    counter("concord_far_ahead_values_total", "Values received with a timestamp too far in the future.", () => tallies.stampsFarAhead),
-    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => tallies.incarnationsRotated),
+    counter("concord_push_keys_dropped_total", "Keys dropped from a full push queue and left to repair.", () => counters.pushesDropped),
+    counter("concord_far_ahead_values_total", "Values received with a timestamp too far in the future.", () => counters.stampsFarAhead),
+    counter("concord_identities_renounced_total", "Times this node switched to a new writer identity.", () => counters.incarnationsRotated),
   ];
 }
 
-function storeMetrics({ node, tallies, file }: MetricsDeps): Family[] {
+function storeMetrics({ node, counters, file }: MetricsDeps): Family[] {
   const { store } = node.replica;
   return [
     gauge("concord_keys", "Number of stored keys.", () => store.durable.keyCount),
@@ -244,7 +244,7 @@ function storeMetrics({ node, tallies, file }: MetricsDeps): Family[] {
     ),
     gauge("concord_context_identities", "Writer identities in the context (version vector).", () => store.context.incarnationCount),
     gauge("concord_context_gaps", "Gaps in the context: ranges of writes that this node has not seen.", () => store.context.exceptionCount),
-    counter("concord_expired_values_total", "Values that expired and were removed.", () => tallies.expired),
+    counter("concord_expired_values_total", "Values that expired and were removed.", () => counters.expired),
     counter("concord_kept_values_total", "Values kept because a peer's removal of them was unexplained.", () => store.removals.refused),
     gauge("concord_lost_keys", "Damaged keys that are quarantined until a peer sends a copy.", () => store.quarantine.size),
     {

@@ -72,9 +72,9 @@ function checkLedger(world: World, { disk }: Machine): void {
 }
 
 /** Also returns undefined if the read is rejected as damaged; reading.ts checks that case. */
-function textAt({ life }: Machine, key: string): string | undefined {
+function textAt({ running }: Machine, key: string): string | undefined {
   try {
-    const value = life?.kv.get(key);
+    const value = running?.kv.get(key);
     return value === undefined ? undefined : Buffer.from(value.value).toString("utf8");
   } catch (error) {
     if (error instanceof ConcordError && error.code === "damaged") return undefined;

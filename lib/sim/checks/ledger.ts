@@ -17,7 +17,7 @@ export interface WriteRecord {
   readonly key: EntryKey;
   readonly node: string;
   /** Identifies the process lifetime that issued the write. */
-  readonly life: object;
+  readonly run: object;
   /** Undefined for a deletion. */
   readonly sibling: Sibling | undefined;
   readonly observed: readonly Dot[];
@@ -50,7 +50,7 @@ export class Ledger {
   }
 
   /** Records a newly issued dot. Returns undefined if the dot was issued before. */
-  issue(input: Pick<WriteRecord, "dot" | "key" | "node" | "life" | "sibling" | "observed" | "isClients">): WriteRecord | undefined {
+  issue(input: Pick<WriteRecord, "dot" | "key" | "node" | "run" | "sibling" | "observed" | "isClients">): WriteRecord | undefined {
     const id = dotKey(input.dot.incarnation, input.dot.counter);
     if (this.#byId.has(id)) return undefined;
     const record: WriteRecord = { id, state: "volatile", fate: "unknown", uncertain: false, acknowledged: false, ...input };
@@ -66,9 +66,9 @@ export class Ledger {
   }
 
   /** Whether a write or delete that had seen the dot is durable, or is pending in the given process lifetime. */
-  isSuperseded(dot: Dot, life: object | undefined): boolean {
+  isSuperseded(dot: Dot, run: object | undefined): boolean {
     const superseders = this.#superseders.get(dotKey(dot.incarnation, dot.counter));
-    return superseders?.some(({ state, life: other }) => state === "durable" || (state === "volatile" && other === life)) === true;
+    return superseders?.some(({ state, run: other }) => state === "durable" || (state === "volatile" && other === run)) === true;
   }
 
   noteOutcome(record: WriteRecord, durable: boolean): void {

@@ -35,7 +35,7 @@ export class Lifetimes {
   readonly #world: WorldView;
   readonly #errorMs: number;
   /** Keyed by expiry in cluster time. A merge always keeps one of the assigned expiries. */
-  readonly #lives = new Map<number, Lifetime>();
+  readonly #lifetimes = new Map<number, Lifetime>();
   /** Nodes that cannot know the time. */
   readonly #lost = new Set<string>();
   /** Nodes whose time is more than a guess from their own clock. */
@@ -78,7 +78,7 @@ export class Lifetimes {
   issue(node: string, { expiresAtMs }: Sibling, nowMs: number): void {
     if (expiresAtMs === 0 || this.#lost.has(node)) return;
     const ttlMs = expiresAtMs - nowMs;
-    this.#lives.set(expiresAtMs, { endsMs: this.#world.events.nowMs + ttlMs, ttlMs });
+    this.#lifetimes.set(expiresAtMs, { endsMs: this.#world.events.nowMs + ttlMs, ttlMs });
   }
 
   checkSwept(node: string, sibling: Sibling): void {
@@ -91,12 +91,12 @@ export class Lifetimes {
   }
 
   #check(node: string, sibling: Sibling, check: "removed-too-soon" | "hidden-too-soon" | "shown-too-long"): void {
-    const life = this.#lives.get(sibling.expiresAtMs);
-    if (life === undefined || this.#isUnknowable) return;
-    const leftMs = life.endsMs - this.#world.events.nowMs;
+    const lifetime = this.#lifetimes.get(sibling.expiresAtMs);
+    if (lifetime === undefined || this.#isUnknowable) return;
+    const leftMs = lifetime.endsMs - this.#world.events.nowMs;
     const wrongMs = check === "shown-too-long" ? -leftMs : leftMs;
     this.#world.coverage.count(check === "shown-too-long" ? "lived" : "ended");
-    if (wrongMs > this.#errorMs + ERROR_SHARE * life.ttlMs)
+    if (wrongMs > this.#errorMs + ERROR_SHARE * lifetime.ttlMs)
       this.#world.fail(check, `at ${node}: ${this.#world.ledger.label(sibling.dot)}, by ${Math.round(wrongMs)} ms`);
   }
 }

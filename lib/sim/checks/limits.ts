@@ -5,8 +5,8 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 export function checkLimits(world: World, machine: Machine): void {
-  if (machine.life === undefined) return;
-  const { replica, backlog } = machine.life.node;
+  if (machine.running === undefined) return;
+  const { replica, backlog } = machine.running.node;
   const { settings } = world.plan;
   const members = replica.membership.members();
   const { pushKeys, waitingWrites, wantedPulls } = replica.load;

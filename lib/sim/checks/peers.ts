@@ -13,8 +13,8 @@ const FRAMES = 12;
  * The machines that this node considers up, including those that reach it by reverse poll. `answered`: only those that answered the last
  * ping.
  */
-function upAt({ life }: Machine, answered = false): string[] {
-  const members = life?.node.replica.membership.members() ?? [];
+function upAt({ running }: Machine, answered = false): string[] {
+  const members = running?.node.replica.membership.members() ?? [];
   return members
     .filter(({ isUp, ping }) => isUp && !(answered && ping !== undefined))
     .map(({ route }) => machineAt(route.split("#", 1)[0]!));
@@ -64,7 +64,7 @@ export function checkPeers(world: World, machines: readonly Machine[]): void {
 export function haveFormedSeparately({ plan, clusterIds }: World, machines: readonly Machine[]): boolean {
   // No excuse if a node generated a cluster id before it had met all its configured peers.
   if ([...clusterIds.values()].includes(false)) return false;
-  const idsOf = ({ life, remembered }: Machine) => life?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];
+  const idsOf = ({ running, remembered }: Machine) => running?.node.replica.members.cluster.ids ?? remembered?.cluster.ids ?? [];
   const lists = (a: Machine, b: Machine) => plan.nodes.some(({ name, peers }) => name === a.name && peers.map(machineAt).includes(b.name));
   const hasMet = (a: Machine, b: Machine) => a.met.has(`${a.id}${b.id}`);
   // A node that restarted without its data and is still alone is recognised by its address.

@@ -8,19 +8,19 @@ import type { World } from "../world/world.ts";
 const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping"]);
 
 export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, here: Machine, key: string, copies: number): void {
-  const { life } = here;
-  if (life === undefined) return;
+  const { running } = here;
+  if (running === undefined) return;
   const startedMs = world.events.nowMs;
   const records = world.ledger.records.filter((record) => record.key === keyToBytes(key) && record.sibling !== undefined);
   const others = [...machines.values()].filter((machine) => machine !== here);
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
   // A node rejects a read from more nodes than it knows.
-  const requested = Math.min(copies, 1 + life.node.replica.membership.members().length);
-  life.kv.refresh(key, { copies: requested }).then(
+  const requested = Math.min(copies, 1 + running.node.replica.membership.members().length);
+  running.kv.refresh(key, { copies: requested }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
-      if (here.life !== life || world.lastLossMs >= startedMs) return;
+      if (here.running !== running || world.lastLossMs >= startedMs) return;
       read(world, here, key);
       const isThere = (list: typeof records): boolean =>
         list.every(({ dot }) => here.disk.isLive(dot) || world.ledger.isSuperseded(dot, undefined));
@@ -32,7 +32,7 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
       world.log(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
       // A member was forgotten or left while the request was queued.
-      const areTooFew = code === "invalid" && requested > 1 + life.node.replica.membership.members().length;
+      const areTooFew = code === "invalid" && requested > 1 + running.node.replica.membership.members().length;
       if (EXPECTED.has(code) || areTooFew || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },

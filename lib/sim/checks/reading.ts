@@ -21,13 +21,13 @@ export interface Reading {
 
 /** Returns undefined if the node is down, the read is rejected, or the key has no value. */
 export function read(world: World, machine: Machine, key: string): Reading | undefined {
-  if (machine.life === undefined) return undefined;
-  const result = checkedGet(world, machine, machine.life.kv, key);
+  if (machine.running === undefined) return undefined;
+  const result = checkedGet(world, machine, machine.running.kv, key);
   if (result === "refused") return undefined;
   const { shown } = result;
   const record = machine.disk.get(entryAt(keyToBytes(key)));
   const siblings = record === undefined ? [] : decodeSiblings(record);
-  const nowMs = machine.life.clock.now().wallMs;
+  const nowMs = machine.running.clock.now().wallMs;
   const alive = siblings.filter((sibling) => sibling.expiresAtMs === 0 || sibling.expiresAtMs > nowMs);
   for (const sibling of siblings) world.lifetimes.checkRead(machine.name, sibling, alive.includes(sibling));
   if (alive.length < siblings.length) world.coverage.count("read-expired");

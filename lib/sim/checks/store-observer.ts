@@ -154,7 +154,7 @@ export class StoreObserver {
     if (record === undefined) return this.#fail("value-from-nowhere", `${name} was never written`);
     if (record.key !== key || record.sibling?.digest !== sibling.digest)
       return this.#fail("value-changed", `${name} is not what was written`);
-    const itsOwn = record.state === "volatile" && record.life === this;
+    const itsOwn = record.state === "volatile" && record.run === this;
     if (record.state !== "durable" && !itsOwn) this.#fail("left-before-durable", `${name} arrived before it was durable at ${record.node}`);
   }
 
@@ -175,7 +175,7 @@ export class StoreObserver {
 
   #intercept(store: Store): void {
     const put = store.put.bind(store);
-    const putPlain = store.putFast.bind(store);
+    const putFast = store.putFast.bind(store);
     const remove = store.remove.bind(store);
     const sweep = store.sweep.bind(store);
     const merge = store.merge.bind(store);
@@ -185,7 +185,7 @@ export class StoreObserver {
       return change;
     };
     store.putFast = (key, input, nowMs) => {
-      const change = putPlain(key, input, nowMs);
+      const change = putFast(key, input, nowMs);
       if (change !== undefined) this.#onPut({ key, before: change.before, after: change.after, dot: change.dots }, input);
       return change;
     };
@@ -258,7 +258,7 @@ export class StoreObserver {
     const observed = given === undefined ? [...dotsOf(before), ...lost] : isNodes ? given : withCopiesOf(given, before);
     if (submitted.isTouch === true) this.#checkTouch(before, observed, sibling);
     const isClients = !isNodes && submitted.isTouch !== true;
-    const record = ledger.issue({ dot, key, node: this.#node, life: this, sibling, observed, isClients });
+    const record = ledger.issue({ dot, key, node: this.#node, run: this, sibling, observed, isClients });
     if (record === undefined) return this.#fail("dot-issued-twice", `${this.#name(dot)} was issued before`);
     if (ledger.name(dot.incarnation, this.#node)) coverage.count("new-incarnation");
     if (submitted.retiredIncarnation === dot.incarnation)

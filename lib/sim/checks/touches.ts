@@ -7,8 +7,8 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 /** Checks only one node, because all are equal. Skipped if a disk lost data. */
-export function checkTouches(world: World, { disk, life }: Machine): void {
-  if (world.lastLossMs !== -Infinity || life === undefined) return;
+export function checkTouches(world: World, { disk, running }: Machine): void {
+  if (world.lastLossMs !== -Infinity || running === undefined) return;
   const { ledger } = world;
   const ended = new Map<DotKey, Dot>();
   for (const { isClients, state, observed, dot, sibling } of ledger.records) {
@@ -19,7 +19,7 @@ export function checkTouches(world: World, { disk, life }: Machine): void {
   const keys = new Set<EntryKey>(ledger.records.map(({ key }) => key));
   for (const key of keys) {
     const record = disk.get(entryAt(key));
-    const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), life.clock.now().wallMs);
+    const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), running.clock.now().wallMs);
     if (shown?.touched === undefined) continue;
     const by = ended.get(writeOf(shown, shown.dot));
     if (by === undefined) continue;

@@ -34,8 +34,8 @@ export class Clients {
   }
 
   #perform(operation: PlannedOperation, machine: Machine): void {
-    const { life } = machine;
-    if (life === undefined || life.node.stopped !== undefined) return;
+    const { running } = machine;
+    if (running === undefined || running.node.stopped !== undefined) return;
     this.#world.log(() => `client ${formatOperation(operation).replace(/^\S+ /, "")}`);
     const [first] = operation.parts;
     if (first?.kind === "read") return readTwo(this.#world, this.#machines, machine, first.key, operation.copies);
@@ -56,14 +56,14 @@ export class Clients {
       operations.push({ key, value, token: reading?.token, ttlMs: ttlMs === 0 ? undefined : ttlMs, ...more });
       submitted.push({ key: keyToBytes(key), observed: reading?.dots, demand, isTouch: touch, records });
     });
-    life.view.submit(submitted);
+    running.view.submit(submitted);
     this.#world.hasPromisesToRun = true;
     const startedMs = this.#world.events.nowMs;
     // A node rejects a request for more copies than it has members.
-    const copies = Math.min(operation.copies, 1 + life.node.replica.membership.members().length);
+    const copies = Math.min(operation.copies, 1 + running.node.replica.membership.members().length);
     // Another write in the same batch may remove the quarantine mark before this one gets its result.
     const wasMarked = submitted.some(({ key }) => machine.disk.get(markAt(key)) !== undefined);
-    life.kv.write(operations, { copies }).then(
+    running.kv.write(operations, { copies }).then(
       (receipt) => this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs),
       (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
     );
@@ -81,7 +81,7 @@ export class Clients {
   /** Reads a set before adding to it. Undefined if the key is missing or the read is rejected. */
   #elementsAt(key: string, machine: Machine): Seen | undefined {
     const reading = read(this.#world, machine, key);
-    const value = reading === undefined ? undefined : machine.life?.kv.get(key);
+    const value = reading === undefined ? undefined : machine.running?.kv.get(key);
     if (reading === undefined || value === undefined) return undefined;
     return { elements: JSON.parse(Buffer.from(value.value).toString("utf8")) as number[], reading };
   }

@@ -4,7 +4,7 @@
  */
 import { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { BootReading, Clock, Now } from "../../core/ports.ts";
-import { decodeKept, encodeKept } from "../../core/time/time-report.ts";
+import { decodeSavedTime, encodeSavedTime } from "../../core/time/time-report.ts";
 import type { Events } from "../events.ts";
 
 /** Wall time at the start of a run: a round number in 2033, far enough from zero that clocks can be set back. */
@@ -14,7 +14,7 @@ export class MachineClock implements Clock {
   readonly #events: Events;
   #offsetMs = 0;
   #boot = 1;
-  #kept: string | undefined;
+  #saved: string | undefined;
   /** The latest time that a node on this machine ever read. */
   latestMs = 0;
 
@@ -32,7 +32,7 @@ export class MachineClock implements Clock {
 
   /** The data directory was replaced, so the saved time is lost. `from`: the machine it was copied from, whose timestamps it contains. */
   forget(from?: MachineClock): void {
-    this.#kept = undefined;
+    this.#saved = undefined;
     this.latestMs = Math.max(this.latestMs, from?.latestMs ?? 0);
   }
 
@@ -43,15 +43,15 @@ export class MachineClock implements Clock {
   /** Creates the clock for one process lifetime. `started` receives true if the only time source is a wrong wall clock. */
   startTime(isEmpty: boolean, started?: (isLost: boolean) => void): NodeClock {
     const boot = (): BootReading => ({ id: `boot ${this.#boot}`, uptimeMs: this.#events.nowMs, countedMs: this.#events.nowMs });
-    const kept = this.#kept === undefined ? undefined : decodeKept(this.#kept);
-    const time = new ClusterTime({ now: this.now(), boot, kept, stampMs: 0, isEmpty });
+    const saved = this.#saved === undefined ? undefined : decodeSavedTime(this.#saved);
+    const time = new ClusterTime({ now: this.now(), boot, saved, stampMs: 0, isEmpty });
     started?.(time.isGuessed && this.#offsetMs !== 0);
     return new NodeClock(this, time);
   }
 
   keep(time: ClusterTime): void {
-    const kept = time.takeKept(this.#events.nowMs);
-    if (kept !== undefined) this.#kept = encodeKept(kept);
+    const saved = time.takeTimeToSave(this.#events.nowMs);
+    if (saved !== undefined) this.#saved = encodeSavedTime(saved);
   }
 }
 

@@ -175,13 +175,13 @@ export class Faults {
   /** Pretends that a copy of this node has kept writing elsewhere under the same incarnation. */
   #forge(machine: Machine): void {
     machine.whenAwake(() => {
-      const { store, life } = machine;
-      if (store?.incarnation === undefined || life === undefined) return;
+      const { store, running } = machine;
+      if (store?.incarnation === undefined || running === undefined) return;
       const { incarnation, counter } = store;
       this.#world.coverage.count("forged");
-      life.view.expectRotation(incarnation);
+      running.view.expectRotation(incarnation);
       const seen = Context.of([{ incarnation, counter: counter + FORGED_AHEAD }]);
-      life.node.receive("n0", { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 }, () => undefined);
+      running.node.receive("n0", { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 }, () => undefined);
     });
   }
 }

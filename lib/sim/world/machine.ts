@@ -36,7 +36,7 @@ export interface RunningNode {
   readonly view: StoreObserver;
   readonly clock: NodeClock;
   /** Reverse polling; only present in plans with one-way links. */
-  readonly visits: ReversePolling | undefined;
+  readonly reversePolling: ReversePolling | undefined;
 }
 
 export class Machine implements Receiver {
@@ -53,8 +53,8 @@ export class Machine implements Receiver {
   readonly #network: Network;
   readonly #planned: PlannedNode;
   readonly #prng: Prng;
-  #life: RunningNode | undefined;
-  #lives = 0;
+  #running: RunningNode | undefined;
+  #generation = 0;
   #pausedUntilMs = 0;
   #slowUntilMs = 0;
   #slowMs = 0;
@@ -82,39 +82,39 @@ export class Machine implements Receiver {
   }
 
   /** The node that runs here, if one does. */
-  get life(): RunningNode | undefined {
-    return this.#life;
+  get running(): RunningNode | undefined {
+    return this.#running;
   }
 
   /** The node stopped by itself, or could not open its storage. */
   get hasFailed(): boolean {
-    return this.#openFailed || this.#life?.node.stopped !== undefined;
+    return this.#openFailed || this.#running?.node.stopped !== undefined;
   }
 
   /** The store of a running node. Undefined for a failed node, whose store may hold changes that never became durable. */
   get store(): Store | undefined {
-    return this.hasFailed ? undefined : this.#life?.node.replica.store;
+    return this.hasFailed ? undefined : this.#running?.node.replica.store;
   }
 
   /** Schedules the first start at the planned time. */
   startFirst(): void {
     const { startMs } = this.#planned;
     if (startMs === 0) return this.start();
-    this.#world.events.at(startMs, () => this.#lives === 0 && this.start());
+    this.#world.events.at(startMs, () => this.#generation === 0 && this.start());
   }
 
   /** Starts the node with the current contents of the disk. */
   start(): void {
     if (this.disk.isRetired) return;
-    const life = ++this.#lives;
+    const generation = ++this.#generation;
     const fate = this.#fate;
     this.#fate = "kept";
     this.#openFailed = false;
     // Opening the store finds any damage that the previous process did not.
     if (this.disk.damage.size > 0) this.disk.damaged = true;
     this.#hitWhileOpening = false;
-    const random = this.#prng.fork(`life ${life}`);
-    const storage = this.disk.open({ onSubmitted: () => (life === this.#lives ? this.#life?.view.endBatch() : undefined) });
+    const random = this.#prng.fork(`life ${generation}`);
+    const storage = this.disk.open({ onSubmitted: () => (generation === this.#generation ? this.#running?.view.endBatch() : undefined) });
     const options = {
       name: this.name,
       digestKey: DEFAULT_DIGEST_KEY,
@@ -126,10 +126,10 @@ export class Machine implements Receiver {
     this.#world.log(() => `${this.name} starts`);
     openStore(storage, options).then(
       (opened) => {
-        if (life === this.#lives) this.#begin(opened, storage, random, fate);
+        if (generation === this.#generation) this.#begin(opened, storage, random, fate);
       },
       (error: unknown) => {
-        if (life !== this.#lives) return;
+        if (generation !== this.#generation) return;
         this.#openFailed = true;
         this.#onFailure(error);
       },
@@ -138,9 +138,9 @@ export class Machine implements Receiver {
 
   /** Kills the node without a shutdown. */
   crash(): void {
-    this.#lives++;
+    this.#generation++;
     this.#openFailed = false;
-    this.#life = undefined;
+    this.#running = undefined;
     this.#onLeft = undefined;
     this.#pausedUntilMs = 0;
     const kept = this.#prng.chance(0.5);
@@ -172,16 +172,16 @@ export class Machine implements Receiver {
   }
 
   scrub(): void {
-    this.whenAwake(() => this.#life?.node.scrub("scheduled"));
+    this.whenAwake(() => this.#running?.node.scrub("scheduled"));
   }
 
   /** Simulates discovery of another node through a broker. Skipped in plans with one-way links. */
   discover(other: Machine | undefined): void {
-    const seen = other?.life?.node.replica.self;
-    if (other === undefined || seen === undefined || this.#life === undefined || this.#network.hasOneWayLinks) return;
+    const seen = other?.running?.node.replica.self;
+    if (other === undefined || seen === undefined || this.#running === undefined || this.#network.hasOneWayLinks) return;
     this.#world.coverage.count("sighted");
     const { name, id, instance } = seen;
-    this.whenAwake(() => this.#life?.node.sighted({ address: `${name}~broker`, name, id, instance }));
+    this.whenAwake(() => this.#running?.node.discovered({ address: `${name}~broker`, name, id, instance }));
   }
 
   /** Gives the node a new address. Call this while it is down. */
@@ -192,15 +192,15 @@ export class Machine implements Receiver {
 
   /** The node is trying to leave, or has left and still runs. */
   get isLeaving(): boolean {
-    return this.#onLeft !== undefined || this.#life?.node.replica.members.hasLeft === true;
+    return this.#onLeft !== undefined || this.#running?.node.replica.members.hasLeft === true;
   }
 
   /** As `concord leave` does. `onLeft` is not called if the node stays or crashes. */
   leave(timeoutMs: number, onLeft: () => void): void {
-    const life = this.#life;
-    if (life === undefined || this.isLeaving) return;
+    const running = this.#running;
+    if (running === undefined || this.isLeaving) return;
     this.#onLeft = onLeft;
-    this.whenAwake(() => life === this.#life && life.node.operate({ type: "leave", timeoutMs }));
+    this.whenAwake(() => running === this.#running && running.node.operate({ type: "leave", timeoutMs }));
   }
 
   #onLeaveEnded(result: LeaveResult): void {
@@ -210,8 +210,8 @@ export class Machine implements Receiver {
   }
 
   sayGoodbye(): void {
-    const life = this.#life;
-    this.whenAwake(() => life === this.#life && life?.node.operate({ type: "leave", withoutProof: true }));
+    const running = this.#running;
+    this.whenAwake(() => running === this.#running && running?.node.operate({ type: "leave", withoutProof: true }));
   }
 
   get #address(): string {
@@ -222,10 +222,10 @@ export class Machine implements Receiver {
   forget(other: Machine | undefined): void {
     const id = other?.id;
     this.whenAwake(() => {
-      const member = this.#life?.node.replica.membership.members().find((one) => one.id === id);
+      const member = this.#running?.node.replica.membership.members().find((one) => one.id === id);
       if (id === undefined || member?.isUp !== false) return;
       this.#world.coverage.count("forgotten");
-      this.#life!.node.operate({ type: "forget", id, address: member.address });
+      this.#running!.node.operate({ type: "forget", id, address: member.address });
     });
   }
 
@@ -240,45 +240,45 @@ export class Machine implements Receiver {
 
   /** Runs the callback now, or in order when a paused machine resumes. */
   whenAwake(callback: () => void): void {
-    this.#life?.view.recordMetPeers();
+    this.#running?.view.recordMetPeers();
     if (this.#world.events.nowMs >= this.#pausedUntilMs) callback();
     else this.#world.events.at(this.#pausedUntilMs, () => this.whenAwake(callback));
     this.#world.hasPromisesToRun = true;
   }
 
   tick(): void {
-    if (this.#world.events.nowMs < this.#pausedUntilMs || this.#life === undefined) return;
-    const { node, clock } = this.#life;
-    this.#life.view.recordMetPeers();
+    if (this.#world.events.nowMs < this.#pausedUntilMs || this.#running === undefined) return;
+    const { node, clock } = this.#running;
+    this.#running.view.recordMetPeers();
     node.tick();
     this.clock.keep(clock.time);
   }
 
   /** Nothing is damaged, and no scrub is running. */
   get isSound(): boolean {
-    return this.disk.damage.size === 0 && this.#life?.node.replica.scrubber.isRunning === false;
+    return this.disk.damage.size === 0 && this.#running?.node.replica.scrubber.isRunning === false;
   }
 
   deliver(from: string, message: Message, reply: (message: Message) => void): boolean {
-    if (this.#life === undefined) return false;
+    if (this.#running === undefined) return false;
     this.whenAwake(() => {
-      const life = this.#life;
-      if (life === undefined) return;
-      receiveMessage(life, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
-        if (answer !== undefined && life === this.#life) reply(answer);
+      const running = this.#running;
+      if (running === undefined) return;
+      receiveMessage(running, this.#spelling.senderOf(from, message, this.#world.addresses), message, (answer) => {
+        if (answer !== undefined && running === this.#running) reply(answer);
       });
     });
     return true;
   }
 
   deliverReversePoll(from: string, message: Message, answer: PollCallback): boolean {
-    if (this.#life === undefined) return false;
-    this.whenAwake(() => this.#life && receiveReversePoll(this.#life, from, message, answer));
+    if (this.#running === undefined) return false;
+    this.whenAwake(() => this.#running && receiveReversePoll(this.#running, from, message, answer));
     return true;
   }
 
   unreachable(to: string, why: string): void {
-    this.whenAwake(() => (this.#life?.visits ?? this.#life?.node)?.unreachable(this.#spelling.lastOf(to), why));
+    this.whenAwake(() => (this.#running?.reversePolling ?? this.#running?.node)?.unreachable(this.#spelling.lastOf(to), why));
   }
 
   #begin({ store, rebuilt, healed }: Opened, storage: ReturnType<Disk["open"]>, random: Prng, fate: DiskFate): void {
@@ -300,22 +300,22 @@ export class Machine implements Receiver {
     const view = new StoreObserver(this.#world, name, clock, store);
     view.watch(replica);
     this.#world.leaves.watch(name, replica);
-    const life = this.#lives;
+    const generation = this.#generation;
     const transport = {
       send: (to: string, message: Message) => {
-        if (life !== this.#lives) return;
+        if (generation !== this.#generation) return;
         const machine = this.#spelling.machineFor(to, message);
         if ((this.#world.addresses.get(machine) ?? to) === to) return this.#network.send(name, machine, message);
-        this.#world.events.after(1, () => this.whenAwake(() => this.#life?.node.unreachable(to, "connection refused")));
+        this.#world.events.after(1, () => this.whenAwake(() => this.#running?.node.unreachable(to, "connection refused")));
       },
     };
     const timing = this.#timing();
-    const visits = this.#network.hasOneWayLinks
+    const reversePolling = this.#network.hasOneWayLinks
       ? createReversePolls({ machine: this, network: this.#network, transport, replica, node: () => node, later: timing.later })
       : undefined;
     const send = (to: string, message: Message): void => {
-      if (life === this.#lives) this.#network.checkDurable(this.name, message);
-      (visits ?? transport).send(to, message);
+      if (generation === this.#generation) this.#network.checkDurable(this.name, message);
+      (reversePolling ?? transport).send(to, message);
     };
     const node: Node = new Node(
       { replica, storage, transport: { send }, clock, ...timing },
@@ -333,7 +333,7 @@ export class Machine implements Receiver {
       },
     );
     const kv: NodeKv = createKv({ node, storage, clock, name, address: name });
-    this.#life = { node, kv, view, visits, clock };
+    this.#running = { node, kv, view, reversePolling, clock };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
@@ -348,9 +348,9 @@ export class Machine implements Receiver {
 
   #timing(): Pick<NodeDeps, "defer"> & Required<Pick<NodeDeps, "later">> {
     const { gatherMs } = this.#world.plan.settings;
-    const life = this.#lives;
+    const generation = this.#generation;
     const run = (task: () => void) => {
-      if (life === this.#lives) task();
+      if (generation === this.#generation) task();
     };
     const later = (afterMs: number, task: () => void) => this.#world.events.after(afterMs, () => this.whenAwake(() => run(task)));
     return gatherMs < 0 ? { later } : { later, defer: (task) => later(gatherMs, task) };
@@ -360,15 +360,15 @@ export class Machine implements Receiver {
   checkStore(): void {
     const { store } = this;
     if (store === undefined) return;
-    this.#life?.view.checkSeen();
-    if (this.disk.damage.size > 0 || this.#life?.node.replica.scrubber.isRunning === true) return;
+    this.#running?.view.checkSeen();
+    if (this.disk.damage.size > 0 || this.#running?.node.replica.scrubber.isRunning === true) return;
     const finding = new Scrub(store).runToEnd();
     if (finding.kind !== "sound") this.#world.fail("digest-wrong", `at ${this.name}: ${finding.problem}`);
   }
 
   /** Checks that the incrementally updated sketch matches the entries. */
   checkSketch(): void {
-    if (this.#life?.node.replica.isSketchSound === false)
+    if (this.#running?.node.replica.isSketchSound === false)
       this.#world.fail("sketch-wrong", `the sketch of ${this.name} does not match its entries`);
   }
 

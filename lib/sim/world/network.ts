@@ -27,7 +27,7 @@ export interface Receiver {
 }
 
 /** The longest time that any request can be in flight. */
-const VISIT_TIMEOUT_MS = 15_000;
+const REVERSE_POLL_TIMEOUT_MS = 15_000;
 
 type LinkFault = Extract<PlannedFault, { readonly untilMs: number }>;
 type FrameFault = Extract<PlannedFault, { readonly share: number }>;
@@ -92,7 +92,7 @@ export class Network {
   }
 
   /** Sends a reverse poll, whose response may be held back (lib/cluster/node/reverse-poll.ts). */
-  visit(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void {
+  poll(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void {
     const { events, coverage } = this.#world;
     let isDone = false;
     const end: PollCallback = (result) => {
@@ -100,7 +100,7 @@ export class Network {
       isDone = true;
     };
     if (this.#isBlocked(from, to)) return events.after(1, () => end("failed"));
-    events.after(VISIT_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
+    events.after(REVERSE_POLL_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
     const answer: PollCallback = (result) => {
       if (typeof result === "object")
         return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));

@@ -21,7 +21,7 @@ interface PollingMachine {
 
 interface ReversePollDeps {
   readonly machine: PollingMachine;
-  readonly network: { visit(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void };
+  readonly network: { poll(from: string, to: string, message: Message, waits: boolean, onResult: PollCallback): void };
   readonly transport: Transport;
   readonly replica: Replica;
   readonly node: () => Node;
@@ -32,14 +32,14 @@ interface ReversePollDeps {
 /** The node that receives a message. */
 interface Recipient {
   readonly node: Node;
-  readonly visits: ReversePolling | undefined;
+  readonly reversePolling: ReversePolling | undefined;
 }
 
 export function createReversePolls({ machine, network, transport, replica, node, later }: ReversePollDeps): ReversePolling {
   return new ReversePolling({
     address: machine.name,
     transport,
-    visit: (to, message, waits, onResult) => network.visit(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
+    poll: (to, message, waits, onResult) => network.poll(machine.name, to, message, waits, (polled) => later(0, () => onResult(polled))),
     node: {
       receive: (from, message, reply) => node().receive(from, message, reply),
       unreachable: (to, why) => node().unreachable(to, why),
@@ -52,17 +52,17 @@ export function createReversePolls({ machine, network, transport, replica, node,
 
 /** Delivers a peer's request, or the reply to a request of this node. */
 export function receiveMessage(
-  { node, visits }: Recipient,
+  { node, reversePolling }: Recipient,
   from: string,
   message: Message,
   reply: (message: Message | undefined) => void,
 ): void {
-  if (visits === undefined) node.receive(from, message, reply);
-  else if (rowOf(message.kind).answer === undefined) visits.receive(from, message);
-  else visits.request(from, message, reply);
+  if (reversePolling === undefined) node.receive(from, message, reply);
+  else if (rowOf(message.kind).answer === undefined) reversePolling.receive(from, message);
+  else reversePolling.request(from, message, reply);
 }
 
-export function receiveReversePoll({ visits }: Recipient, from: string, message: Message, answer: PollCallback): void {
-  if (message.kind === "ping") visits?.wait(message, answer);
-  else answer(visits?.acceptReply(message) === true ? undefined : "failed");
+export function receiveReversePoll({ reversePolling }: Recipient, from: string, message: Message, answer: PollCallback): void {
+  if (message.kind === "ping") reversePolling?.wait(message, answer);
+  else answer(reversePolling?.acceptReply(message) === true ? undefined : "failed");
 }

@@ -138,16 +138,16 @@ class Parts {
 
   /** Throws `damaged` if the stream ends first. */
   async take(bytes: number): Promise<Buffer> {
-    const taken = [this.#rest];
+    const buffers = [this.#rest];
     let missing = bytes - this.#rest.length;
     while (missing > 0) {
       const next = await this.#parts.next();
       if (next.done === true) throw damaged("it is truncated");
       const part = Buffer.from(next.value.buffer, next.value.byteOffset, next.value.byteLength);
-      taken.push(part);
+      buffers.push(part);
       missing -= part.length;
     }
-    const all = taken.length === 1 ? this.#rest : Buffer.concat(taken);
+    const all = buffers.length === 1 ? this.#rest : Buffer.concat(buffers);
     this.#rest = all.subarray(bytes);
     return all.subarray(0, bytes);
   }

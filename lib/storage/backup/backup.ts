@@ -46,12 +46,12 @@ export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, 
 /** Like `backupOf`, but reports a failure inside the stream, for a consumer that has no other channel. */
 export async function* backupWithErrorReport(
   options: BackupOptions,
-  whyOf: (error: unknown) => string,
+  reasonOf: (error: unknown) => string,
 ): AsyncGenerator<Buffer, void, void> {
   try {
     yield* backupOf(options);
   } catch (error) {
-    yield new PieceWriter().failed(whyOf(error));
+    yield new PieceWriter().failed(reasonOf(error));
   }
 }
 

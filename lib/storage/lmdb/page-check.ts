@@ -57,7 +57,7 @@ export interface Meta {
 
 class BrokenPage extends Error {}
 
-class TimeIsOver extends Error {}
+class DeadlineExceeded extends Error {}
 
 /** The newer of the two meta pages, which is the one that LMDB uses. */
 export function readMeta(file: number): Meta | undefined {
@@ -138,7 +138,7 @@ class Check {
       }
       for (const list of free) this.#checkFree(list);
     } catch (error) {
-      if (error instanceof TimeIsOver) return undefined;
+      if (error instanceof DeadlineExceeded) return undefined;
       throw error;
     }
     return undefined;
@@ -207,7 +207,7 @@ class Check {
 
   async #read(page: number): Promise<Buffer> {
     if (++this.#pages % PAGES_PER_CHECK === 0) {
-      if (performance.now() > this.#endMs) throw new TimeIsOver();
+      if (performance.now() > this.#endMs) throw new DeadlineExceeded();
       await nextRound();
     }
     this.#use(page);
@@ -243,12 +243,12 @@ export function nodesOf(page: number, bytes: Buffer, isBranch: boolean): PageNod
     const [low, flags, keyBytes] = [bytes.readUInt32LE(begin), bytes.readUInt16LE(begin + 4), bytes.readUInt16LE(begin + 6)];
     if (!isBranch && flags > BIG) throw new BrokenPage(`page ${page} has a record of an unknown kind`);
     const dataBytes = isBranch ? 0 : flags === BIG ? OVERFLOW_BYTES : low;
-    const bytesTaken = NODE_BYTES + keyBytes + dataBytes;
-    const taken = bytesTaken + (bytesTaken % 2);
-    if (at + taken > capacity) throw new BrokenPage(`page ${page} has a record that is larger than the page`);
-    spans.push([at, at + taken]);
+    const bytesUsed = NODE_BYTES + keyBytes + dataBytes;
+    const paddedBytes = bytesUsed + (bytesUsed % 2);
+    if (at + paddedBytes > capacity) throw new BrokenPage(`page ${page} has a record that is larger than the page`);
+    spans.push([at, at + paddedBytes]);
     const key = bytes.subarray(begin + NODE_BYTES, begin + NODE_BYTES + keyBytes);
-    const data = bytes.subarray(begin + NODE_BYTES + keyBytes, begin + bytesTaken);
+    const data = bytes.subarray(begin + NODE_BYTES + keyBytes, begin + bytesUsed);
     nodes.push({ key, data, flags: isBranch ? 0 : flags, child: isBranch ? low + flags * 2 ** 32 : 0, dataBytes: low });
   }
   let next = upper;

@@ -172,12 +172,12 @@ class IndexEnds {
 
   /** The number of leading slots of this block that LMDB may contain. */
   slotsIn(block: StorageKey): number {
-    if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#ask(block.slice(0, -COUNTER_BYTES));
+    if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#loadStem(block.slice(0, -COUNTER_BYTES));
     if (this.#last < block) return 0;
     return this.#last.startsWith(block.slice(0, LAST)) ? this.#last.charCodeAt(LAST) - block.charCodeAt(LAST) + 1 : BLOCK_ROWS;
   }
 
-  #ask(stem: string): void {
+  #loadStem(stem: string): void {
     const end = stem + "\xff".repeat(COUNTER_BYTES + 1);
     this.#stem = stem;
     try {

@@ -28,7 +28,7 @@ export interface KeyState {
 }
 
 /** A value in a response, after `valuesAsTexts` has turned its JSON into a string. */
-interface Carried {
+interface WireValue {
   readonly value: string;
   readonly contentType?: string;
   readonly encoding?: "base64";
@@ -38,10 +38,10 @@ interface Carried {
   readonly time?: string;
 }
 
-interface Entry extends Carried {
+interface Entry extends WireValue {
   readonly token: string;
   readonly etag: string;
-  readonly values?: readonly Carried[];
+  readonly values?: readonly WireValue[];
 }
 
 export async function readKeyState(client: ApiClient, key: string): Promise<KeyState | ApiFailure | "missing"> {
@@ -54,7 +54,7 @@ export async function readKeyState(client: ApiClient, key: string): Promise<KeyS
   return { key, token, etag, shown: valueIn(entry), siblings: values.map(valueIn) };
 }
 
-function valueIn({ value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: Carried): Value {
+function valueIn({ value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: WireValue): Value {
   const expiresAtMs = expiresIn === undefined ? undefined : Date.now() + expiresIn * 1_000;
   const metadata = {
     type,

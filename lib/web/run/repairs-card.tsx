@@ -94,12 +94,12 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
     .map(({ to, repair }): Row => {
       const { peer, name, endedMs, entriesIn: received, dropped: removed, bytesIn: bytes, tookMs } = repair;
       const [when, from] = [clockTime(endedMs, nowMs), nameOf({ name, address: peer })];
-      return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: duration(tookMs), why: whyOf(repair) };
+      return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: duration(tookMs), why: reasonOf(repair) };
     });
   return [...running, ...ended];
 }
 
-function whyOf({ cause, awayMs = 0 }: Repair): string {
+function reasonOf({ cause, awayMs = 0 }: Repair): string {
   if (cause === "away") return `the nodes were out of contact for ${duration(awayMs)}`;
   return cause === "start" ? "the node had just started" : "a push was lost or delayed";
 }

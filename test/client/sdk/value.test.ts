@@ -2,7 +2,7 @@
 import { runInNewContext } from "node:vm";
 import test from "ava";
 import { ClientError } from "../../../lib/client/sdk/error.ts";
-import { carry, encodeValue, jsonOf, typeOf, valueOf } from "../../../lib/client/sdk/value.ts";
+import { toWireValue, encodeValue, jsonOf, typeOf, valueOf } from "../../../lib/client/sdk/value.ts";
 
 test("non-JSON text is decoded to bytes, as in get, and JSON is parsed", (t) => {
   const bytes = new TextEncoder().encode("hé");
@@ -18,9 +18,9 @@ test("a value encoded for a batch decodes to the same value", (t) => {
     [{ a: 1 }, undefined],
     [new Uint8Array([0, 255]), "image/png"],
   ] as const) {
-    const carried = carry(value, type);
-    t.deepEqual(valueOf(carried), value);
-    t.is(typeOf(carried), type ?? "application/json");
+    const wire = toWireValue(value, type);
+    t.deepEqual(valueOf(wire), value);
+    t.is(typeOf(wire), type ?? "application/json");
   }
 });
 

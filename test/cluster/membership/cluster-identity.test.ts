@@ -75,20 +75,20 @@ test("an unnamed joining node takes an id only from a node in its flags", (t) =>
 const anyKept: fc.Arbitrary<SavedCluster> = fc.record({ ids: anyIds, isAlone: flag, name: anyName });
 
 test("after a meeting the two share an id, and a node that has members keeps all of its ids", (t) => {
-  const started = fc.tuple(anyKept, flag, fc.constantFrom(undefined, "drawn-1-", "drawn-2-")).map(([kept, isEmpty, drawn]) => {
-    const identity = new ClusterIdentity(kept.name!, kept, isEmpty);
+  const started = fc.tuple(anyKept, flag, fc.constantFrom(undefined, "drawn-1-", "drawn-2-")).map(([saved, isEmpty, drawn]) => {
+    const identity = new ClusterIdentity(saved.name!, saved, isEmpty);
     if (!identity.hasId && drawn !== undefined) identity.form(drawn);
     return identity;
   });
   const property = fc.property(started, started, (a, b) => {
-    const [aBefore, bBefore] = [a.kept, b.kept];
+    const [aBefore, bBefore] = [a.saved, b.saved];
     fc.pre(a.hasId || b.hasId);
     b.adopt(aBefore);
-    a.adopt(b.kept);
-    assert.ok(a.kept.ids.some((id) => b.kept.ids.includes(id)));
+    a.adopt(b.saved);
+    assert.ok(a.saved.ids.some((id) => b.saved.ids.includes(id)));
     for (const [before, after] of [
-      [aBefore, a.kept],
-      [bBefore, b.kept],
+      [aBefore, a.saved],
+      [bBefore, b.saved],
     ] as const)
       assert.ok(before.isAlone || before.ids.every((id) => after.ids.includes(id)));
   });
@@ -97,31 +97,31 @@ test("after a meeting the two share an id, and a node that has members keeps all
 
 test("a folder keeps its ids unless it starts under a new name, and never gets them back", (t) => {
   const property = fc.property(anyName, fc.array(anyName, { maxLength: 4 }), (first, names) => {
-    let kept: SavedCluster = { ids: [X], isAlone: false, name: first };
+    let saved: SavedCluster = { ids: [X], isAlone: false, name: first };
     for (const name of names) {
-      const file = encodeRemembered({ cluster: kept, members: [] });
-      kept = new ClusterIdentity(name, decodeRemembered(file)!.cluster, false).kept;
+      const file = encodeRemembered({ cluster: saved, members: [] });
+      saved = new ClusterIdentity(name, decodeRemembered(file)!.cluster, false).saved;
     }
-    return kept.ids.length === 1 && kept.ids.includes(X) === names.every((name) => name === "" || name === first);
+    return saved.ids.length === 1 && saved.ids.includes(X) === names.every((name) => name === "" || name === first);
   });
   holds(t, property, MANY);
 });
 
 test("a folder of 0.2.0, which has not recorded its name, keeps its ids", (t) => {
-  t.deepEqual(new ClusterIdentity("shop", { ids: [X], isAlone: false }, false).kept, { ids: [X], isAlone: false, name: "shop" });
+  t.deepEqual(new ClusterIdentity("shop", { ids: [X], isAlone: false }, false).saved, { ids: [X], isAlone: false, name: "shop" });
 });
 
 test("a lone store with data is a cluster of its own after a restart; an empty one starts over", (t) => {
-  const kept = { ids: [X], isAlone: true, name: "" };
-  t.like(new ClusterIdentity("", kept, false).kept, { ids: [X], isAlone: false });
-  t.deepEqual(new ClusterIdentity("", kept, true).kept, { ids: [], isAlone: true, name: "" });
+  const saved = { ids: [X], isAlone: true, name: "" };
+  t.like(new ClusterIdentity("", saved, false).saved, { ids: [X], isAlone: false });
+  t.deepEqual(new ClusterIdentity("", saved, true).saved, { ids: [], isAlone: true, name: "" });
 });
 
 test("a node stays alone until another one shares its id", (t) => {
   const identity = new ClusterIdentity("", undefined, true);
   identity.form(X);
   identity.adopt({ ids: [], isAlone: true });
-  t.true(identity.kept.isAlone);
+  t.true(identity.saved.isAlone);
   identity.adopt({ ids: [X], isAlone: false });
-  t.false(identity.kept.isAlone);
+  t.false(identity.saved.isAlone);
 });

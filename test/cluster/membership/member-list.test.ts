@@ -75,8 +75,8 @@ test("the row of a departed member is dropped after a month", (t) => {
 test("the saved list can be read back, and invalid contents are ignored", (t) => {
   const a = memberListOf("a");
   a.merge(memberListOf("b").list(), 2);
-  const kept = { cluster: { ids: ["\u0000\u00ff234567"], isAlone: true }, members: a.kept };
-  t.deepEqual(decodeRemembered(encodeRemembered(kept)), kept);
+  const saved = { cluster: { ids: ["\u0000\u00ff234567"], isAlone: true }, members: a.saved };
+  t.deepEqual(decodeRemembered(encodeRemembered(saved)), saved);
   for (const text of ["", "{}", '{"cluster":{"ids":["x"]},"members":[]}', '{"cluster":{"ids":[]},"members":[{}]}'])
     t.is(decodeRemembered(text), undefined, text);
 });

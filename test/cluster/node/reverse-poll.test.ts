@@ -13,7 +13,7 @@ interface Host {
   readonly name: string;
   /** Generated at the host's start. */
   instance: string;
-  readonly visits: ReversePolling;
+  readonly reversePolling: ReversePolling;
   /** The messages that its node received, with their apparent senders. */
   readonly received: string[];
   readonly up: Set<string>;
@@ -77,19 +77,19 @@ class Town {
       received.push(`${to} is not reached`);
       up.delete(to);
     };
-    const visits = new ReversePolling({
+    const reversePolling = new ReversePolling({
       address: name,
       transport: { send: (to, message) => this.#send(host, to, message) },
-      visit: (to, message, waits, hear) => this.#visit(host, to, message, waits, hear),
+      poll: (to, message, waits, onResponse) => this.#sendPoll(host, to, message, waits, onResponse),
       node: { receive, unreachable },
       membership: { find: (address) => (known.has(address) ? ({ isUp: up.has(address) } as never) : undefined) },
       clock: { now: () => at(this.nowMs) },
       later: (afterMs, run) => this.later(afterMs, run),
     });
     const host: Host = {
-      ...{ name, instance: `${name}1`.padEnd(8), visits, received, up, pongs: [] },
-      ping: (to) => visits.send(to, pingOf("ping", ++this.exchange)),
-      push: (to) => visits.send(to, { kind: "push", exchange: ++this.exchange, entries: [], context: new Context() }),
+      ...{ name, instance: `${name}1`.padEnd(8), reversePolling, received, up, pongs: [] },
+      ping: (to) => reversePolling.send(to, pingOf("ping", ++this.exchange)),
+      push: (to) => reversePolling.send(to, { kind: "push", exchange: ++this.exchange, entries: [], context: new Context() }),
     };
     this.hosts.set(name, host);
     return host;
@@ -98,23 +98,29 @@ class Town {
   #send(from: Host, to: string, message: Message): void {
     this.later(LINK_MS, () => {
       const host = this.hosts.get(to);
-      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return from.visits.unreachable(to, "connection refused");
-      host.visits.request(from.name, message, (reply) => {
-        if (reply !== undefined) this.later(LINK_MS, () => from.visits.receive(to, reply));
+      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return from.reversePolling.unreachable(to, "connection refused");
+      host.reversePolling.request(from.name, message, (reply) => {
+        if (reply !== undefined) this.later(LINK_MS, () => from.reversePolling.receive(to, reply));
       });
     });
   }
 
-  #visit(from: Host, to: string, message: Message, waits: boolean, hear: (said: Message | undefined | "failed") => void): void {
+  #sendPoll(
+    from: Host,
+    to: string,
+    message: Message,
+    waits: boolean,
+    onResponse: (response: Message | undefined | "failed") => void,
+  ): void {
     if (waits) this.made++;
     this.later(LINK_MS, () => {
       const host = this.hosts.get(to);
-      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return hear("failed");
-      if (!waits) return hear(host.visits.acceptReply(message) ? undefined : "failed");
+      if (host === undefined || this.shut.has(`${from.name}→${to}`)) return onResponse("failed");
+      if (!waits) return onResponse(host.reversePolling.acceptReply(message) ? undefined : "failed");
       this.waiting++;
-      host.visits.wait(message as Ping, (said) => {
+      host.reversePolling.wait(message as Ping, (response) => {
         this.waiting--;
-        this.later(LINK_MS, () => hear(said));
+        this.later(LINK_MS, () => onResponse(response));
       });
     });
   }
@@ -135,7 +141,7 @@ test("a peer that replies but never pings is polled, and then pings back", (t) =
   t.true(office.up.has("home"));
   t.true(home.up.has("office"));
   t.is(town.waiting, 1);
-  t.deepEqual([office.visits.sideOf("home"), home.visits.sideOf("office")], ["peer", "this-node"]);
+  t.deepEqual([office.reversePolling.sideOf("home"), home.reversePolling.sideOf("office")], ["peer", "this-node"]);
 });
 
 test("a push and its acknowledgement arrive without delay, as over a direct connection", (t) => {
@@ -149,20 +155,20 @@ test("a push and its acknowledgement arrive without delay, as over a direct conn
 
 test("an older node that does not poll is reported as the connecting side, until shortly after it stops", (t) => {
   const { town, office, home } = connectedPair();
-  home.visits.close();
+  home.reversePolling.close();
   town.shut.add("office→home");
   town.pass(WAIT_MS + 5_000);
   office.ping("home");
   town.pass(100);
-  t.is(office.visits.sideOf("home"), undefined);
+  t.is(office.reversePolling.sideOf("home"), undefined);
   for (let i = 0; i < 4; i++) {
     home.ping("office");
     town.pass(10_000);
   }
   t.false(office.up.has("home"));
-  t.is(office.visits.sideOf("home"), "peer");
+  t.is(office.reversePolling.sideOf("home"), "peer");
   town.pass(60_000);
-  t.is(office.visits.sideOf("home"), undefined);
+  t.is(office.reversePolling.sideOf("home"), undefined);
 });
 
 test("nodes that can connect to each other never poll", (t) => {
@@ -212,7 +218,7 @@ test("a restarted peer is polled and gets no stale messages", (t) => {
   town.pass(2_000);
   t.true(office.up.has("home"));
   t.is(town.waiting, 1);
-  t.is(home.visits.sideOf("office"), "this-node");
+  t.is(home.reversePolling.sideOf("office"), "this-node");
 });
 
 test("polling ends as soon as the peer can connect", (t) => {
@@ -221,7 +227,7 @@ test("polling ends as soon as the peer can connect", (t) => {
   office.ping("home");
   town.pass(3_000);
   t.is(town.waiting, 0);
-  t.deepEqual([office.visits.sideOf("home"), home.visits.sideOf("office")], [undefined, undefined]);
+  t.deepEqual([office.reversePolling.sideOf("home"), home.reversePolling.sideOf("office")], [undefined, undefined]);
   const { made } = town;
   office.push("home");
   town.pass(60_000);
@@ -239,7 +245,7 @@ test("another node at the poller's address is not mistaken for the poller", (t) 
   town.pass(100);
   t.is(office.received.filter((line) => line === "pong of home").length, 1, "only the pong that came through the poll");
   t.true(home.received.includes("ping of office"));
-  t.is(office.visits.sideOf("home"), "peer");
+  t.is(office.reversePolling.sideOf("home"), "peer");
 });
 
 test("a node that pings faster than the replies arrive still gets pongs", (t) => {
@@ -257,7 +263,7 @@ test("a node that pings faster than the replies arrive still gets pongs", (t) =>
 test("an unsolicited reply is ignored, and an expected reply is accepted only once", (t) => {
   const { town, office } = connectedPair();
   const ack: Message = { kind: "push-ack", exchange: 999_999, accepted: true };
-  t.false(office.visits.acceptReply(ack));
+  t.false(office.reversePolling.acceptReply(ack));
   office.push("home");
   town.pass(5 * LINK_MS);
   t.is(office.received.filter((line) => line === "push-ack of home").length, 1);
@@ -267,7 +273,7 @@ test("a poller's queue is bounded, and old messages are dropped", (t) => {
   const { town, office, home } = connectedPair();
   town.shut.add("home→office");
   const read = (exchange: number): Message => ({ kind: "read-request", exchange, key: "k", held: [] });
-  for (let i = 0; i < 1_000; i++) office.visits.send("home", read(1_000_000 + i));
+  for (let i = 0; i < 1_000; i++) office.reversePolling.send("home", read(1_000_000 + i));
   town.pass(1_000);
   town.shut.delete("home→office");
   home.received.length = 0;
@@ -278,10 +284,10 @@ test("a poller's queue is bounded, and old messages are dropped", (t) => {
 
 test("a node that stops ends all open polls", (t) => {
   const { town, office, home } = connectedPair();
-  office.visits.close();
+  office.reversePolling.close();
   t.is(town.waiting, 0);
   town.hosts.delete("office");
-  home.visits.close();
+  home.reversePolling.close();
   const { made } = town;
   town.pass(60_000);
   t.is(town.made, made);

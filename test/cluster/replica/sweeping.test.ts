@@ -104,7 +104,7 @@ test("a node that starts with its clock ahead removes nothing early, even in the
   store.put("k", json("1", { expiresAtMs: at(60_000).wallMs }), at(0).wallMs);
   const ahead = { wallMs: at(3_600_000).wallMs, monotonicMs: 0 };
   const boot = () => ({ id: "boot", uptimeMs: 0, countedMs: 0 });
-  const time = new ClusterTime({ now: ahead, boot, kept: undefined, stampMs: 0, isEmpty: false });
+  const time = new ClusterTime({ now: ahead, boot, saved: undefined, stampMs: 0, isEmpty: false });
   const replica = new Replica(store, { ...REPLICA_DEFAULTS, peers: ["b"], name: "a", address: "a" }, createRandom(1), ahead, time);
   const turnBegan = time.read(ahead);
   const ms = at(0).wallMs;

@@ -89,7 +89,7 @@ test("a fresh incarnation differs in its low half from all that were ever seen",
 test("after rotating the incarnation, the counter restarts", (t) => {
   const source = new DotSource(createRandom(1));
   const before = source.next(new Context());
-  source.renounce();
+  source.rotate();
   const after = source.next(Context.of([before]));
   t.not(after.incarnation, before.incarnation);
   t.is(after.counter, 1);

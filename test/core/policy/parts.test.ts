@@ -2,7 +2,7 @@
 import test from "ava";
 import { joinParts, writeParts, type Parts } from "../../../lib/core/policy/parts.ts";
 
-const [HERE, ELSEWHERE] = ["aaaaaaaa", "bbbbbbbb"];
+const [HERE, NON_LOCAL_MESSAGES] = ["aaaaaaaa", "bbbbbbbb"];
 const stamp = { ms: 1, tick: 0 };
 
 /** The same element, added by a different write on each replica. */
@@ -14,7 +14,7 @@ const heldBy = (incarnation: string, seen: Record<string, number>): Parts => ({
 
 test("an element that is read on one replica and written back to another, which holds it under a different dot, survives the merge", (t) => {
   const here = heldBy(HERE, { [HERE]: 2 });
-  const there = heldBy(ELSEWHERE, { [HERE]: 2, [ELSEWHERE]: 6 });
+  const there = heldBy(NON_LOCAL_MESSAGES, { [HERE]: 2, [NON_LOCAL_MESSAGES]: 6 });
   const written = writeParts({
     ...{ held: [here], writerSeen: { seen: there.seen, isWhole: true } },
     ...{ value: [{ name: '"x"', value: '"x"' }], dot: { incarnation: HERE, counter: 3 }, stamp },

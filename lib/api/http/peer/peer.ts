@@ -25,7 +25,7 @@ export interface PeerInbox {
   };
   receive(from: string, message: Message, reply: (message: Message | undefined) => void): void;
   /** Reverse polling, for peers that this node cannot reach (lib/cluster/node/reverse-poll.ts). */
-  readonly visits?: ReversePollInbox | undefined;
+  readonly reversePolling?: ReversePollInbox | undefined;
 }
 
 export interface ReversePollInbox {
@@ -84,8 +84,8 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     { headers }: IncomingMessage,
     outgoing: ServerResponse,
   ): Promise<Message | undefined> | null => {
-    const { visits } = inbox;
-    if (visits === undefined) return null;
+    const { reversePolling } = inbox;
+    if (reversePolling === undefined) return null;
     if (message.kind === "ping" && headers.prefer === POLL_HEADERS.prefer) {
       checkCapacity();
       return new Promise((resolve) => {
@@ -94,12 +94,12 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
           Object.assign(outgoing, { startedMs: performance.now() });
           resolve(result);
         };
-        outgoing.once("close", visits.wait(message, onMessage));
+        outgoing.once("close", reversePolling.wait(message, onMessage));
       });
     }
     if (REQUESTS.has(message.kind)) return null;
     checkCapacity();
-    return visits.acceptReply(message) ? Promise.resolve(undefined) : null;
+    return reversePolling.acceptReply(message) ? Promise.resolve(undefined) : null;
   };
 
   /** Decodes and processes the frame within the memory budget. Throws HttpError. */

@@ -13,7 +13,7 @@ import { createIncrement } from "./increment.ts";
 import { createList } from "./list.ts";
 import { describeApi, type DescribedRoute, type OpenApi } from "./openapi/openapi.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
-import { PLAIN_ROUTES } from "./openapi/base-routes.ts";
+import { BASE_ROUTES } from "./openapi/base-routes.ts";
 import { createRead } from "./read.ts";
 import { createReadMany } from "./bulk/read-many.ts";
 import { createRemoveMany } from "./bulk/remove-many.ts";
@@ -97,7 +97,7 @@ function describeRoutes(routes: readonly TableRow[], operations: Operations): re
   const v1Routes = routes.flatMap(({ operation, ...route }) =>
     operation === undefined ? [] : [{ ...route, operation: operations[operation] }],
   );
-  const others = Object.entries(PLAIN_ROUTES).flatMap(([name, operation]) => {
+  const others = Object.entries(BASE_ROUTES).flatMap(([name, operation]) => {
     const route = routes.find(({ method, path }) => name === `${method} ${path}`);
     return route === undefined ? [] : [{ ...route, operation, errorField: route.errorField ?? ("error" as const) }];
   });

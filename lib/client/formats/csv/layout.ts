@@ -76,8 +76,8 @@ function findHeader(rows: readonly Row[], wanted: string): number {
     if (width < 2 || !cells.some((cell) => normalise(cell) === wanted)) return false;
     const above = rows.slice(0, at);
     const previous = above.at(-1);
-    const isSetApart = previous !== undefined && line > previous.line + previous.cells.join().split("\n").length;
-    return isSetApart || above.every((row) => filled(row.cells) < width);
+    const followsEmptyLine = previous !== undefined && line > previous.line + previous.cells.join().split("\n").length;
+    return followsEmptyLine || above.every((row) => filled(row.cells) < width);
   });
 }
 

@@ -63,7 +63,7 @@ const PING_CHECKS = 30;
 /** When the listener is full, a connection is closed after this many checks without a request. */
 const IDLE_CHECKS_MAX = 2;
 
-export function createHttp2Deadlines({ handlerMsMax, isFull: isCrowded, refuse }: Http2DeadlinesOptions): Http2Deadlines {
+export function createHttp2Deadlines({ handlerMsMax, isFull, refuse }: Http2DeadlinesOptions): Http2Deadlines {
   const sessions = new Map<Http2Session, SessionState>();
   const open = new Set<StreamState>();
   let timer: NodeJS.Timeout | undefined;
@@ -95,7 +95,7 @@ export function createHttp2Deadlines({ handlerMsMax, isFull: isCrowded, refuse }
         continue;
       }
       const checks = ++connected.idleChecks;
-      if (checks * CHECK_EVERY_MS > IDLE_MS || (checks > IDLE_CHECKS_MAX && isCrowded())) session.close();
+      if (checks * CHECK_EVERY_MS > IDLE_MS || (checks > IDLE_CHECKS_MAX && isFull())) session.close();
     }
   };
   return {
@@ -137,9 +137,9 @@ function pingClient(session: Http2Session, connected: SessionState): void {
 }
 
 function nextActorOf({ outgoing }: StreamState): Actor {
-  const { stream, isStreamingCall: isConversation } = outgoing;
+  const { stream, isStreamingCall } = outgoing;
   if (stream.writableLength > 0) return "reader";
-  if (isConversation) return "none";
+  if (isStreamingCall) return "none";
   if (stream.state.remoteClose === 0) return "sender";
   return outgoing.headersSent ? "none" : "node";
 }

@@ -35,15 +35,15 @@ function describe(
   { status = 200, description, schema, type = "application/json" }: SuccessResponse,
   more: Partial<Description> = {},
 ): Description {
-  const answers = { [status]: { description, content: { [type]: schema } } };
+  const responses = { [status]: { description, content: { [type]: schema } } };
   const query: Fields = {};
-  return { summary, query, headers: {}, errorStatuses: [], example: `curl ${example}`, responses: answers, ...more };
+  return { summary, query, headers: {}, errorStatuses: [], example: `curl ${example}`, responses, ...more };
 }
 
 const jsonBody = (schema: v.GenericSchema) => ({ "application/json": schema });
 
 /** By method and path, in the order in which the document lists them. */
-export const PLAIN_ROUTES: Readonly<Record<string, Description>> = {
+export const BASE_ROUTES: Readonly<Record<string, Description>> = {
   "GET /store": describe("All pairs", "localhost:8001/store", { description: "In the order of their keys.", schema: v.array(pair) }),
   "POST /store": describe(
     "Writes a pair, or many",
