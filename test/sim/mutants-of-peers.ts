@@ -6,7 +6,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
     name: "two addresses of one node are two members",
     file: "lib/cluster/membership/membership.ts",
     find: "if (known !== undefined) {",
-    replace: "if (known !== undefined && known.listed !== asked.listed) {",
+    replace: "if (known !== undefined && known.listed !== pinged.listed) {",
     faults: ["spelled-peers"],
   },
   {
