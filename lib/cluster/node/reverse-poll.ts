@@ -183,7 +183,8 @@ export class ReversePolling implements Transport {
     const own = `${address}#${Buffer.from(extras?.id ?? instance, "latin1")
       .toString("hex")
       .slice(0, 8)}`;
-    if (address === this.#deps.address || this.#pollers.has(own)) return own;
+    // A suffixed name lasts only while a member has it as a route. Otherwise the node would never send anything to this poller.
+    if (address === this.#deps.address || this.#deps.membership.find(own) !== undefined) return own;
     const member = this.#deps.membership.find(address);
     const there = this.#pollerAt(address) ?? (member?.isUp === true ? member : undefined);
     const isFree = there === undefined || there.instance === instance || (there.id !== "" && there.id === extras?.id);
