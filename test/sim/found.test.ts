@@ -17,6 +17,7 @@ const FOUND: Record<string, readonly number[]> = {
   "the checks tolerate a wrong time estimate that the nodes could not have avoided": [4453, 5628, 20_465],
   "a read from two nodes may be rejected if the other node was just forgotten": [2902],
   "a first node that restarts before it has received the cluster id is still a member": [927],
+  "a node that crashes just after it gave up its own cluster id is still a member": [31_459],
   "a poller gets its plain address back when its suffixed route has been dropped": [17_307],
   "an expired value that the last repair delivered is removed by the next sweep": [44_907, 45_967, 46_661],
   "a push that waited for a reverse poll may name a write that the disk has lost since": [49_621],

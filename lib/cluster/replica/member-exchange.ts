@@ -370,6 +370,7 @@ export class MemberExchange implements GossipView {
     const { instance, extras, name } = ping;
     if (instance === this.#deps.self.instance) return { isForeign: undefined, discovered: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
+    const [formerId] = this.cluster.ids;
     const rejection = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (rejection !== undefined) return rejection;
     if (ping.kind === "pong" && members === undefined && id !== "") this.#memberList.enter({ id, name, instance, address }, now.wallMs);
@@ -377,7 +378,11 @@ export class MemberExchange implements GossipView {
     const { version } = this.#memberList;
     this.#memberList.merge(list, now.wallMs);
     if (id !== "") this.#recordReport(id, cluster, members, now);
-    return { isForeign: undefined, discovered: this.#unmet(list, version), outputs: this.#removeGone(now) };
+    const discovered = this.#unmet(list, version);
+    const outputs = this.#removeGone(now);
+    // Save a replaced id at once. After a crash the node would return with an id that no other node knows.
+    if (formerId !== undefined && !this.cluster.ids.includes(formerId)) outputs.push(...this.#announceIfChanged());
+    return { isForeign: undefined, discovered, outputs };
   }
 
   #recordReport(id: string, cluster: ClusterGossip | undefined, members: MemberGossip | undefined, { monotonicMs }: Now): void {
