@@ -46,16 +46,16 @@ test("peers and clients can have separate ports, and each is rejected on the oth
   await t.throwsAsync(send(peers[0]!, "GET", "/livez"));
 });
 
-test("a node that was down is repaired, and none of its writes are lost", async (t) => {
+test.serial("a node that was down is repaired, and none of its writes are lost", async (t) => {
   const [portA, portB] = (await freePorts(2)) as [number, number];
   const [urlA, urlB] = [`http://localhost:${portA}`, `http://localhost:${portB}`];
   const a = await startTestNode(t, { port: portA, peers: [urlB] });
   await a.ready;
   t.deepEqual(a.lines, [`Peer ${urlB} is not up yet`]);
   await put(a, "only-a", 1);
-  const b = await startTestNode(t, { port: portB, peers: [urlA] });
+  const b = await startTestNode(t, { port: portB, peers: [urlA], timeoutMs: 5_000 });
   await b.ready;
-  t.is(await read(b, "only-a"), 1, "the first round repaired it before clients were answered");
+  t.is(await read(b, "only-a"), 1, `the first round must repair it first: ${b.lines.join("\n")}`);
   t.true(b.lines.includes(`Peer ${urlA} is up`) && b.lines.includes(`${urlA}: store hashes differ, replicating`));
   t.regex(
     b.lines.join("\n"),

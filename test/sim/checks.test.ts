@@ -200,7 +200,7 @@ test("a value lost to disk damage may be sent at the moment of the loss, but not
     t.false(disk.knows(dot));
     world.events.next(world.events.nowMs + waits);
     const entries = [gone ? { key: "a", record: NO_RECORD, gone: [dot] } : entry];
-    network.send("n1", "n2", { kind: "push", exchange: 1, context: Context.of([]), entries });
+    network.checkDurable("n1", { kind: "push", exchange: 1, context: Context.of([]), entries });
     t.is(world.failure?.check, expected);
   }
 });

@@ -7,6 +7,6 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/replica/background-work.ts",
     find: "this.#isBehind = 2 * changes.length >= limit;",
     replace: "this.#isBehind = changes.length > limit;",
-    from: 406,
+    from: 513,
   },
 ];

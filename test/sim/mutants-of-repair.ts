@@ -71,7 +71,7 @@ const repair: readonly Mutant[] = [
     file: "lib/cluster/repair/answer.ts",
     find: "context: this.#began?.context ?? this.#bound() };",
     replace: "context: relativeTo(seen, this.#store.context) };",
-    from: 79,
+    from: 127,
   },
   {
     name: "a page is marked as last although a write arrived while it was built",
@@ -115,7 +115,7 @@ const sketch: readonly Mutant[] = [
     file: "lib/cluster/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
-    from: 218,
+    from: 258,
   },
   {
     name: "the context is joined after decoding a sketch, before the missing entries arrive",

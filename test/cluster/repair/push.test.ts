@@ -102,7 +102,7 @@ test("the next batch is sent only after the one in flight is acknowledged or aba
   t.is(queue.next(store, exchanges, 5)?.exchange, 1);
   put(store, queue, "l", "1");
   t.is(queue.next(store, exchanges, 6), undefined);
-  t.deepEqual(queue.inFlight, { exchange: 1, movedMs: 5, tickets: [], retry: new Map() });
+  t.deepEqual(queue.inFlight, { exchange: 1, lastProgressMs: 5, tickets: [], retry: new Map() });
   t.is(queue.finish(9), undefined, "a late acknowledgement of another batch");
   t.is(queue.next(store, exchanges, 6), undefined);
   t.is(queue.finish(1)?.exchange, 1);
