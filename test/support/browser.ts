@@ -25,21 +25,10 @@ export interface OpenedPage {
   readonly faults: string[];
 }
 
-/** Concurrent tests share one browser, because starting it takes seconds. The last one closes it. */
-let browser: Promise<BrowserContext> | undefined;
-let users = 0;
-
 export async function openPage(t: ExecutionContext, url: string): Promise<OpenedPage> {
-  users++;
-  const opened = (browser ??= openBrowser());
-  t.teardown(async () => {
-    const context = await opened;
-    if (--users > 0) return;
-    browser = undefined;
-    await context.browser()?.close();
-  });
-  const page = await (await opened).newPage();
-  t.teardown(() => page.close());
+  const context = await openBrowser();
+  t.teardown(() => context.browser()?.close());
+  const page = await context.newPage();
   page.setDefaultTimeout(WAIT_MS);
   const faults: string[] = [];
   page.on("pageerror", (error) => faults.push(error.message));
@@ -51,7 +40,6 @@ export async function openPage(t: ExecutionContext, url: string): Promise<Opened
   return { page, faults };
 }
 
-/** All pages share one context, because each context has its own processes. The page under test stores no state. */
 async function openBrowser(): Promise<BrowserContext> {
   // Chromium's sandbox does not work as root.
   const flags = process.getuid?.() === 0 ? ["--no-sandbox"] : [];

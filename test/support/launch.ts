@@ -1,7 +1,6 @@
 /** How tests start Node. `npm test` runs the compiled files in dist/, and `npx ava FILE` runs the sources through tsx. */
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
-import { fileURLToPath } from "node:url";
 
 /** The folder of package.json, from the sources and from dist/ alike. */
 export const ROOT = dirname(createRequire(import.meta.url).resolve("concord/package.json"));
@@ -22,4 +21,4 @@ export function scriptOf(path: string): string[] {
 }
 
 /** Node's arguments for running `concord` in the folder ROOT. */
-export const MAIN: readonly string[] = IS_COMPILED ? [fileURLToPath(moduleUrl("cmd/main.ts"))] : ["--import=tsx", "cmd/main.ts"];
+export const MAIN: readonly string[] = IS_COMPILED ? ["dist/cmd/main.js"] : ["--import=tsx", "cmd/main.ts"];

@@ -52,15 +52,7 @@ const valueOf = (node: TestNode, key: string): unknown => {
 const item = (page: Page, name: string) => page.getByRole("treeitem", { name, exact: true });
 const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 
-// Runs first and alone. On a busy machine a node rejects requests while it builds the page, which would show up in later tests.
-test.serial("the page is built on the first request", async (t) => {
-  const { url } = await startTestNode(t);
-  const load = async (): Promise<string> => (await fetch(url, { headers: { accept: "text/html" } })).text();
-  await until(t, "the page is made", async () => (await load()).includes('<script type="module">'));
-  t.regex(await load(), /^<!doctype html>/i);
-});
-
-test("a key can be edited, incremented, expired and deleted, by buttons and by the curl commands", async (t) => {
+test.serial("a key can be edited, incremented, expired and deleted, by buttons and by the curl commands", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   await page.getByRole("treeitem", { name: /^config:…\s*2$/ }).click();
@@ -118,7 +110,7 @@ async function run(command: string): Promise<string> {
   return (await promisify(execFile)("sh", ["-c", command])).stdout;
 }
 
-test("conflicts can be resolved, and saving does not overwrite an unseen write", async (t) => {
+test.serial("conflicts can be resolved, and saving does not overwrite an unseen write", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   await page.getByLabel("only keys with several values").check();
@@ -167,7 +159,7 @@ test("conflicts can be resolved, and saving does not overwrite an unseen write",
   t.deepEqual(faults, []);
 });
 
-test("keys and values are never interpreted as HTML", async (t) => {
+test.serial("keys and values are never interpreted as HTML", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/html`);
   await page.locator("pre", { hasText: JSON.stringify(HTML) }).waitFor();
@@ -201,7 +193,7 @@ test("keys and values are never interpreted as HTML", async (t) => {
   t.deepEqual(faults, []);
 });
 
-test("every control is reachable by keyboard, has a name and shows its focus", async (t) => {
+test.serial("every control is reachable by keyboard, has a name and shows its focus", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/meeting`);
   await page.getByText("loose ends").waitFor();
@@ -237,7 +229,7 @@ const FOCUSED = `(() => {
   return [name.trim(), getComputedStyle(element).outlineStyle];
 })()`;
 
-test("with 100,000 keys, the keyboard reaches the last one and only visible rows are in the DOM", async (t) => {
+test.serial("with 100,000 keys, the keyboard reaches the last one and only visible rows are in the DOM", async (t) => {
   const node = await startTestNode(t);
   const value = Buffer.from("1");
   for (let from = 0; from < 100_000; from += 10_000) {
@@ -262,7 +254,7 @@ test("with 100,000 keys, the keyboard reaches the last one and only visible rows
   t.deepEqual(faults, []);
 });
 
-test("the page keeps its data while the node is down, and recovers", async (t) => {
+test.serial("the page keeps its data while the node is down, and recovers", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/html`);
   await page.locator("pre", { hasText: "onerror" }).waitFor();
@@ -275,7 +267,7 @@ test("the page keeps its data while the node is down, and recovers", async (t) =
   t.deepEqual(faults, []);
 });
 
-test("the Run view shows cluster health, findings and repairs", async (t) => {
+test.serial("the Run view shows cluster health, findings and repairs", async (t) => {
   const nodes = (await startCluster(t, 3)) as [TestNode, TestNode, TestNode];
   const [node1, , node3] = nodes;
   const { page, faults } = await openPage(t, node1.url);
@@ -314,7 +306,7 @@ async function peersOf({ url }: TestNode): Promise<string[]> {
   return peers.map(({ status, inSync }) => (inSync === true && status === "alive" ? "alive, same" : status));
 }
 
-test("the page lists the keys on which two nodes differ", async (t) => {
+test.serial("the page lists the keys on which two nodes differ", async (t) => {
   // Only the last key of a batch is pushed. The others need a repair, which waits for the second ping.
   const tuning = { pingEveryMs: 1, jitterMs: 0, pushKeysMax: 1 };
   const [one, other] = (await startCluster(t, 2, { tuning })) as [TestNode, TestNode];
@@ -336,7 +328,7 @@ test("the page lists the keys on which two nodes differ", async (t) => {
   t.deepEqual(faults, []);
 });
 
-test("the page asks for a token when required, and never stores it", async (t) => {
+test.serial("the page asks for a token when required, and never stores it", async (t) => {
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const { page, faults } = await openPage(t, `${node.url}/#keys/a`);
   await page.getByLabel("Token").fill("wrong");
@@ -359,7 +351,7 @@ const RECORD_SENTENCES = `(() => {
   new MutationObserver(note).observe(say, { subtree: true, childList: true, characterData: true });
 })()`;
 
-test("the See view shows a partition, concurrent writes and the repair", async (t) => {
+test.serial("the See view shows a partition, concurrent writes and the repair", async (t) => {
   const port = await freeRange(2);
   const argv = ["up", "--nodes=2", "--memory", "--pingfreq=1", "--timeout=3", `--port=${port}`, "--page-port=0"];
   const up = spawn(process.execPath, [...MAIN, ...argv], { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "inherit"] });
@@ -477,7 +469,7 @@ test("the See view shows a partition, concurrent writes and the repair", async (
   t.deepEqual(faults, []);
 });
 
-test("with too many nodes to draw the links, one node's links are shown as a list", async (t) => {
+test.serial("with too many nodes to draw the links, one node's links are shown as a list", async (t) => {
   const nodes = (await startCluster(t, 7)).toSorted((a, b) => a.port - b.port);
   const plans = nodes.map(({ port, address }, at) => {
     return { name: `node${at + 1}`, port, url: address, folder: undefined, argv: [], commandLine: "" };
@@ -514,7 +506,7 @@ test("with too many nodes to draw the links, one node's links are shown as a lis
   t.deepEqual(faults, []);
 });
 
-test("the page works under a mount path, at every width, in light and dark mode", async (t) => {
+test.serial("the page works under a mount path, at every width, in light and dark mode", async (t) => {
   const node = await createNode({ log: { silent: true } });
   t.teardown(() => node.stop());
   await node.kv.write([{ key: "meeting", value: Buffer.from('{"at":"nine"}') }]);

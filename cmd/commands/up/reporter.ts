@@ -49,6 +49,7 @@ export function createReporter(supervisor: Supervisor): Reporter {
       if (entry !== undefined) timeline.add(entry);
     });
   let stops: (() => void)[] = [];
+  let isStopped = false;
   let idleTimer: NodeJS.Timeout | undefined;
   let listeners = 0;
 
@@ -85,6 +86,8 @@ export function createReporter(supervisor: Supervisor): Reporter {
     });
   const startFollowing = (): void => {
     clearTimeout(idleTimer);
+    // An event stream may close after the reporter has stopped.
+    if (isStopped) return;
     if (stops.length === 0) stops = plans.map(follow);
     if (listeners === 0) idleTimer = setTimeout(stopFollowing, KEEP_FOLLOWING_MS).unref();
   };
@@ -128,6 +131,7 @@ export function createReporter(supervisor: Supervisor): Reporter {
       timeline.forget();
     },
     stop() {
+      isStopped = true;
       clearTimeout(idleTimer);
       inOrder.stop();
       stopFollowing();
