@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
-import { takenBy } from "./released/flags.ts";
+import { parseHelp } from "./released/flags.ts";
 import { transform } from "esbuild";
 import { pause, type Clone } from "./examples/clone.ts";
 import { parseLesson } from "./examples/lesson.ts";
@@ -65,7 +65,7 @@ test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with i
   for (const command of ["serve", "up"]) {
     const lines = sections.find((section) => section.startsWith(`concord ${command}\n`))!.split("\n");
     const help = await clone.run(`node --import=tsx cmd/main.ts ${command} --help`);
-    const flags = Object.entries(takenBy(help.join("\n")).flags);
+    const flags = Object.entries(parseHelp(help.join("\n")).flags);
     t.true(flags.length >= 6, `${command}: ${flags.length} flags`);
     for (const [name, { default: value = "" }] of flags) {
       const row = lines.find((line) => isRowOf(line, name, value));

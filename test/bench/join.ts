@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { line, perSecondText } from "./measure.ts";
 import { build, killAll, pause, post, startNode, stop, text, type Server } from "./servers.ts";
-import type { TurnFigures } from "./turns.ts";
+import type { EventLoopFigures } from "./turns.ts";
 
 export const BULK_KEYS = 1_000_000;
 const BULK_PAIRS = 5_000;
@@ -109,15 +109,15 @@ async function joinOnDisk(what: string, source: Server, folder: string, isInstru
 }
 
 /** Skips the node's other IPC messages, such as its listening address. */
-async function figuresOf(child: ChildProcess): Promise<TurnFigures> {
+async function figuresOf(child: ChildProcess): Promise<EventLoopFigures> {
   child.send("end");
   for (;;) {
     const [message] = (await once(child, "message")) as [object];
-    if ("ownMaxMs" in message) return message as TurnFigures;
+    if ("ownMaxMs" in message) return message as EventLoopFigures;
   }
 }
 
-function report(side: string, { ownP99Ms, ownMaxMs, over20, gcMaxMs, cpuMs }: TurnFigures): void {
+function report(side: string, { ownP99Ms, ownMaxMs, over20, gcMaxMs, cpuMs }: EventLoopFigures): void {
   const cpu = `${((cpuMs * 1000) / BULK_KEYS).toFixed(1)} µs CPU per entry`;
   const turns = `event loop: p99 ${ownP99Ms.toFixed(0)} ms, longest ${ownMaxMs.toFixed(0)} ms, over 20: ${over20}, longest GC ${gcMaxMs.toFixed(0)} ms`;
   line(`  ${side}`, "", `${cpu}; ${turns}`);

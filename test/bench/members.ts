@@ -4,9 +4,9 @@
  */
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
-import { createRandom } from "../support/chance.ts";
-import { createClock } from "../support/chance.ts";
-import { createTestNode, quiet, type TestNode } from "../support/driven-nodes.ts";
+import { createRandom } from "../support/deterministic.ts";
+import { createClock } from "../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode } from "../support/driven-nodes.ts";
 
 const SIZES = [3, 9, 30, 100, 200];
 const STEP_MS = 100;
@@ -119,7 +119,7 @@ export class Crowd {
     const due = this.#due.get(this.#nowMs) ?? [];
     this.#due.delete(this.#nowMs);
     for (const action of due) action();
-    await quiet();
+    await flushMicrotasks();
   }
 
   halt(name: string, forMs: number): void {

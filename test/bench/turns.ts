@@ -10,7 +10,7 @@
 import { openSync, readSync } from "node:fs";
 import { PerformanceObserver } from "node:perf_hooks";
 
-export interface TurnFigures {
+export interface EventLoopFigures {
   /** The p99, p99.9 and maximum duration of a turn, without garbage collection. */
   readonly ownP99Ms: number;
   readonly ownP999Ms: number;
@@ -106,7 +106,7 @@ function begin(): void {
   cpu = process.cpuUsage();
 }
 
-function figures(): TurnFigures {
+function figures(): EventLoopFigures {
   note(observer.takeRecords());
   const own = turns.map((turn) => turn.ranMs - collectedIn(turn)).sort((a, b) => a - b);
   const { user, system } = process.cpuUsage(cpu);

@@ -9,7 +9,7 @@ import { Wire, type Counted } from "../support/wire.ts";
 import type { TestNode } from "../e2e/support.ts";
 import type { Teardown } from "../e2e/support.ts";
 import { healTogether } from "../support/wire-many.ts";
-import type { TurnFigures } from "./turns.ts";
+import type { EventLoopFigures } from "./turns.ts";
 
 const KEYS = 1_000_000;
 
@@ -52,7 +52,7 @@ export async function run(): Promise<void> {
       from += 7 * deleted;
       const forgotten = wire.split(async () => {
         await wire.remove(deleted, (i) => 20_000 + first + 7 * i);
-        await wire.forget();
+        await wire.forgetDeletions();
       });
       await print(wire, `split, ${deleted} forgotten deletions`, forgotten);
     }
@@ -94,7 +94,7 @@ async function warm(wire: Wire): Promise<void> {
 
 async function inSync(wire: Wire): Promise<void> {
   await wire.inSync();
-  const crossings = () => [...wire.toStays.crossings, ...wire.toReturns.crossings];
+  const crossings = () => [...wire.toStays.messages, ...wire.toReturns.messages];
   while (crossings().length < 4) await pause(200);
   const { exchanges, protocolBytes, headerBytes } = sumOf(crossings(), PINGS);
   const each = (bytes: number): string => String(Math.round(bytes / exchanges / 2));
@@ -112,17 +112,17 @@ function printCounted(what: string, { allBytes, repair, receipt, took }: Counted
   console.log(columns([what, receipt.kind, ...figures.map(String), (took / 1000).toFixed(1)]));
 }
 
-function printTurns(name: string, { ownP999Ms, ownMaxMs, over20, allMaxMs, gcMaxMs }: TurnFigures): void {
+function printTurns(name: string, { ownP999Ms, ownMaxMs, over20, allMaxMs, gcMaxMs }: EventLoopFigures): void {
   const own = `p99.9 ${ownP999Ms.toFixed(1)} ms, longest ${ownMaxMs.toFixed(1)}, over 20: ${over20}`;
   console.log(`    ${name}: ${own}; with GC ${allMaxMs.toFixed(1)}, longest GC ${gcMaxMs.toFixed(1)}`);
 }
 
-async function turnsOf(node: TestNode): Promise<TurnFigures> {
+async function turnsOf(node: TestNode): Promise<EventLoopFigures> {
   const lastReport = (): string | undefined => node.lines.findLast((line) => line.startsWith("turns "));
   const before = lastReport();
   process.kill(node.pid, "SIGUSR2");
   for (let tries = 0; tries < 500 && lastReport() === before; tries++) await pause(20);
-  return JSON.parse(lastReport()?.slice("turns ".length) ?? "{}") as TurnFigures;
+  return JSON.parse(lastReport()?.slice("turns ".length) ?? "{}") as EventLoopFigures;
 }
 
 function columns(cells: readonly string[]): string {

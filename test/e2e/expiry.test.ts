@@ -1,6 +1,6 @@
 /** Many values that expire together are removed quickly on all nodes. */
 import test from "ava";
-import { NodeHere } from "./in-process-node.ts";
+import { InProcessNode } from "./in-process-node.ts";
 import { allUp, createCluster, waitFor } from "./support.ts";
 
 const COUNT = 20_000;
@@ -10,7 +10,7 @@ const WITHIN_MS = 35_000;
 
 test.serial("20,000 sessions that expire together are gone from both nodes, and from the storage", async (t) => {
   t.timeout(180_000);
-  const { nodes } = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
+  const { nodes } = await createCluster(t, { count: 2, memory: true, Node: InProcessNode });
   await Promise.all(nodes.map((node) => node.start()));
   await allUp(nodes);
   const [first] = nodes;

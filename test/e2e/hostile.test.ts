@@ -13,7 +13,7 @@ import type { RepairAnswer, WireEntry } from "../../lib/core/wire/message.ts";
 import { absoluteOf } from "../../lib/core/data/relative-context.ts";
 import { framed } from "../support/frames.ts";
 import { manyEntries, manyGone, manyIdentities, manyRanges } from "../support/giant-frames.ts";
-import { entryOf, everything, HostilePeer, pushOf, requestOf, siblingOf, type Lie } from "../support/hostile-peer.ts";
+import { entryOf, everything, HostilePeer, pushOf, requestOf, siblingOf, type RepairHandler } from "../support/hostile-peer.ts";
 import { ROOT } from "../support/launch.ts";
 import { freePorts, pairs, putAll, sleep, TestNode, waitFor } from "./support.ts";
 
@@ -210,7 +210,7 @@ async function sendBadResponses(t: ExecutionContext, setup: Setup): Promise<void
   // A new summary each time, so that the node always sees a difference.
   peer.summary = () => ({ root: String(count++).padStart(16, "r"), dotRoot: "d".repeat(16), count, context: "c".repeat(8) });
   const gaps = millionGaps();
-  const lies: Record<string, Lie> = {
+  const lies: Record<string, RepairHandler> = {
     "an endless response": (_request, outgoing) => {
       const chunk = Buffer.alloc(65_536);
       const pour = (): void => {
@@ -235,7 +235,7 @@ async function sendBadResponses(t: ExecutionContext, setup: Setup): Promise<void
   for (const [what, lie] of Object.entries(lies)) {
     await expectUnharmed(t, setup, what, async () => {
       const before = peer.requests;
-      peer.lie = lie;
+      peer.onRepairRequest = lie;
       // After many failed repairs the node would back off for minutes.
       void fetch(`${node.url}/repair`, { method: "POST" }).catch(() => undefined);
       await waitFor(`a repair request: ${what}`, () => peer.requests > before, { nodes: [node], withinMs: 60_000 });

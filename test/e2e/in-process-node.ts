@@ -9,7 +9,7 @@ import { runCommand } from "../cmd/terminal.ts";
 import { logInto } from "../support/nodes.ts";
 import { TestNode, type Exit, type LaunchOptions } from "./support.ts";
 
-export class NodeHere extends TestNode {
+export class InProcessNode extends TestNode {
   #running: RunningNode | undefined;
 
   override async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {

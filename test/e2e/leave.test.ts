@@ -4,7 +4,7 @@ import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { releasedProgram, releases } from "../released/releases.ts";
-import { openSlowLine } from "../support/slow-line.ts";
+import { openSlowLink } from "../support/slow-link.ts";
 import {
   allUp,
   contentOf,
@@ -31,7 +31,7 @@ const seesUp = async (node: TestNode) => (await node.status())?.peers.filter(({ 
 async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, change: (a: TestNode) => Promise<void>) {
   t.timeout(180_000);
   const [folder, [portA = 0, portB = 0]] = await Promise.all([temporaryFolder(t), freePorts(2)]);
-  const address = `http://127.0.0.1:${await openSlowLine(t, portA, bytesPerSecond)}`;
+  const address = `http://127.0.0.1:${await openSlowLink(t, portA, bytesPerSecond)}`;
   const b = new TestNode(t, portB, { name: "b", folder: join(folder, "b"), peers: [address], timeout: TIMEOUT });
   const a = new TestNode(t, portA, { name: "a", folder: join(folder, "a"), peers: [b.url], address, timeout: TIMEOUT });
   await Promise.all([a.start(), b.start()]);

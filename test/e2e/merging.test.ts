@@ -1,13 +1,13 @@
 /** The result of concurrent writes depends only on what each writer had seen, with or without a partition. */
 import test from "ava";
 import { connect, type ClientError, type Connection } from "../../lib/client/sdk/connect.ts";
-import { NodeHere } from "./in-process-node.ts";
+import { InProcessNode } from "./in-process-node.ts";
 import { allUp, createCluster, sameHash, waitFor } from "./support.ts";
 
 const HOUR_MS = 3_600_000;
 
 test("concurrent renewals, deletions, overwrites and set changes merge the same way with and without a partition", async (t) => {
-  const cluster = await createCluster(t, { count: 2, Node: NodeHere });
+  const cluster = await createCluster(t, { count: 2, Node: InProcessNode });
   const { nodes } = cluster;
   const extra = ["--merge=cart/=union"];
   await Promise.all(nodes.map((node) => node.start({ extra })));
@@ -71,7 +71,7 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
 });
 
 test("a conditional create that got too few copies during a partition succeeds when it is retried", async (t) => {
-  const cluster = await createCluster(t, { count: 2, memory: true, Node: NodeHere });
+  const cluster = await createCluster(t, { count: 2, memory: true, Node: InProcessNode });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await allUp(cluster.nodes);
   const store = connect(cluster.nodes[0]!.url);

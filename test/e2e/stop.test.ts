@@ -151,7 +151,7 @@ test.serial("a failing disk: writes are rejected, acknowledged writes survive, t
   t.deepEqual(await node.exited, { code: 4, signal: null }, node.lines.join("\n"));
   // A short write has no error code, so either message is correct.
   t.regex(
-    node.lastWords.join("\n"),
+    node.lastLines.join("\n"),
     /^concord serve: the node has stopped: the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again/m,
   );
   await node.start();

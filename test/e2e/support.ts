@@ -72,7 +72,7 @@ export class TestNode {
   }
 
   /** The last log line and the last line on stderr. They arrive through two pipes, so their order varies. */
-  get lastWords(): readonly string[] {
+  get lastLines(): readonly string[] {
     return this.lines.slice(-2);
   }
 

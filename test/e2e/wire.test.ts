@@ -7,7 +7,7 @@ import test from "ava";
 import { PINGS } from "../support/reading-proxy.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
-import { NodeHere } from "./in-process-node.ts";
+import { InProcessNode } from "./in-process-node.ts";
 
 /** Enough for several pages. */
 const KEYS = 10_000;
@@ -23,7 +23,7 @@ test.serial(
   async (t) => {
     t.timeout(240_000);
     // Each start reads the whole store, so fill it only for the last outage.
-    const wire = await Wire.create(t, KEYS / 4, { Node: NodeHere });
+    const wire = await Wire.create(t, KEYS / 4, { Node: InProcessNode });
     const few = await wire.outage(() => wire.write(100, 10));
     t.like(few.receipt, { kind: "delta", result: "joined", differences: 20, entriesIn: 10, requests: 1 });
     t.true(few.repair.headerBytes + few.repair.protocolBytes + few.repair.entryBytes <= 2048, JSON.stringify(few.repair));
@@ -45,8 +45,8 @@ test.serial(
     checkReceipt(everything, t.is.bind(t));
 
     await wire.inSync();
-    while (wire.toStays.crossings.length + wire.toReturns.crossings.length < 2) await new Promise((resolve) => setTimeout(resolve, 100));
-    for (const crossing of [...wire.toStays.crossings, ...wire.toReturns.crossings]) {
+    while (wire.toStays.messages.length + wire.toReturns.messages.length < 2) await new Promise((resolve) => setTimeout(resolve, 100));
+    for (const crossing of [...wire.toStays.messages, ...wire.toReturns.messages]) {
       t.true((PINGS as readonly string[]).includes(crossing.kind));
       t.true(crossing.protocolBytes <= 180, `${crossing.protocolBytes} bytes`);
     }
@@ -62,12 +62,12 @@ function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expect
 
 test.serial("forgotten deletions are found by a sketch, and no entry is sent", async (t) => {
   t.timeout(240_000);
-  const wire = await Wire.create(t, FEW_KEYS, { Node: NodeHere });
+  const wire = await Wire.create(t, FEW_KEYS, { Node: InProcessNode });
   let from = 0;
   for (const deleted of [48, 1_000]) {
     const counted = await wire.outage(async () => {
       await wire.remove(deleted, (i) => from + 4 * i);
-      await wire.forget();
+      await wire.forgetDeletions();
     });
     from += 4 * deleted;
     t.like(counted.receipt, { kind: "sketch", result: "joined", dropped: deleted, differences: deleted });
@@ -78,7 +78,7 @@ test.serial("forgotten deletions are found by a sketch, and no entry is sent", a
 
 test.serial("a node that lost its context receives only the entries that differ", async (t) => {
   t.timeout(240_000);
-  const wire = await Wire.create(t, FEW_KEYS, { again: FEW_KEYS / 2, Node: NodeHere });
+  const wire = await Wire.create(t, FEW_KEYS, { again: FEW_KEYS / 2, Node: InProcessNode });
   for (const differences of [48, 1_000]) {
     const counted = await wire.outage(async () => {
       await wire.loseContext();
@@ -94,7 +94,7 @@ for (const [nodes, away] of [
 ] as const) {
   test.serial(`${away} of ${nodes} nodes return at the same time: every entry is sent to each of them once`, async (t) => {
     t.timeout(240_000);
-    const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500, Node: NodeHere });
+    const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500, Node: InProcessNode });
     t.is(entries, needed);
   });
 }

@@ -2,8 +2,8 @@
 import test from "ava";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
-import { askAll, hasClusterId } from "./answers.ts";
-import { unmeant } from "./intended-changes.ts";
+import { requestAll, hasClusterId } from "./answers.ts";
+import { unintended } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 import { losses } from "./seen.ts";
 
@@ -13,9 +13,9 @@ test("HTTP responses are compatible with those of every release", async (t) => {
   const [paired, peer] = await startCluster(t, 2);
   await until(t, "both are up", () => paired!.kv.status().peers.every((other) => other.inSync), [paired!, peer!]);
   await until(t, "a cluster id", () => hasClusterId(paired!.url), [paired!, peer!]);
-  const seen = await askAll({ alone: alone.url, guarded: guarded.url, paired: paired!.url, peer: peer!.address });
+  const seen = await requestAll({ alone: alone.url, guarded: guarded.url, paired: paired!.url, peer: peer!.address });
   const lost = releases.flatMap((release) => losses(readRecorded(release, "answers.json"), seen));
-  t.deepEqual(unmeant(lost, "."), []);
+  t.deepEqual(unintended(lost, "."), []);
 });
 
 test("losses reports missing, changed, shortened and retyped fields, but not new ones", (t) => {

@@ -1,8 +1,8 @@
 /** The requests whose responses are recorded for each release: valid and invalid ones for each route, sent to nodes that start empty. */
 import { get } from "node:http";
-import { send, type Answer } from "../support/http.ts";
+import { send, type TestResponse } from "../support/http.ts";
 import { READ_TOKEN, WRITE_TOKEN } from "../support/secrets.ts";
-import { bodyOf, seenOf, type Seen } from "./seen.ts";
+import { bodyOf, toRecordedResponse, type RecordedResponse } from "./seen.ts";
 
 export interface NodeUrls {
   /** A node without peers. */
@@ -14,7 +14,7 @@ export interface NodeUrls {
   readonly peer: string;
 }
 
-type Requester = (method: string, path: string, options?: RequestOptions) => Promise<Answer>;
+type Requester = (method: string, path: string, options?: RequestOptions) => Promise<TestResponse>;
 
 interface RequestOptions {
   readonly body?: string | undefined;
@@ -28,8 +28,8 @@ const JSON_TYPE = { "content-type": "application/json" };
 const TEXT_TYPE = { "content-type": "text/plain" };
 
 /** Returns the responses, keyed by a description of the request. */
-export async function askAll({ alone, guarded, paired, peer }: NodeUrls): Promise<Record<string, Seen>> {
-  const seen: Record<string, Seen> = {};
+export async function requestAll({ alone, guarded, paired, peer }: NodeUrls): Promise<Record<string, RecordedResponse>> {
+  const seen: Record<string, RecordedResponse> = {};
   const requesterFor = (url: string, label: string): Requester => {
     return async (method, path, { body, headers = {}, note } = {}) => {
       const known = Object.entries(headers).filter((header): header is [string, string] => header[1] !== undefined);
@@ -39,7 +39,7 @@ export async function askAll({ alone, guarded, paired, peer }: NodeUrls): Promis
         .join(" ");
       const name = shown.length > 150 ? `${shown.slice(0, 70)}… (${shown.length} characters)` : shown;
       if (name in seen) throw new Error(`duplicate request; add a note: ${name}`);
-      seen[name] = seenOf(path, response);
+      seen[name] = toRecordedResponse(path, response);
       return response;
     };
   };
@@ -184,7 +184,7 @@ async function requestBatch(request: Requester): Promise<void> {
 }
 
 /** The first events of a new watch. */
-async function watch(url: string): Promise<Seen> {
+async function watch(url: string): Promise<RecordedResponse> {
   const text = await new Promise<string>((resolve, reject) => {
     const outgoing = get(`${url}/v1/watch?prefix=w/`, { agent: false }, (incoming) => {
       let events = "";

@@ -5,7 +5,7 @@ import test from "ava";
 import { startNode } from "../../lib/server/serve.ts";
 import { readMerge } from "../../cmd/cli/settings.ts";
 import { startTestNode } from "../support/nodes.ts";
-import { MERGE, readData, writeData, type DataSeen } from "./data.ts";
+import { MERGE, readData, writeData, type DataSnapshot } from "./data.ts";
 import { readRecorded, releases, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
@@ -13,10 +13,10 @@ const merge = readMerge("merge", MERGE);
 for (const release of releases) {
   for (const end of ["stopped", "killed"] as const) {
     test(`${release}, ${end}: its data folder opens, accepts writes, and opens again`, async (t) => {
-      const recorded = readRecorded<Record<typeof end, DataSeen>>(release, "data.json")[end];
+      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
       // The killed node had an expired value. It is hidden immediately, but stays in the hash until it is swept.
       const unhashed = end === "killed" ? { hash: "" } : {};
-      const seenAt = async (url: string): Promise<DataSeen> => ({ ...(await readData(url)), ...unhashed });
+      const seenAt = async (url: string): Promise<DataSnapshot> => ({ ...(await readData(url)), ...unhashed });
       const folder = await unpacked(t, release, `${end}.br`);
       t.true(existsSync(join(folder, "data.mdb")));
       const node = await startTestNode(t, { folder, merge, name: "released" });

@@ -1,5 +1,5 @@
 /** Writes one key of each kind, and reads them back in a comparable form. */
-import { send, type Answer } from "../support/http.ts";
+import { send, type TestResponse } from "../support/http.ts";
 
 /** For `--merge`. */
 export const MERGE = "cart:=union,config:=fields,best:=max";
@@ -49,7 +49,7 @@ export async function writeData(url: string, mark: string, before?: string): Pro
   await request("POST", `/v1/kv/${before}/number/touch?ttl=${LONG_TTL}`);
 }
 
-export interface DataSeen {
+export interface DataSnapshot {
   readonly keys: number;
   readonly hash: string;
   /** The lines of GET /store. */
@@ -60,7 +60,7 @@ export interface DataSeen {
 }
 
 /** Reads the data as a client does, omitting whatever depends on the time or on the node. */
-export async function readData(url: string): Promise<DataSeen> {
+export async function readData(url: string): Promise<DataSnapshot> {
   const request = requesterFor(url);
   const list = (await request("GET", "/v1/kv?limit=1000")).json as { entries: { key: string; siblings?: number }[] };
   const values: Record<string, unknown> = {};
@@ -97,7 +97,7 @@ function siblingsOf(text: string): unknown {
 
 /** Throws on an error response, because all these requests must succeed. */
 function requesterFor(url: string) {
-  return async (method: string, path: string, body?: string | Uint8Array, headers: Record<string, string> = {}): Promise<Answer> => {
+  return async (method: string, path: string, body?: string | Uint8Array, headers: Record<string, string> = {}): Promise<TestResponse> => {
     const response = await send(url, method, path, { body, headers });
     if (response.status < 400) return response;
     throw new Error(`${method} ${path}: ${response.status} ${response.text}`);

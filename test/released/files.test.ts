@@ -10,8 +10,8 @@ import { runCommand } from "../cmd/terminal.ts";
 import { temporaryFolder } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { readCollections, writeCollections, type Replies } from "./collections.ts";
-import { MERGE, readData, type DataSeen } from "./data.ts";
-import { unmeant } from "./intended-changes.ts";
+import { MERGE, readData, type DataSnapshot } from "./data.ts";
+import { unintended } from "./intended-changes.ts";
 import { readRecorded, releasesWith, unpacked } from "./releases.ts";
 import { losses } from "./seen.ts";
 
@@ -22,13 +22,13 @@ async function start(t: ExecutionContext, folder?: string) {
 }
 
 const collectionsOf = (release: string) => readRecorded<{ written: Replies; read: Replies }>(release, "collections.json");
-const dataOf = (release: string) => readRecorded<{ stopped: DataSeen }>(release, "data.json").stopped;
+const dataOf = (release: string) => readRecorded<{ stopped: DataSnapshot }>(release, "data.json").stopped;
 
 test("Redis commands on hashes, sets and counters get the replies that they got from each release", async (t) => {
   const { url } = await start(t);
   const today = { written: await writeCollections(url, "old"), read: await readCollections(url, "old") };
   const lost = releasesWith("collections.json").flatMap((release) => losses(collectionsOf(release), today, "redis"));
-  t.deepEqual(unmeant(lost, "redis"), []);
+  t.deepEqual(unintended(lost, "redis"), []);
 });
 
 for (const release of releasesWith("collections.json")) {
@@ -69,7 +69,7 @@ for (const release of releasesWith("files.br")) {
     // An import makes new writes, so dots, times and the hash differ.
     const [today, recorded] = [await readData(url), dataOf(release)];
     // Expiring fields have no fixed order; `readCollections` compares them.
-    const linesOf = ({ store }: DataSeen) => store.filter((line) => !line.includes('"old:fields"'));
+    const linesOf = ({ store }: DataSnapshot) => store.filter((line) => !line.includes('"old:fields"'));
     t.deepEqual([today.keys, linesOf(today)], [recorded.keys, linesOf(recorded)]);
     // An export holds remaining lifetimes, so the deadlines depend on when it is imported.
     const withoutDeadlines = (replies: object) => JSON.parse(JSON.stringify(replies).replace(/\b\d{10}\b/g, "DEADLINE")) as unknown;

@@ -4,15 +4,15 @@ import { join } from "node:path";
 import test from "ava";
 import type { Command, Terminal } from "../../cmd/cli/command.ts";
 import { ROOT } from "../support/launch.ts";
-import { flagsLost, takenBy, type Commands } from "./flags.ts";
-import { unmeant } from "./intended-changes.ts";
+import { flagsLost, parseHelp, type Commands } from "./flags.ts";
+import { unintended } from "./intended-changes.ts";
 import { readRecorded, releases } from "./releases.ts";
 
 test("every released command, flag and default still exists, and no new argument is required", async (t) => {
   const today = await commandsOfToday();
   t.true(Object.keys(today).length >= 15, Object.keys(today).join(" "));
   t.deepEqual(
-    unmeant(
+    unintended(
       releases.flatMap((release) => flagsLost(readRecorded(release, "flags.json"), today)),
       "concord",
     ),
@@ -24,12 +24,12 @@ test("flagsLost reports removed, changed and newly required arguments, but not o
   const help = (flags: string, words = "KEY") =>
     `concord x: y\n\nUsage\n  concord x ${words} [flags]\n\nFlags\n${flags}\n  --help  Shows this.\n\nEach`;
   const port = "  --port=8001  The port. Default:\n               80.";
-  const then = { x: takenBy(help(`${port}\n  --json       Prints JSON; see --port=1.`)) };
+  const then = { x: parseHelp(help(`${port}\n  --json       Prints JSON; see --port=1.`)) };
   t.deepEqual(then.x, {
     words: ["KEY"],
     flags: { port: { hasValue: true, required: false, default: "80" }, json: { hasValue: false, required: false } },
   });
-  const lost = (flags: string, words?: string) => flagsLost(then, { x: takenBy(help(flags, words)) });
+  const lost = (flags: string, words?: string) => flagsLost(then, { x: parseHelp(help(flags, words)) });
   const json = "  --json  Prints JSON.";
   t.deepEqual(lost(`${port}\n${json}\n  --more=1  More.`, "KEY [VALUE]"), []);
   t.deepEqual(lost(`${port}\n${json}`, "[KEY]"), [], "an argument may become optional");
@@ -50,7 +50,7 @@ async function commandsOfToday(): Promise<Commands> {
   );
   const commands = modules.flatMap((module) => Object.values(module)).filter(isCommand);
   const helps = await Promise.all(commands.map(helpOf));
-  return Object.fromEntries(helps.map((help) => [/^USAGE concord (\S+)/m.exec(help)?.[1], takenBy(help)]));
+  return Object.fromEntries(helps.map((help) => [/^USAGE concord (\S+)/m.exec(help)?.[1], parseHelp(help)]));
 }
 
 function isCommand(value: unknown): value is Command {

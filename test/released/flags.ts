@@ -17,7 +17,7 @@ export interface Flag {
 export type Commands = Readonly<Record<string, CommandSyntax>>;
 
 /** Reads citty's layout, and the layout of 0.1.0 and 0.2.0. */
-export function takenBy(help: string): CommandSyntax {
+export function parseHelp(help: string): CommandSyntax {
   const [, usage = ""] = /^(?:Usage\n +|USAGE )concord \S+([^]*?)\n\n/m.exec(help) ?? [];
   const [, list = ""] = /^(?:Flags\n|OPTIONS\n\n)([^]*?)\n\n/m.exec(help) ?? [];
   // A flag starts near the margin, and its description continues further to the right.

@@ -2,7 +2,7 @@
  * Deliberate incompatibilities with a release, keyed by the path that the failing test prints, with the reason. List each in the next
  * release notes. Remove an entry when it no longer differs.
  */
-export const MEANT: Readonly<Record<string, string>> = {
+export const INTENDED_CHANGES: Readonly<Record<string, string>> = {
   ...sameReason("a string of 1 MiB is now accepted, because its quotes do not count towards the limit", [
     '.POST /store {"key":"k","value":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx… (1048610 characters).status',
     '.POST /store {"key":"k","value":"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx… (1048610 characters).body.error',
@@ -25,9 +25,9 @@ function sameReason(reason: string, places: readonly string[]): Record<string, s
 }
 
 /** Returns unintended losses and obsolete entries of this file, for paths with the given prefix. */
-export function unmeant(losses: readonly string[], prefix: string): string[] {
+export function unintended(losses: readonly string[], prefix: string): string[] {
   const isIntended = (loss: string, place: string): boolean => loss.startsWith(`${place} `);
-  const places = Object.keys(MEANT).filter((place) => place.startsWith(prefix));
+  const places = Object.keys(INTENDED_CHANGES).filter((place) => place.startsWith(prefix));
   return [
     ...new Set(losses.filter((loss) => !places.some((place) => isIntended(loss, place)))),
     ...places

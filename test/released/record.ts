@@ -16,13 +16,13 @@ import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { allUp, freePorts, pairs, plainEnvironment, putAll, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
-import { askAll, hasClusterId } from "./answers.ts";
+import { requestAll, hasClusterId } from "./answers.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { takenBy, type Commands } from "./flags.ts";
+import { parseHelp, type Commands } from "./flags.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
-import { common, type Seen } from "./seen.ts";
+import { common, type RecordedResponse } from "./seen.ts";
 
 /** A node detects a burst with `performance.now()`. Slowing that timer lets a burst start on a busy machine too. */
 const SLOW_TIMER = "--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / 100;";
@@ -140,7 +140,7 @@ function run(program: readonly string[], ...argv: string[]): string {
   return execFileSync(process.execPath, [...program, ...argv], { cwd: ROOT, env: plainEnvironment(), encoding: "utf8" });
 }
 
-async function responsesOf(program: readonly string[], name: string): Promise<Record<string, Seen>> {
+async function responsesOf(program: readonly string[], name: string): Promise<Record<string, RecordedResponse>> {
   const start = async (options: NodeOptions, extra: readonly string[] = []): Promise<TestNode> => {
     const [port = 0] = await freePorts(1);
     const node = new TestNode(t, port, { program, ...options });
@@ -161,13 +161,13 @@ async function responsesOf(program: readonly string[], name: string): Promise<Re
   const paired = await start({ peers: [peerUrl] });
   await allUp([paired]);
   await waitFor("a cluster id", () => hasClusterId(paired.url));
-  return askAll({ alone: alone.url, guarded: guarded.url, paired: paired.url, peer: peerUrl });
+  return requestAll({ alone: alone.url, guarded: guarded.url, paired: paired.url, peer: peerUrl });
 }
 
 function commandsOf(program: readonly string[]): Commands {
   const [, list = ""] = /^(?:Commands\n|COMMANDS\n\n)([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
   const names = Array.from(list.matchAll(/^ {2}(\w+)/gm), ([, name = ""]) => name);
-  return Object.fromEntries(names.map((name) => [name, takenBy(run(program, name, "--help"))]));
+  return Object.fromEntries(names.map((name) => [name, parseHelp(run(program, name, "--help"))]));
 }
 
 async function writeJson(path: string, value: unknown): Promise<void> {

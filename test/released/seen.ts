@@ -2,9 +2,9 @@
  * The parts of a response that clients can rely on: status, headers and body fields. Values that vary, and messages for people, are
  * recorded by type only. A response may gain fields but must not lose any.
  */
-import type { Answer } from "../support/http.ts";
+import type { TestResponse } from "../support/http.ts";
 
-export interface Seen {
+export interface RecordedResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly body: unknown;
@@ -23,7 +23,7 @@ const MESSAGE_FIELDS = /^(title|detail|hint|because|why|description|summary)$/;
 const FIXED_TEXT_PATHS = /^\/(ping|replicate|store\/key|key)\b/;
 const FIXED_TEXT_STATUSES = new Set([200, 404, 409]);
 
-export function seenOf(path: string, { status, headers, text, json }: Answer): Seen {
+export function toRecordedResponse(path: string, { status, headers, text, json }: TestResponse): RecordedResponse {
   const kept = Object.entries(headers).filter(([name]) => !HEADERS_LEFT_OUT.test(name));
   const shown = kept.map(([name, value]) => [name, CHANGING.test(name) ? typeNamed(value) : name === "allow" ? setOf(value) : value]);
   return { status, headers: Object.fromEntries(shown), body: bodyOf(path, json ?? text, FIXED_TEXT_STATUSES.has(status)) };

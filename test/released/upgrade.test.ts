@@ -2,7 +2,7 @@
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { NodeHere } from "../e2e/in-process-node.ts";
+import { InProcessNode } from "../e2e/in-process-node.ts";
 import { contentOf, freePorts, putAll, sameData, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { releasedProgram, releases, releasesWith } from "./releases.ts";
@@ -39,7 +39,7 @@ async function formCluster(t: ExecutionContext, release: string, layout: Layout)
   await sameData(nodes, 1);
   const upgrade = async (i: number): Promise<void> => {
     await nodes[i]!.end("SIGTERM");
-    nodes[i] = await new NodeHere(t, ports[i]!, optionsOf(i)).start(flags[i]);
+    nodes[i] = await new InProcessNode(t, ports[i]!, optionsOf(i)).start(flags[i]);
   };
   return { nodes, upgrade, home };
 }
@@ -73,7 +73,7 @@ for (const release of sinceSecond) {
     const { nodes, upgrade } = await formCluster(t, release, LISTED);
     await upgrade(1);
     const [old, today] = nodes as [TestNode, TestNode];
-    const alone = await new NodeHere(t, (await freePorts(1))[0]!, {}).start();
+    const alone = await new InProcessNode(t, (await freePorts(1))[0]!, {}).start();
     for (const [node, mark, before] of [
       [old, "a", undefined],
       [today, "b", "a"],
@@ -92,11 +92,11 @@ for (const release of sinceSecond) {
     const [copyPort = 0, targetPort = 0] = await freePorts(2);
     await dead.end("SIGTERM");
     await cp(dead.options.folder!, join(home, "copy"), { recursive: true });
-    const copy = await new NodeHere(t, copyPort, { folder: join(home, "copy") }).start({ extra: ["--cluster=trial"] });
+    const copy = await new InProcessNode(t, copyPort, { folder: join(home, "copy") }).start({ extra: ["--cluster=trial"] });
     t.true(await copy.client.delete("before"));
     t.deepEqual((await copy.status())?.peers, []);
 
-    const joiner = await new NodeHere(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
+    const joiner = await new InProcessNode(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
     const isAcceptedAsMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
     await waitFor("the released node to accept the joining one", isAcceptedAsMember, { nodes });
     const written = await fetch(`${old.url}/v1/kv/pushed?w=3`, { method: "PUT", body: "1" });

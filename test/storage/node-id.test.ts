@@ -3,7 +3,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { NODE_ID_FILE, readNodeId, writeNodeId } from "../../lib/storage/node-id.ts";
-import { createRandom } from "../support/chance.ts";
+import { createRandom } from "../support/deterministic.ts";
 import { scratch } from "./disk.ts";
 
 test("a folder keeps its node id until a new one is written", async (t) => {

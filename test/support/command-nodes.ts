@@ -3,8 +3,8 @@ import { createCommandRunner, type CommandRunner } from "../../lib/api/commands/
 import { dotsOf, type Siblings } from "../../lib/core/data/entry.ts";
 import { includesDot } from "../../lib/core/data/dot.ts";
 import type { KvValue } from "../../lib/core/interface/kv.ts";
-import { createClock, type ManualClock } from "./chance.ts";
-import { createTestNode, policiesOf, quiet, type TestNode } from "./driven-nodes.ts";
+import { createClock, type ManualClock } from "./deterministic.ts";
+import { createTestNode, policiesOf, flushMicrotasks, type TestNode } from "./driven-nodes.ts";
 
 const KEY = "k";
 
@@ -41,7 +41,7 @@ export class CommandNodes {
     const gone = [...store.context.dots()].filter((dot) => !includesDot(live, dot));
     const push = { kind: "push", exchange: 1, entries: [store.wireEntry(KEY, gone)], context: store.context.clone() } as const;
     this.nodes[to]!.node.receive(`n${from}`, push, () => undefined);
-    await quiet();
+    await flushMicrotasks();
   }
 
   /** Exchanges state until all nodes have seen the same writes. */
@@ -57,7 +57,7 @@ export class CommandNodes {
   async wait(ms: number): Promise<void> {
     this.clock.advance(ms);
     for (const { node } of this.nodes) node.tick();
-    await quiet();
+    await flushMicrotasks();
   }
 
   siblings(at: number): Siblings {

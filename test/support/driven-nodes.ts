@@ -9,7 +9,7 @@ import { Node, type NodeDeps } from "../../lib/cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../../lib/cluster/replica/replica.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork, type MemoryNetwork } from "../../lib/net/transport/memory.ts";
-import { at, createClock, createRandom, type ManualClock } from "./chance.ts";
+import { at, createClock, createRandom, type ManualClock } from "./deterministic.ts";
 import { openTestStore } from "./stores.ts";
 
 export interface HeldStorage extends Storage {
@@ -22,7 +22,7 @@ export interface HeldStorage extends Storage {
   /** The first waiting batch fails. */
   fail(error: Error): Promise<void>;
   /** Releases all pending batches and stops holding new ones. */
-  letGo(): Promise<void>;
+  stopHolding(): Promise<void>;
 }
 
 export function createHeldStorage(below: MemoryStorage = createMemoryStorage()): HeldStorage {
@@ -31,7 +31,7 @@ export function createHeldStorage(below: MemoryStorage = createMemoryStorage()):
   let holding = true;
   const release = async (): Promise<void> => {
     await held.shift()?.durable();
-    await quiet();
+    await flushMicrotasks();
   };
   return {
     batches,
@@ -56,9 +56,9 @@ export function createHeldStorage(below: MemoryStorage = createMemoryStorage()):
     release,
     async fail(error) {
       held.shift()?.reject(error);
-      await quiet();
+      await flushMicrotasks();
     },
-    async letGo() {
+    async stopHolding() {
       holding = false;
       while (held.length > 0) await release();
     },
@@ -66,7 +66,7 @@ export function createHeldStorage(below: MemoryStorage = createMemoryStorage()):
 }
 
 /** Resolves after all pending microtasks have run. Uses no timer. */
-export function quiet(): Promise<void> {
+export function flushMicrotasks(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -164,14 +164,14 @@ export async function createCluster(
   const tick = async (ms = 1000): Promise<void> => {
     clock.advance(ms);
     for (const { node } of nodes) node.tick();
-    await quiet();
+    await flushMicrotasks();
   };
   await tick(0);
   return { nodes, network, tick };
 }
 
 /** Summarises outputs as strings: "send ping b", "reply push-ack", "changed k", "answer-client 1 ok", or an event with its peer. */
-export function shownOutputs(outputs: readonly Output[]): string[] {
+export function summarizeOutputs(outputs: readonly Output[]): string[] {
   return outputs.flatMap((output) => {
     switch (output.type) {
       case "send":

@@ -1,7 +1,7 @@
 /** The fixture for damage tests: a small store with every kind of row, and a peer with the same data. */
 import assert from "node:assert/strict";
 import { MARK } from "../../lib/core/data/layout.ts";
-import { START_MS } from "./chance.ts";
+import { START_MS } from "./deterministic.ts";
 import { json, openTestStore, rowsOf, type TestStore } from "./stores.ts";
 import { pullToEnd } from "./world.ts";
 

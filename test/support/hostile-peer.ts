@@ -15,7 +15,7 @@ import type { Message, RepairAnswer, RepairRequest, Summary, WireEntry } from ".
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 
 /** Handles a repair request: returns a message or raw bytes, or writes to the response itself. */
-export type Lie = (request: RepairRequest, outgoing: ServerResponse) => Message | Buffer | undefined;
+export type RepairHandler = (request: RepairRequest, outgoing: ServerResponse) => Message | Buffer | undefined;
 
 /** Fields to override in a repair response. The context is absolute, or relative to the initiator's. */
 type ResponseFields = Partial<Omit<RepairAnswer, "context">> & { readonly context?: Context | RelativeContext };
@@ -39,9 +39,9 @@ export class HostilePeer {
   /** The summary that it reports in pongs. */
   summary: () => Summary = () => EMPTY;
   /** Without a handler, repair requests get no response. */
-  lie: Lie | undefined;
+  onRepairRequest: RepairHandler | undefined;
   /** If false, it drops every connection, so the node considers it down. */
-  isThere = true;
+  isReachable = true;
   /** The number of repair requests received. */
   requests = 0;
   /** The union of the contexts in all requests. A retried request may carry an older context than a newer request. */
@@ -61,7 +61,7 @@ export class HostilePeer {
   }
 
   async #respond(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    if (!this.isThere) return void outgoing.destroy();
+    if (!this.isReachable) return void outgoing.destroy();
     const chunks: Buffer[] = [];
     for await (const chunk of incoming) chunks.push(chunk as Buffer);
     const decoded = decodeFrame(Buffer.concat(chunks));
@@ -72,7 +72,7 @@ export class HostilePeer {
     if (message.kind !== "repair-request") return void outgoing.writeHead(204).end();
     this.requests++;
     if (message.sketch === undefined && !message.seen.isEmpty) this.seen.join(message.seen);
-    const reply = this.lie?.(message, outgoing);
+    const reply = this.onRepairRequest?.(message, outgoing);
     if (reply !== undefined) outgoing.end("kind" in reply ? encodeFrame(reply) : reply);
   }
 

@@ -2,7 +2,7 @@
 import { request, type IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 
-export interface Answer {
+export interface TestResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly text: string;
@@ -10,12 +10,12 @@ export interface Answer {
   readonly json: any; // eslint-disable-line @typescript-eslint/no-explicit-any -- tests inspect responses of any shape
 }
 
-export interface Sent {
+export interface TestRequestOptions {
   readonly body?: string | Uint8Array | undefined;
   readonly headers?: Record<string, string>;
 }
 
-export function send(url: string, method: string, path: string, { body, headers = {} }: Sent = {}): Promise<Answer> {
+export function send(url: string, method: string, path: string, { body, headers = {} }: TestRequestOptions = {}): Promise<TestResponse> {
   const { hostname, port } = new URL(url);
   return new Promise((resolve, reject) => {
     const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };

@@ -2,12 +2,12 @@
 import { once } from "node:events";
 import { connect, type ClientHttp2Session, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
 import type { Teardown } from "../e2e/support.ts";
-import type { Answer, Sent } from "./http.ts";
+import type { TestResponse, TestRequestOptions } from "./http.ts";
 
 export interface Http2Client {
   readonly session: ClientHttp2Session;
   /** Rejects when the request or the connection breaks. */
-  readonly ask: (method: string, path: string, sent?: Sent) => Promise<Answer>;
+  readonly request: (method: string, path: string, sent?: TestRequestOptions) => Promise<TestResponse>;
   /** Starts a request whose body the caller writes. */
   readonly open: (method: string, path: string, headers?: Record<string, string>) => ClientHttp2Stream;
 }
@@ -23,16 +23,16 @@ export async function connectHttp2(t: Teardown, url: string, ca?: string): Promi
   return {
     session,
     open,
-    ask(method, path, { body, headers } = {}) {
+    request(method, path, { body, headers } = {}) {
       const length: Record<string, string> = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
       const stream = open(method, path, { ...length, ...headers });
       stream.end(body);
-      return answerOf(stream);
+      return readResponse(stream);
     },
   };
 }
 
-export async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
+export async function readResponse(stream: ClientHttp2Stream): Promise<TestResponse> {
   const responded = new Promise<IncomingHttpHeaders & { ":status"?: number }>((resolve, reject) => {
     stream.once("response", resolve).once("error", reject);
     stream.once("close", () => reject(new Error(`the request ended without a response, with code ${stream.rstCode}`)));

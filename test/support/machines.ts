@@ -77,7 +77,7 @@ export class TestMachine {
     return this.time!.read(this.now(trueMs)).wallMs - WORLD_MS - trueMs;
   }
 
-  keep(trueMs: number): void {
+  persistTime(trueMs: number): void {
     const saved = this.time?.takeTimeToSave(this.now(trueMs).monotonicMs);
     if (saved !== undefined) this.#saved = encodeSavedTime(saved);
   }
@@ -101,7 +101,7 @@ export function createWorld(machines: readonly TestMachine[], delayMs: () => num
         for (const machine of running) {
           const { time, name } = machine;
           time!.onTick(machines.length, time!.read(machine.now(world.trueMs)).monotonicMs);
-          machine.keep(world.trueMs);
+          machine.persistTime(world.trueMs);
           if (second % 10 !== 0) continue;
           for (const peer of running) if (peer.name !== name) ping(machine, peer, world.trueMs, delayMs);
         }

@@ -36,7 +36,7 @@ export class Placement {
   }
 
   /** Applies a client operation at one node. Returns the dots that the client has seen afterwards. */
-  act(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
+  apply(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
     const applied = applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
     if (applied === undefined) return [];
     this.#note(at, applied.gone);
@@ -44,14 +44,14 @@ export class Placement {
   }
 
   put(at: number, value: unknown, more: Partial<LocalWrite> = {}): readonly Dot[] {
-    return this.act(at, { write: { contentType: "", value: Buffer.from(JSON.stringify(value)), expiresAtMs: 0, ...more } });
+    return this.apply(at, { write: { contentType: "", value: Buffer.from(JSON.stringify(value)), expiresAtMs: 0, ...more } });
   }
 
   sweep(at: number): void {
     for (const { entry } of this.stores[at]!.sweep(this.nowMs, 100, this.nowMs)) this.#note(at, entry.gone);
   }
 
-  tell(from: number, to: number): void {
+  push(from: number, to: number): void {
     const gone = this.#unsent[from]![to];
     if (gone === undefined) return;
     this.#unsent[from]![to] = undefined;
@@ -61,10 +61,10 @@ export class Placement {
   }
 
   /** Pushes until nothing is pending. */
-  meet(): void {
+  converge(): void {
     for (let round = 0; this.#unsent.flat().some((gone) => gone !== undefined); round++) {
       if (round > 20) throw new Error("the nodes keep sending changes to each other");
-      for (let from = 0; from < this.stores.length; from++) for (let to = 0; to < this.stores.length; to++) this.tell(from, to);
+      for (let from = 0; from < this.stores.length; from++) for (let to = 0; to < this.stores.length; to++) this.push(from, to);
     }
   }
 
@@ -75,7 +75,7 @@ export class Placement {
   }
 
   /** The dots that a read observes, for use in a later write. */
-  sight(at: number): readonly Dot[] {
+  observedDots(at: number): readonly Dot[] {
     return dotsSeenIn(this.stores[at]!.read(KEY));
   }
 

@@ -8,7 +8,7 @@ import { PART_HEAD_BYTES, readPartHead } from "../../lib/core/wire/pages.ts";
 import { startCountingProxy, type CountingProxy } from "./counting-proxy.ts";
 
 /** One request, response, or page of a response. */
-export interface Crossing {
+export interface WireMessage {
   readonly kind: Message["kind"] | "none" | "unknown";
   readonly headerBytes: number;
   /** The size of the frame without its entries. */
@@ -22,7 +22,7 @@ export interface ReadingProxy {
   readonly port: number;
   /** All bytes, both directions. */
   readonly bytes: number;
-  readonly crossings: readonly Crossing[];
+  readonly messages: readonly WireMessage[];
   /** Resets the counts. */
   reset(): void;
   /** Refuses all connections until `heal` is called. */
@@ -33,7 +33,7 @@ export interface ReadingProxy {
 
 export async function openReadingProxy(targetPort: number): Promise<ReadingProxy> {
   const readers = new Map<string, HttpReader>();
-  let crossings: Crossing[] = [];
+  let crossings: WireMessage[] = [];
   const open = (port: number): Promise<CountingProxy> => {
     readers.clear();
     return startCountingProxy(`http://127.0.0.1:${targetPort}`, port, (chunk, connection, direction) => {
@@ -60,7 +60,7 @@ export async function openReadingProxy(targetPort: number): Promise<ReadingProxy
       const { up, down } = proxy.bytes();
       return up + down;
     },
-    get crossings() {
+    get messages() {
       return crossings;
     },
     reset() {
@@ -73,12 +73,12 @@ export async function openReadingProxy(targetPort: number): Promise<ReadingProxy
 
 /** Parses the HTTP messages in one direction of a connection. */
 class HttpReader {
-  readonly #onCrossing: (crossing: Crossing) => void;
+  readonly #onCrossing: (crossing: WireMessage) => void;
   #waiting = Buffer.alloc(0);
   /** The chunked body that is being read. */
   #open: { parts: Buffer; headerBytes: number } | undefined;
 
-  constructor(onCrossing: (crossing: Crossing) => void) {
+  constructor(onCrossing: (crossing: WireMessage) => void) {
     this.#onCrossing = onCrossing;
   }
 
@@ -126,18 +126,18 @@ class HttpReader {
 }
 
 /** The whole page counts as entries, including its length and checksum. */
-function pageCrossingOf(headerBytes: number, page: Buffer): Crossing {
+function pageCrossingOf(headerBytes: number, page: Buffer): WireMessage {
   const entries = finished(decodeEntriesSteps(page));
   const entryBytes = PART_HEAD_BYTES + page.length;
   return { kind: "repair-answer", headerBytes, protocolBytes: 0, entryBytes, entries: entries.length };
 }
 
-function partCrossingOf(headerBytes: number, frame: Buffer): Crossing {
+function partCrossingOf(headerBytes: number, frame: Buffer): WireMessage {
   const crossing = crossingOf(headerBytes, frame);
   return { ...crossing, protocolBytes: PART_HEAD_BYTES + crossing.protocolBytes };
 }
 
-function crossingOf(headerBytes: number, body: Buffer): Crossing {
+function crossingOf(headerBytes: number, body: Buffer): WireMessage {
   const decoded = decodeFrame(body);
   if (!decoded.ok) {
     const kind = body.length === 0 ? "none" : "unknown";
@@ -158,9 +158,9 @@ export interface Sums {
 }
 
 /** Sums the messages of the given kinds. The first kind must be the request. */
-export function sumOf(crossings: readonly Crossing[], kinds: readonly Crossing["kind"][]): Sums {
+export function sumOf(crossings: readonly WireMessage[], kinds: readonly WireMessage["kind"][]): Sums {
   const chosen = crossings.filter(({ kind }) => kinds.includes(kind));
-  const sum = (of: (crossing: Crossing) => number): number => chosen.reduce((total, crossing) => total + of(crossing), 0);
+  const sum = (of: (crossing: WireMessage) => number): number => chosen.reduce((total, crossing) => total + of(crossing), 0);
   return {
     exchanges: chosen.filter(({ kind }) => kind === kinds[0]).length,
     headerBytes: sum(({ headerBytes }) => headerBytes),

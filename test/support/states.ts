@@ -26,7 +26,7 @@ export function mergeStates(a: State, b: State): State {
 }
 
 /** A canonical form for comparison. */
-export function shownState({ entries, context }: State): unknown {
+export function comparableState({ entries, context }: State): unknown {
   return {
     entries: [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, siblings]) => [key, siblings.map(({ dot }) => formatDot(dot))]),
     context: [...context.incarnations()].sort().map((incarnation) => [incarnation, ...context.rangesOf(incarnation)]),

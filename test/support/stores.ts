@@ -9,7 +9,7 @@ import type { StoreOptions, Store } from "../../lib/core/store/store.ts";
 import { openStore } from "../../lib/core/store/store-open.ts";
 import { readPastDamage } from "../../lib/core/rows/walk.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { createRandom } from "./chance.ts";
+import { createRandom } from "./deterministic.ts";
 
 export interface TestStore {
   readonly store: Store;
@@ -84,7 +84,7 @@ export function liveDots(store: Store): string[] {
 }
 
 /** Recomputes all derived state from the entries and returns the inconsistencies. */
-export function contradictions(store: Store): string[] {
+export function inconsistencies(store: Store): string[] {
   const found: string[] = [];
   const [root, dotRoot] = [new Digest(), new Digest()];
   const live = new Map<string, string>();

@@ -57,7 +57,7 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
   for (const proxy of proxies) proxy.reset();
   await Promise.all(gone.map((node) => node.launch()));
   await sameHash(nodes);
-  const crossings = proxies.flatMap((proxy) => proxy.crossings);
+  const crossings = proxies.flatMap((proxy) => proxy.messages);
   const { entries } = sumOf(crossings, ["repair-answer", "push"]);
   return { entries, needed: away * changed, allBytes: proxies.reduce((sum, { bytes }) => sum + bytes, 0) };
 }

@@ -8,7 +8,7 @@ import { META } from "../../lib/core/data/layout.ts";
 import type { RepairReceipt } from "../../lib/core/interface/output.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
-import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type Crossing, type Sums } from "./reading-proxy.ts";
+import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type WireMessage, type Sums } from "./reading-proxy.ts";
 
 export interface Counted {
   /** All bytes in both directions, from reconnection until the hashes match. */
@@ -97,7 +97,7 @@ export class Wire {
     }
     if (memory) {
       await wire.start(wire.returns);
-      await wire.same(600_000);
+      await wire.waitForSameHash(600_000);
       return wire;
     }
     // Copy the folder, because joining takes half a minute with a million keys.
@@ -141,7 +141,7 @@ export class Wire {
     this.reset();
     const startedMs = performance.now();
     await Promise.all(links.map((link) => link.heal()));
-    await this.same(600_000);
+    await this.waitForSameHash(600_000);
     return this.counted(performance.now() - startedMs, since);
   }
 
@@ -155,7 +155,7 @@ export class Wire {
     this.reset();
     const startedMs = performance.now();
     await this.returns.launch({ wrap: this.#wrap });
-    await this.same(600_000);
+    await this.waitForSameHash(600_000);
     return this.counted(performance.now() - startedMs);
   }
 
@@ -164,7 +164,7 @@ export class Wire {
     this.toReturns.reset();
   }
 
-  async same(withinMs = 60_000): Promise<void> {
+  async waitForSameHash(withinMs = 60_000): Promise<void> {
     await sameHash([this.stays, this.returns], withinMs);
   }
 
@@ -181,12 +181,12 @@ export class Wire {
 
   /** `since`: the end time of the previous repair. */
   async counted(took: number, since = 0): Promise<Counted> {
-    const crossings: readonly Crossing[] = [...this.toStays.crossings, ...this.toReturns.crossings];
+    const crossings: readonly WireMessage[] = [...this.toStays.messages, ...this.toReturns.messages];
     const allBytes = this.toStays.bytes + this.toReturns.bytes;
     const [pings, repair, repairBack] = [
       sumOf(crossings, PINGS),
-      sumOf(this.toStays.crossings, REPAIR),
-      sumOf(this.toReturns.crossings, REPAIR),
+      sumOf(this.toStays.messages, REPAIR),
+      sumOf(this.toReturns.messages, REPAIR),
     ];
     const repaired = async (): Promise<RepairReceipt | undefined> => {
       const status = await this.returns.status();
@@ -198,7 +198,7 @@ export class Wire {
   }
 
   /** Restarts the node that stays, so that it forgets its recent deletions. */
-  async forget(): Promise<void> {
+  async forgetDeletions(): Promise<void> {
     await this.stays.end("SIGTERM");
     await this.start(this.stays);
     await waitFor("its sketch to be built", () => this.stays.status().then((status) => status?.sketchReady === true), {

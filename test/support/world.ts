@@ -14,8 +14,8 @@ import type { Store } from "../../lib/core/store/store.ts";
 import { EntriesAnswer, answerRequest } from "../../lib/cluster/repair/answer.ts";
 import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
 import { PushQueue } from "../../lib/cluster/repair/push.ts";
-import { START_MS } from "./chance.ts";
-import { contradictions, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
+import { START_MS } from "./deterministic.ts";
+import { inconsistencies, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
 
 export const PULL_OPTIONS: PullOptions = {
   answerBytesMax: 256 * 1024,
@@ -194,7 +194,7 @@ export class World {
 
   /** Checks the invariants that hold at all times. */
   checkStores(): void {
-    for (const { store } of this.sides) assert.deepEqual(contradictions(store), []);
+    for (const { store } of this.sides) assert.deepEqual(inconsistencies(store), []);
   }
 
   /** Checks the invariants that hold after convergence. */

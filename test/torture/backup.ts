@@ -17,7 +17,7 @@ import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { writeWholeFile } from "../../lib/storage/atomic-file.ts";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
-import { ask } from "./clients.ts";
+import { tryRequest } from "./clients.ts";
 import { withTeardown } from "./cluster.ts";
 import { progressOf } from "./progress.ts";
 
@@ -219,7 +219,7 @@ async function write({ node, histories, state, thinkMs, seed, name }: Writing): 
     const isPut = prng.chance(0.8);
     history.puts.push(isPut);
     const body = isPut ? JSON.stringify({ n, text: String.fromCharCode(97 + (n % 26)).repeat(prng.below(VALUE_BYTES_MAX)) }) : undefined;
-    const response = await ask(`${node.url}/v1/kv/${encodeURIComponent(key)}`, isPut ? "PUT" : "DELETE", {}, body);
+    const response = await tryRequest(`${node.url}/v1/kv/${encodeURIComponent(key)}`, isPut ? "PUT" : "DELETE", {}, body);
     if (response?.status === 200 || (response?.status === 404 && !isPut)) history.acknowledged = n;
     state.bytes += body?.length ?? 0;
     if (response === undefined || thinkMs > 0) await sleep(thinkMs + prng.below(20));

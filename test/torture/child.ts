@@ -15,7 +15,7 @@ export class LineChild<Task, Report> {
   }
 
   /** Resolves with undefined if the process died before it responded. */
-  async ask(task: Task): Promise<Report | undefined> {
+  async request(task: Task): Promise<Report | undefined> {
     if (this.#process === undefined) this.#start();
     this.#process!.stdin!.write(`${JSON.stringify(task)}\n`);
     const { value, done } = await this.#lines!.next();

@@ -127,7 +127,7 @@ function outcomeOf(response: HttpResponse | NoResponse): Exclude<Outcome, "under
 
 /** Returns all siblings, or undefined if the node does not respond. */
 export async function readKey(url: string, key: string): Promise<Shown | undefined> {
-  const response = await ask(`${url}/v1/kv/${encodeURIComponent(key)}?siblings`, "GET", {});
+  const response = await tryRequest(`${url}/v1/kv/${encodeURIComponent(key)}?siblings`, "GET", {});
   if (response?.status === 404) return { values: [], token: undefined };
   if (response?.status === 200) return { values: [JSON.parse(response.text) as string], token: response.token };
   if (response?.status !== 300) return undefined;
@@ -136,7 +136,7 @@ export async function readKey(url: string, key: string): Promise<Shown | undefin
 }
 
 /** Resolves with undefined if the response is missing or incomplete. */
-export async function ask(...args: Parameters<typeof exchange>): Promise<HttpResponse | undefined> {
+export async function tryRequest(...args: Parameters<typeof exchange>): Promise<HttpResponse | undefined> {
   const response = await exchange(...args);
   return typeof response === "string" ? undefined : response;
 }

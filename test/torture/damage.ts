@@ -91,7 +91,7 @@ async function startPeer(folder: string): Promise<RunningNode> {
 /** Returns the violation, if any. */
 async function checkFolder(child: DamageChild, task: DamageTask, figures: DamageFigures): Promise<string | undefined> {
   for (let start = 1; start <= STARTS_MAX; start++) {
-    const report = await child.ask(task);
+    const report = await child.request(task);
     if (report === undefined) {
       figures.crashes++;
       continue;

@@ -10,7 +10,7 @@ import { cp, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
-import { ask } from "./clients.ts";
+import { tryRequest } from "./clients.ts";
 import { LineChild } from "./child.ts";
 import { withTeardown } from "./cluster.ts";
 import { diskFault, type DiskFault } from "./disk-faults.ts";
@@ -100,7 +100,7 @@ async function checkExit(node: TestNode, acknowledged: readonly string[], figure
   const exit = await Promise.race([node.exited, sleep(STOP_WITHIN_MS)]);
   if (exit === undefined) return `the node is still running; its last line: ${node.lines.at(-1) ?? "none"}`;
   if (exit.code !== 4) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
-  if (!node.lastWords.some((line) => LAST_LINE.test(line))) return `its last line has no recovery advice: ${node.lastWords.join(" / ")}`;
+  if (!node.lastLines.some((line) => LAST_LINE.test(line))) return `its last line has no recovery advice: ${node.lastLines.join(" / ")}`;
   if (acknowledged.length > 0 || node.lines.some((line) => line.includes("listens on"))) figures.stopped++;
   else figures.refused++;
   return undefined;
@@ -118,8 +118,8 @@ async function playSlow(t: Teardown, fault: DiskFault, fixture: Fixture): Promis
       if (ok) acknowledged.push(`slow${i}`);
     });
     while (!isWritten) {
-      const ping = await ask(`${node.url}/ping`, "GET", {}, undefined, TIMEOUT_MS);
-      const read = await ask(`${node.url}/store/key?key=before`, "GET", {}, undefined, TIMEOUT_MS);
+      const ping = await tryRequest(`${node.url}/ping`, "GET", {}, undefined, TIMEOUT_MS);
+      const read = await tryRequest(`${node.url}/store/key?key=before`, "GET", {}, undefined, TIMEOUT_MS);
       if (ping?.status !== 200 || read?.status !== 200) return "a ping or a read was not answered";
       if (!isWritten) answered++;
     }
@@ -156,10 +156,10 @@ async function playFull(t: Teardown, fixture: Fixture, log: (line: string) => vo
  * On a full disk, reads and deletes must work, and deletes must free space for a large value. Removes the deleted keys from `acknowledged`.
  */
 async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<string | undefined> {
-  const isThere = await ask(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, TIMEOUT_MS);
+  const isThere = await tryRequest(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, TIMEOUT_MS);
   if (isThere?.status !== 200) return "a node whose disk is full does not answer a read";
   while (acknowledged.length > 3) {
-    const response = await ask(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, TIMEOUT_MS);
+    const response = await tryRequest(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, TIMEOUT_MS);
     if (response?.status !== 200) return `a node whose disk is full answers a deletion with ${response?.status}`;
   }
   const large = `k${LARGE_EVERY - 1}`;
@@ -192,7 +192,7 @@ async function fillFolder(t: Teardown): Promise<string> {
 async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<string[]> {
   let hasExited = false;
   void node.exited.then(() => (hasExited = true));
-  await waitFor("the node to answer or to end", async () => hasExited || (await ask(`${node.url}/ping`, "GET", {})) !== undefined, {
+  await waitFor("the node to answer or to end", async () => hasExited || (await tryRequest(`${node.url}/ping`, "GET", {})) !== undefined, {
     nodes: [node],
     withinMs: 60_000,
   });
@@ -205,7 +205,7 @@ async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<strin
 }
 
 async function write(node: TestNode, key: string): Promise<boolean> {
-  const response = await ask(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), TIMEOUT_MS);
+  const response = await tryRequest(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), TIMEOUT_MS);
   return response?.status === 200;
 }
 
@@ -220,7 +220,7 @@ async function checkAcknowledged(
   acknowledged: readonly string[],
   { checker, figures }: Fixture,
 ): Promise<string | undefined> {
-  const report = await checker.ask({ folder: node.options.folder!, keys: acknowledged });
+  const report = await checker.request({ folder: node.options.folder!, keys: acknowledged });
   if (report === undefined) return "the node crashed on restart";
   if (report.refused !== undefined) return `the node does not restart: ${report.refused}`;
   for (const [i, key] of acknowledged.entries()) {

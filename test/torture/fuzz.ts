@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { fileURLToPath } from "node:url";
 import { freePorts, TestNode } from "../e2e/support.ts";
 import { scriptOf } from "../support/launch.ts";
-import { ask } from "./clients.ts";
+import { tryRequest } from "./clients.ts";
 import { withTeardown } from "./cluster.ts";
 import { fuzzInput } from "./fuzz-inputs.ts";
 import { progressOf } from "./progress.ts";
@@ -108,7 +108,7 @@ function exchange(port: number, bytes: Buffer): Promise<string[]> {
 
 /** Writes are applied in order. Rewriting a constant value therefore waits for any write that is pending after its client disconnected. */
 async function hashOf(node: TestNode): Promise<string | undefined> {
-  await ask(`${node.url}/v1/kv/barrier`, "PUT", {}, "0", HASH_TIMEOUT_MS);
-  const response = await ask(`${node.url}/store/hash`, "GET", {}, undefined, HASH_TIMEOUT_MS);
+  await tryRequest(`${node.url}/v1/kv/barrier`, "PUT", {}, "0", HASH_TIMEOUT_MS);
+  const response = await tryRequest(`${node.url}/store/hash`, "GET", {}, undefined, HASH_TIMEOUT_MS);
   return response?.status === 200 ? (JSON.parse(response.text) as { readonly hash: string }).hash : undefined;
 }

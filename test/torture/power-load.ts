@@ -3,7 +3,7 @@
  * order.
  */
 import { Prng } from "../../lib/sim/prng.ts";
-import { ask } from "./clients.ts";
+import { tryRequest } from "./clients.ts";
 
 /** The successive values of each key, with undefined for a delete. Every key starts absent. */
 export type KeySteps = ReadonlyMap<string, readonly (string | undefined)[]>;
@@ -33,7 +33,7 @@ export async function writeLoad(url: string, seed: number, stepCount: number): P
   const putTogether = async (keys: readonly string[], value: string): Promise<void> => {
     for (const key of keys) stepsOf(key).push(value);
     const operations = keys.map((key) => ({ op: "put", key, value }));
-    await check(await ask(`${url}/v1/batch`, "POST", {}, JSON.stringify({ operations }), TIMEOUT_MS));
+    await check(await tryRequest(`${url}/v1/batch`, "POST", {}, JSON.stringify({ operations }), TIMEOUT_MS));
   };
   const writer = async (number: number): Promise<void> => {
     const prng = new Prng(`power ${seed}/writer ${number}`);
@@ -53,8 +53,8 @@ export async function writeLoad(url: string, seed: number, stepCount: number): P
       const list = stepsOf(key);
       const isDeletion = list.at(-1) !== undefined && prng.chance(0.2);
       list.push(isDeletion ? undefined : value);
-      if (isDeletion) await check(await ask(`${url}/store/key?key=${encodeURIComponent(key)}`, "DELETE", {}, undefined, TIMEOUT_MS));
-      else await check(await ask(`${url}/store`, "POST", {}, JSON.stringify({ key, value }), TIMEOUT_MS));
+      if (isDeletion) await check(await tryRequest(`${url}/store/key?key=${encodeURIComponent(key)}`, "DELETE", {}, undefined, TIMEOUT_MS));
+      else await check(await tryRequest(`${url}/store`, "POST", {}, JSON.stringify({ key, value }), TIMEOUT_MS));
     }
   };
   await Promise.all(Array.from({ length: WRITERS }, (_, number) => writer(number)));

@@ -112,7 +112,7 @@ async function checkImage(
   figures.images++;
   if (image.kept < image.unsynced) figures.torn++;
   const keys = [...steps.keys()];
-  const report = await child.ask({ folder, keys });
+  const report = await child.request({ folder, keys });
   if (report === undefined) return `cut at event ${cut}: the node crashed on it`;
   if (report.refused !== undefined) return `cut at event ${cut}: the node refused to start: ${report.refused}`;
   if (report.warnings.length > 0) return `cut at event ${cut}: ${report.warnings[0]}`;

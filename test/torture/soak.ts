@@ -3,7 +3,7 @@
  * never killed; its memory, file descriptors and data file must not keep growing.
  */
 import { sleep } from "../e2e/support.ts";
-import { ask, startClients, type ClientsOptions } from "./clients.ts";
+import { tryRequest, startClients, type ClientsOptions } from "./clients.ts";
 import { agreedContents, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
 import { faultOf } from "./faults.ts";
 import { Ledger } from "./ledger.ts";
@@ -111,7 +111,7 @@ async function deleteAll({ urls }: TortureCluster, keys: readonly string[]): Pro
   for (const [i, key] of keys.entries()) {
     const url = `${urls[i % urls.length]}/v1/kv/${encodeURIComponent(key)}`;
     for (let tries = 0; ; tries++) {
-      const response = await ask(url, "DELETE", {});
+      const response = await tryRequest(url, "DELETE", {});
       if (response?.status === 200 || response?.status === 404) break;
       if (tries > 10) throw new Error(`${key} cannot be deleted: ${response?.text ?? "no response"}`);
     }

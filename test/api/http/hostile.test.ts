@@ -9,7 +9,16 @@ import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import { CELL_BYTES } from "../../../lib/cluster/repair/sketch.ts";
-import { EMPTY, entryOf, everything, HostilePeer, NO_RECORD, requestOf, siblingOf, type Lie } from "../../support/hostile-peer.ts";
+import {
+  EMPTY,
+  entryOf,
+  everything,
+  HostilePeer,
+  NO_RECORD,
+  requestOf,
+  siblingOf,
+  type RepairHandler,
+} from "../../support/hostile-peer.ts";
 import { pause, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 
 const KEYS = 20;
@@ -25,7 +34,7 @@ const TUNING = { pingEveryMs: 1, jitterMs: 0, dropsAllowed: 0, dropShareMax: 0.5
 
 async function start(t: ExecutionContext): Promise<Fixture> {
   const peer = await HostilePeer.start(t);
-  peer.isThere = false;
+  peer.isReachable = false;
   const node = await startTestNode(t, { peers: [peer.url], tuning: TUNING, timeoutMs: 10_000 });
   await node.ready;
   for (let i = 0; i < KEYS; i++) await node.kv.write([{ key: `k${i}`, value: Buffer.from(String(i)) }]);
@@ -41,7 +50,7 @@ async function violationsOf(node: TestNode): Promise<{ readonly peers: Record<st
 }
 
 interface Case {
-  readonly lie: (fixture: Fixture) => Lie;
+  readonly lie: (fixture: Fixture) => RepairHandler;
   /** The counter that must increase. */
   readonly reason?: string;
   readonly kept?: boolean;
@@ -194,11 +203,11 @@ for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES
     const fixture = await start(t);
     const { node, peer } = fixture;
     let count = 0;
-    peer.lie = lie(fixture);
+    peer.onRepairRequest = lie(fixture);
     const summary = { ...EMPTY, root: "r".repeat(16), count: 7 };
     peer.summary = () => ({ ...summary, context: String(count++).padStart(8, "c") });
     const hash = node.kv.hash();
-    peer.isThere = true;
+    peer.isReachable = true;
     // The node may first give the peer time to repair from it.
     const ended = () => node.kv.status().lastRepair?.result ?? "behind";
     await until(t, "a repair has ended", () => ended() !== "behind", [node]);
@@ -217,7 +226,7 @@ for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES
 test("comparing with a malicious peer returns the error and changes nothing", async (t) => {
   const { node, peer } = await start(t);
   const hash = node.kv.hash();
-  const lies: readonly Lie[] = [
+  const lies: readonly RepairHandler[] = [
     (request) => peer.answer(request, { sketch: Buffer.alloc(1_000_000 * CELL_BYTES) }),
     (request) => peer.answer(request, { sketch: Buffer.alloc(request.cells * CELL_BYTES + 1) }),
     (request) =>
@@ -225,10 +234,10 @@ test("comparing with a malicious peer returns the error and changes nothing", as
     (request) => peer.answer(request),
   ];
   peer.summary = () => ({ ...EMPTY, root: "r".repeat(16), count: 7 });
-  peer.isThere = true;
+  peer.isReachable = true;
   await until(t, "the peer is up", () => node.kv.status().peers[0]?.status === "alive", [node]);
   for (const lie of lies) {
-    peer.lie = lie;
+    peer.onRepairRequest = lie;
     const response = await fetch(`${node.url}/repair?dryRun=true&peer=${encodeURIComponent(peer.url)}`, { method: "POST" });
     t.is(response.status, 502);
     t.regex(((await response.json()) as { error: string }).error, /^cannot compare with /);

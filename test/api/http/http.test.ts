@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
-import { send, type Answer } from "../../support/http.ts";
+import { send, type TestResponse } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 
 const run = promisify(execFile);
@@ -165,10 +165,10 @@ test("a write that reaches too few copies reports how many nodes stored it", asy
   const node = await startTestNode(t, { peers: ["http://localhost:1"], tuning: { copiesTimeoutMs: 1 } });
   const { url } = node;
   await node.ready;
-  let answer: Answer | undefined;
+  let answer: TestResponse | undefined;
   void send(url, "POST", "/store?w=2", { body: '{"key":"a","value":1}' }).then((got) => (answer = got));
   await until(t, "the response has arrived", () => answer !== undefined, [node]);
-  const { status, json } = answer as unknown as Answer;
+  const { status, json } = answer as unknown as TestResponse;
   t.is(status, 503);
   t.regex(json.error, /^1 of 2 nodes hold the write durably; it stays/);
   t.is((await send(url, "GET", "/store/key?key=a")).json.value, 1);

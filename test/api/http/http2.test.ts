@@ -6,8 +6,8 @@ import { connect } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { httpResponse, json } from "../../../lib/api/http/exchange/http-response.ts";
-import { send, type Sent } from "../../support/http.ts";
-import { answerOf, connectHttp2 } from "../../support/http2.ts";
+import { send, type TestRequestOptions } from "../../support/http.ts";
+import { readResponse, connectHttp2 } from "../../support/http2.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
@@ -15,7 +15,7 @@ import { appResponding } from "./apps.ts";
 const LARGE = Buffer.alloc(900_000, "xyz");
 
 /** Order matters: later requests read what earlier ones wrote. */
-const REQUESTS: readonly (readonly [method: string, path: string, sent?: Sent])[] = [
+const REQUESTS: readonly (readonly [method: string, path: string, sent?: TestRequestOptions])[] = [
   ["GET", "/ping"],
   ["POST", "/store", { body: '{"key":"hello","value":"world"}' }],
   ["GET", "/store/key", { body: '{"key":"hello"}', headers: { "content-type": "application/json" } }],
@@ -34,7 +34,7 @@ const REQUESTS: readonly (readonly [method: string, path: string, sent?: Sent])[
 
 test("responses match those of HTTP/1.1, for sequential and concurrent requests", async (t) => {
   const [first, second] = [await startTestNode(t), await startTestNode(t)];
-  const { ask } = await connectHttp2(t, second.url);
+  const { request: ask } = await connectHttp2(t, second.url);
   for (const [method, path, sent] of REQUESTS) {
     const [one, other] = [await send(first.url, method, path, sent), await ask(method, path, sent)];
     t.is(other.status, one.status, `${method} ${path}`);
@@ -56,7 +56,7 @@ test("with TLS, ALPN selects HTTP/2, and tokens work as over HTTP/1.1", async (t
   const certificates = await certificatesFor(t, ["localhost"]);
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), tls: certificates.paths("localhost") };
   const node = await startTestNode(t, options);
-  const { session, ask } = await connectHttp2(t, node.url, readFileSync(certificates.paths("localhost").ca, "utf8"));
+  const { session, request: ask } = await connectHttp2(t, node.url, readFileSync(certificates.paths("localhost").ca, "utf8"));
   t.is(session.alpnProtocol, "h2");
   const statusWith = async (token: string | undefined, method: string): Promise<number> =>
     (await ask(method, "/v1/kv/k", { body: "1", headers: token === undefined ? {} : { authorization: `Bearer ${token}` } })).status;
@@ -87,7 +87,7 @@ test("the preface may arrive in pieces, and is not recognised after an HTTP/1.1 
 
 test("an aborted body changes nothing", async (t) => {
   const { url, kv } = await startTestNode(t);
-  const { ask } = await connectHttp2(t, url);
+  const { request: ask } = await connectHttp2(t, url);
   await ask("PUT", "/v1/kv/k", { body: "old", headers: { "content-type": "text/plain" } });
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   const session = connectHttp2Session(url, { createConnection: () => socket }).on("error", () => undefined);
@@ -102,7 +102,7 @@ test("an aborted body changes nothing", async (t) => {
 test.serial("oversized headers and a reset flood affect only the client that sent them", async (t) => {
   const { url } = await startTestNode(t);
   const good = await connectHttp2(t, url);
-  const { ask } = await connectHttp2(t, url);
+  const { request: ask } = await connectHttp2(t, url);
   t.is((await ask("GET", "/ping", { headers: { large: "x".repeat(17 * 1024) } })).status, 431);
   await t.throwsAsync(ask("GET", "/ping", { headers: { large: "x".repeat(70_000) } }));
   const { session } = await connectHttp2(t, url);
@@ -114,7 +114,7 @@ test.serial("oversized headers and a reset flood affect only the client that sen
     if (i % 50 === 0) await new Promise(setImmediate);
   }
   await until(t, "the session is closed", () => session.destroyed || session.closed);
-  t.is((await good.ask("GET", "/ping")).status, 200);
+  t.is((await good.request("GET", "/ping")).status, 200);
 });
 
 async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): Promise<HttpServer> {
@@ -129,12 +129,12 @@ test("clients over the connection limit get 503, but a ping is served", async (t
   let release: () => void = () => undefined;
   const server = await serve(t, new Promise((resolve) => (release = resolve)));
   const clients = [await connectHttp2(t, server.url), await connectHttp2(t, server.url), await connectHttp2(t, server.url)];
-  const hanging = clients.map(({ ask }) => ask("GET", "/hang"));
+  const hanging = clients.map(({ request: ask }) => ask("GET", "/hang"));
   await until(t, "all are connected", () => server.connections === 3);
   const late = await connectHttp2(t, server.url);
-  const rejected = await late.ask("GET", "/quick");
+  const rejected = await late.request("GET", "/quick");
   t.deepEqual([rejected.status, rejected.headers["retry-after"]], [503, "1"]);
-  t.is((await late.ask("GET", "/ping")).text, "/ping");
+  t.is((await late.request("GET", "/ping")).text, "/ping");
   t.is((await send(server.url, "GET", "/quick")).status, 503, "they count for HTTP/1.1 too");
   release();
   t.deepEqual(
@@ -145,13 +145,13 @@ test("clients over the connection limit get 503, but a ping is served", async (t
 
 test("a stalled upload, reader or handler ends only its own stream", async (t) => {
   const server = await serve(t, new Promise(() => undefined));
-  const { ask, open, session } = await connectHttp2(t, server.url);
+  const { request: ask, open, session } = await connectHttp2(t, server.url);
   const deaf = session.request({ ":path": "/large" });
   deaf.on("error", () => undefined).pause();
   const hanging = ask("GET", "/hang");
   const silent = open("POST", "/hang");
   silent.write("x");
-  const [late, slow] = await Promise.all([hanging, answerOf(silent), deaf.closed || once(deaf, "close")]);
+  const [late, slow] = await Promise.all([hanging, readResponse(silent), deaf.closed || once(deaf, "close")]);
   t.is(late.status, 503);
   t.regex(late.text, /took too long/);
   t.is(slow.status, 408);
@@ -161,7 +161,7 @@ test("a stalled upload, reader or handler ends only its own stream", async (t) =
 test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) => {
   let release: () => void = () => undefined;
   const server = await serve(t, new Promise((resolve) => (release = resolve)));
-  const { session, ask } = await connectHttp2(t, server.url);
+  const { session, request: ask } = await connectHttp2(t, server.url);
   const hanging = ask("GET", "/hang");
   await ask("GET", "/quick");
   const goodbye = once(session, "goaway");

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { Kv, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { commit } from "../../../lib/api/commands/transactions/changes.ts";
 import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
-import { createClock } from "../../support/chance.ts";
+import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 

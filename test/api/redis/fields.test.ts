@@ -2,7 +2,7 @@
 import test from "ava";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
-import { createClock } from "../../support/chance.ts";
+import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 
 test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async (t) => {

@@ -6,7 +6,7 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { createTestNode, quiet } from "../../support/driven-nodes.ts";
+import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, until } from "../../support/nodes.ts";
 import { connectResp, itemsOf, type Resp, type Send } from "./resp-client.ts";
 import { findAnomaly, type Committed } from "./serial-order.ts";
@@ -140,7 +140,7 @@ async function runInProcess(plant: (kv: Kv) => Kv): Promise<string | undefined> 
   const client: Client = async (plan) => {
     const values = await runAtomically(store, async (draft) => {
       const run = async (name: string, ...words: string[]) => {
-        await quiet();
+        await flushMicrotasks();
         return COMMANDS.get(name)!.run(
           draft,
           words.map((word) => Buffer.from(word)),

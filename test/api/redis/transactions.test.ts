@@ -13,8 +13,8 @@ import type { NodeInfo } from "../../../lib/api/redis/session.ts";
 import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { createClock } from "../../support/chance.ts";
-import { createCluster, createHeldStorage, createTestNode, quiet, watched, type TestNode } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createCluster, createHeldStorage, createTestNode, flushMicrotasks, watched, type TestNode } from "../../support/driven-nodes.ts";
 import { logInto, startTestNode } from "../../support/nodes.ts";
 import { connectResp } from "./resp-client.ts";
 
@@ -82,7 +82,7 @@ async function behindPendingWrite(before: readonly string[], conflict: string, s
   for (const line of before) await untilDone(run(store, line));
   const begin = start(store);
   const pending = run(store, conflict);
-  await quiet();
+  await flushMicrotasks();
   const [, reply] = await untilDone(Promise.all([pending, begin()]));
   return { store, reply };
 }
@@ -111,7 +111,7 @@ test("fifty transactions on one key queue up, and each runs once", async (t) => 
   const increment = async (draft: Store): Promise<Reply> => {
     runs++;
     const count = Number(await run(draft, "GET n")) + 1;
-    await quiet();
+    await flushMicrotasks();
     await run(draft, `SET n ${count}`);
     return count;
   };
@@ -129,10 +129,10 @@ async function outlastsWriter(t: ExecutionContext, node: TestNode, writer: Kv): 
   await runAtomically(storeOf(node), async (draft) => {
     const value = await run(draft, "GET hot");
     void put(writer, "hot", ++runs);
-    await quiet();
+    await flushMicrotasks();
     return run(draft, `SET copy ${value as string}`);
   });
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual([runs, read(node.kv, "copy"), read(node.kv, "hot")], [2, "1", "2"]);
 }
 
@@ -165,7 +165,7 @@ test("a reservation ends at its time limit, and delayed writes keep their order"
   const both = kv.write(["a", "b"].map((key) => ({ key, value: Buffer.from("1") })));
   const later = put(kv, "b", 2);
   await put(kv, "c", 3);
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual([read(kv, "a"), read(kv, "b")], [undefined, undefined]);
   timers.get(RESERVATION_MS_MAX)!();
   await Promise.all([both, later]);
@@ -187,10 +187,10 @@ test("a pipelined write does not overtake one that a reservation delays", async 
     await run(draft, "GET data");
     if (++runs === 1) await put(node.kv, "data", 0);
     else connection.receive(Buffer.from("SET data 1\r\nSET ready 1\r\n"));
-    await quiet();
+    await flushMicrotasks();
     return run(draft, "SET out 1");
   });
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(written, ["data", "out", "data", "ready"]);
 });
 

@@ -9,7 +9,7 @@
  *
  * No key is changed on both sides: the systems resolve conflicts differently.
  */
-import { createRandom } from "../../support/chance.ts";
+import { createRandom } from "../../support/deterministic.ts";
 
 export const SHAPES = ["random", "clustered", "one-sided", "overwritten", "deleted"] as const;
 

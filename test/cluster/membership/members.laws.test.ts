@@ -3,17 +3,17 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { holds } from "../../support/property.ts";
-import { LOCAL, SpelledNodes, type SpelledNode } from "../../support/spelled-nodes.ts";
+import { LOCAL, MultiAddressNodes, type MultiAddressNode } from "../../support/multi-address-nodes.ts";
 
 const SPELLINGS = 3;
 
-const anyNodes: fc.Arbitrary<SpelledNode[]> = fc.integer({ min: 2, max: 4 }).chain((count) => {
+const anyNodes: fc.Arbitrary<MultiAddressNode[]> = fc.integer({ min: 2, max: 4 }).chain((count) => {
   const all = Array.from({ length: count * SPELLINGS }, (_, i) => `${"abc".charAt(i % SPELLINGS)}${Math.floor(i / SPELLINGS)}`);
   const addressesOf = (node: number) => all.slice(node * SPELLINGS, (node + 1) * SPELLINGS);
   const node = (at: number) =>
     fc.record({
       addresses: fc.constant(addressesOf(at)),
-      told: fc.constantFrom(...addressesOf(at), LOCAL),
+      advertised: fc.constantFrom(...addressesOf(at), LOCAL),
       peers: fc.uniqueArray(fc.constantFrom(...all), { maxLength: all.length }),
       isReleased: fc.boolean(),
     });
@@ -29,10 +29,11 @@ const anyHistory = fc.array(
 );
 
 /** The nodes on this node's list, plus those that can advertise a working address to it. */
-function expected(world: SpelledNodes, node: number): number[] {
-  const lists = (from: number, to: number): boolean => world.nodes[from]!.peers.some((address) => world.leadsTo(address, from) === to);
-  return world.nodes.flatMap(({ told }, other) =>
-    other !== node && (lists(node, other) || (lists(other, node) && told !== LOCAL)) ? [other] : [],
+function expected(world: MultiAddressNodes, node: number): number[] {
+  const lists = (from: number, to: number): boolean =>
+    world.nodes[from]!.peers.some((address) => world.resolveAddress(address, from) === to);
+  return world.nodes.flatMap(({ advertised }, other) =>
+    other !== node && (lists(node, other) || (lists(other, node) && advertised !== LOCAL)) ? [other] : [],
   );
 }
 
@@ -40,7 +41,7 @@ test("the members are exactly the other nodes, each once", (t) => {
   holds(
     t,
     fc.property(anyNodes, anyHistory, (nodes, history) => {
-      const world = new SpelledNodes(nodes);
+      const world = new MultiAddressNodes(nodes);
       for (const { what, which } of history) {
         if (what === "start") world.start(which % nodes.length);
         else if (what === "stop") world.stop(which % nodes.length);
@@ -61,13 +62,15 @@ test("nodes started in any order have all met once their pings arrive, and each 
   const anyCluster = anyNodes.map((nodes) =>
     nodes.map((node) => ({
       ...node,
-      peers: [...new Set([...node.peers, ...nodes.map(({ addresses, told }) => (told === LOCAL ? addresses[1]! : told))])],
+      peers: [
+        ...new Set([...node.peers, ...nodes.map(({ addresses, advertised }) => (advertised === LOCAL ? addresses[1]! : advertised))]),
+      ],
     })),
   );
   holds(
     t,
     fc.property(anyCluster, anyOrder, (nodes, choices) => {
-      const world = new SpelledNodes(nodes);
+      const world = new MultiAddressNodes(nodes);
       const toStart = nodes.map((_, node) => node);
       for (const choice of choices) {
         if (choice % 3 > 0 && world.waiting > 0) world.deliver(choice);
@@ -89,12 +92,12 @@ test("nodes started in any order have all met once their pings arrive, and each 
 
 test("nodes discovered through a broker become members exactly once, regardless of their peer lists", (t) => {
   const anyOrder = fc.array(fc.nat(1_000), { maxLength: 60 });
-  const told = anyNodes.map((nodes) => nodes.map((node) => ({ ...node, isReleased: false })));
+  const advertised = anyNodes.map((nodes) => nodes.map((node) => ({ ...node, isReleased: false })));
   holds(
     t,
-    fc.property(told, anyOrder, (nodes, choices) => {
-      const world = new SpelledNodes(nodes);
-      const sight = (node: number, other: number): void => world.sight(node, other, nodes[other]!.addresses.at(-1)!);
+    fc.property(advertised, anyOrder, (nodes, choices) => {
+      const world = new MultiAddressNodes(nodes);
+      const sight = (node: number, other: number): void => world.discover(node, other, nodes[other]!.addresses.at(-1)!);
       for (const choice of choices) {
         const [node, other] = [choice % nodes.length, (choice >> 4) % nodes.length];
         if (choice % 3 === 0) world.start(node);
@@ -117,9 +120,9 @@ test("nodes discovered through a broker become members exactly once, regardless 
 });
 
 test("a ring of nodes that all advertise localhost does not ping in an endless loop", (t) => {
-  const told = LOCAL;
-  const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], told, peers: [`a${(i + 1) % 3}`], isReleased: false }));
-  const world = new SpelledNodes(ring);
+  const advertised = LOCAL;
+  const ring = Array.from({ length: 3 }, (_, i) => ({ addresses: [`a${i}`], advertised, peers: [`a${(i + 1) % 3}`], isReleased: false }));
+  const world = new MultiAddressNodes(ring);
   ring.forEach((_, node) => world.start(node));
   for (let second = 0; second < 5; second++) {
     world.tick();

@@ -4,7 +4,7 @@ import { NEWEST_MESSAGE, type Ping, type Summary } from "../../../lib/core/wire/
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { createStaticMembership, FORGET_AFTER_MS, type Membership } from "../../../lib/cluster/membership/membership.ts";
 import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
-import { at } from "../../support/chance.ts";
+import { at } from "../../support/deterministic.ts";
 
 const PING_MS = 1000;
 const TICK_MS = 1000;

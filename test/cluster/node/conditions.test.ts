@@ -2,7 +2,7 @@
 import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
-import { createClock, START_MS } from "../../support/chance.ts";
+import { createClock, START_MS } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });

@@ -4,8 +4,8 @@ import { prefixEnd, entryAt, INDEX, SEVERAL, severalAt } from "../../../lib/core
 import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 import { damage, rowsOf } from "../../support/stores.ts";
 
 const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
@@ -30,7 +30,7 @@ async function createPair(t: ExecutionContext, write: (node: TestNode) => Promis
     for (let ticks = 0; ticks < 20; ticks++) {
       clock.advance(1_000);
       for (const { node } of [a, b]) node.tick();
-      for (let i = 0; i < 5; i++) await quiet();
+      for (let i = 0; i < 5; i++) await flushMicrotasks();
     }
     t.is(a.kv.hash(), b.kv.hash());
   };
@@ -46,7 +46,7 @@ async function scrub({ node, kv }: TestNode): Promise<void> {
   const number = kv.scrub();
   for (let slices = 0; kv.status().scrub.last?.number !== number && slices < 1_000; slices++) {
     node.tick("scrub-slice");
-    await quiet();
+    await flushMicrotasks();
   }
 }
 
@@ -119,7 +119,7 @@ test("a large folder without the conflict index is upgraded while the node serve
   t.not(again.kv.status().scrub.running, undefined, "a scrub runs after the start");
   for (let slices = 0; again.kv.status().scrub.last === undefined && slices < 1_000; slices++) {
     again.node.tick("scrub-slice");
-    await quiet();
+    await flushMicrotasks();
   }
   t.like(again.kv.status(), { stopped: undefined, scrub: { waiting: 0, last: { reason: "open", damaged: 0, remade: 3, lost: 0 } } });
   t.deepEqual(
@@ -138,16 +138,16 @@ test("a large store with a damaged index serves requests, and builds its sketch 
   damage(storage, storage.range(INDEX, prefixEnd(INDEX), 20).rows[10]!.key);
   const again = await createTestNode("a", { storage });
   again.node.tick();
-  await quiet();
+  await flushMicrotasks();
   t.false(again.kv.status().sketchReady, "the damaged row stops the build, without a retry loop");
   await again.kv.write([{ key: "meanwhile", value: json("1") }]);
   for (let slices = 0; again.kv.status().scrub.last === undefined && slices < 1_000; slices++) {
     again.node.tick("scrub-slice");
-    await quiet();
+    await flushMicrotasks();
   }
   t.like(again.kv.status().scrub, { waiting: 0, last: { damaged: 1, remade: 1, lost: 0 } });
   again.node.tick();
-  await quiet();
+  await flushMicrotasks();
   t.true(again.kv.status().sketchReady);
   t.true(again.node.replica.isSketchSound);
   t.deepEqual(again.failures, []);

@@ -3,8 +3,8 @@ import test from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const VALUE = Buffer.from(JSON.stringify("x".repeat(1_000)));
 
@@ -58,7 +58,7 @@ test("a peer's deletions are always accepted, and its values once there is free 
   const tick = async () => {
     clock.advance(1_000);
     for (const { node } of [a, b]) node.tick();
-    for (let i = 0; i < 20; i++) await quiet();
+    for (let i = 0; i < 20; i++) await flushMicrotasks();
   };
   await tick();
   await a.kv.write([{ key: "old", value: VALUE }]);

@@ -6,8 +6,8 @@ import type { Message, RepairAnswer, RepairRequest } from "../../../lib/core/wir
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { Node } from "../../../lib/cluster/node/node.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at, createClock, createRandom, START_MS, type ManualClock } from "../../support/chance.ts";
-import { createHeldStorage, entriesOf, quiet, type HeldStorage } from "../../support/driven-nodes.ts";
+import { at, createClock, createRandom, START_MS, type ManualClock } from "../../support/deterministic.ts";
+import { createHeldStorage, entriesOf, flushMicrotasks, type HeldStorage } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { exchanged } from "../../support/world.ts";
 
@@ -53,13 +53,13 @@ function iterate({ deferred }: Bench): void {
 
 test("two peers that ask for a page each are answered in separate iterations", async (t) => {
   const bench = await createBench(10);
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   const answered: string[] = [];
   for (const peer of ["b", "c"]) bench.node.receive(peer, REQUEST, () => void answered.push(peer));
   const rounds: string[][] = [];
   while (bench.deferred.length > 0) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
     rounds.push(answered.splice(0));
   }
   t.deepEqual(
@@ -70,43 +70,43 @@ test("two peers that ask for a page each are answered in separate iterations", a
 
 test("page requests that arrive together are not answered synchronously", async (t) => {
   const bench = await createBench(10);
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   const answered: string[] = [];
   for (const peer of ["b", "c", "d", "e"]) {
     bench.node.receive(peer, REQUEST, () => void answered.push(peer));
     bench.clock.advance(10);
   }
-  await quiet();
+  await flushMicrotasks();
   t.true(answered.length <= 1, answered.join());
   while (bench.deferred.length > 0) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
   }
   t.deepEqual(answered, ["b", "c", "d", "e"]);
 });
 
 test("the driver yields after a tick, because a tick advances a scrub", async (t) => {
   const bench = await createBench(10);
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   const answered: string[] = [];
   bench.node.tick();
   bench.node.receive("b", REQUEST, () => void answered.push("b"));
   const before = bench.sent.length;
   iterate(bench);
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual([bench.sent.length - before, answered], [1, []]);
   while (bench.deferred.length > 0) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
   }
   t.deepEqual(answered, ["b"]);
 });
 
 test("a large page is built in slices with clients served in between, and is abandoned on stop", async (t) => {
   const bench = await createBench(5_000);
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   iterate(bench);
-  await quiet();
+  await flushMicrotasks();
   const said: string[] = [];
   const ask = (): void =>
     bench.node.receive("b", { ...REQUEST, bytesMax: 1_000_000 }, (message) =>
@@ -117,7 +117,7 @@ test("a large page is built in slices with clients served in between, and is aba
   void bench.node.write([{ key: "k0", write: json("2") }], 1).then(() => said.push("written"));
   for (let rounds = 0; rounds < 40; rounds++) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
   }
   t.deepEqual(said, ["written", "5000 entries"]);
   ask();
@@ -189,10 +189,10 @@ test("a repair pauses when the open batch is full, and resumes after the disk wr
   for (let slices = 0; slices < 100; slices++) iterate(bench);
   const { store } = bench.node.replica;
   t.deepEqual([bench.storage.batches.length, store.count], [1, 256 + 4096], "two rows each");
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   for (let slices = 0; slices < 100; slices++) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
   }
   t.is(store.count, answer.entries.length);
   t.not(bench.storage.get("ek7999"), undefined);
@@ -203,10 +203,10 @@ test("stopping in the middle of a page writes what was merged, and merges no mor
   bench.node.receive("b", await beginRepair(bench, 1500));
   iterate(bench);
   const stopped = bench.node.stop();
-  await bench.storage.letGo();
+  await bench.storage.stopHolding();
   for (let rounds = 0; rounds < 3; rounds++) {
     iterate(bench);
-    await quiet();
+    await flushMicrotasks();
   }
   await stopped;
   t.deepEqual([bench.node.replica.store.count, bench.storage.get("ek0") !== undefined], [256, true]);

@@ -2,7 +2,7 @@
 import test from "ava";
 import fc from "fast-check";
 import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
-import { createClock } from "../../support/chance.ts";
+import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 

@@ -4,7 +4,7 @@ import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
 import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/node/kv-repairs.ts";
 import type { Member } from "../../../lib/cluster/replica/replica.ts";
-import { createCluster, quiet } from "../../support/driven-nodes.ts";
+import { createCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const receipt = (number: number, peer: string): RepairReceipt => ({ number, peer }) as RepairReceipt;
 const comparison = (atLeast: number): Comparison => ({ peer: "b", atLeast }) as Comparison;
@@ -93,7 +93,7 @@ test("the status has each peer's last receipt, and an empty repair does not repl
   await nodes[1]!.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   const before = kv.status().repairs.length === 0 ? 0 : Math.max(...kv.status().repairs.map(({ number }) => number));
   const [fromB, fromC] = [await kv.repair("b"), await kv.repair("c")];
-  await quiet();
+  await flushMicrotasks();
   t.like(fromB, { number: before + 1, peer: "b", entriesIn: 1 });
   t.like(fromC, { number: before + 2, peer: "c", entriesIn: 0, result: "joined" });
   t.deepEqual([kv.status().lastRepair, kv.status().repairs.slice(-2)], [fromB as RepairReceipt, [fromB, fromC] as RepairReceipt[]]);

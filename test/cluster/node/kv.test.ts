@@ -7,8 +7,8 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvEvent, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import type { Node } from "../../../lib/cluster/node/node.ts";
-import { createClock, START_MS } from "../../support/chance.ts";
-import { createCluster, createHeldStorage, createTestNode, quiet } from "../../support/driven-nodes.ts";
+import { createClock, START_MS } from "../../support/deterministic.ts";
+import { createCluster, createHeldStorage, createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";
 
@@ -181,7 +181,7 @@ test("reads see only durable data", async (t) => {
   const events: KvEvent[] = [];
   kv.watch("", (event) => events.push(event));
   const writing = kv.write([put("k", "1")]);
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual([kv.get("k"), kv.siblings("k"), kv.list({ limit: 9 }).entries, events], [undefined, [], [], []]);
   await storage.release();
   await writing;
@@ -195,15 +195,15 @@ test("watchers get local and replicated puts and deletes of their prefix, until 
   const heard: string[] = [];
   const stop = b.watch("кл", ({ kind, key, value }) => heard.push(`${kind} ${key} ${textOf(value) ?? ""}`));
   await a.write([put("ключ", "1"), put("other", "1")]);
-  await quiet();
+  await flushMicrotasks();
   await b.write([put("клад", "2", { ttlMs: 5 })]);
   await a.write([{ key: "ключ", value: undefined }]);
-  await quiet();
+  await flushMicrotasks();
   await a.write([{ key: "ключ", value: undefined }]);
   t.deepEqual(heard, ["put ключ 1", "put клад 2", "delete ключ "]);
   stop();
   await a.write([put("ключ", "3")]);
-  await quiet();
+  await flushMicrotasks();
   t.is(heard.length, 3);
 });
 
@@ -217,7 +217,7 @@ test("a watcher gets each pushed change, even when two changes of a new key beco
   for (const [exchange, entry] of entries.entries()) {
     b.receive("a", { kind: "push", exchange, entries: [entry], context: new Context() });
   }
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(heard, ["put k 1", "put k 2"]);
 });
 
@@ -229,7 +229,7 @@ test("a watcher gets an expire event when the value is swept", async (t) => {
   kv.watch("", ({ kind, key }) => heard.push(`${kind} ${key}`));
   clock.advance(20_000);
   node.tick();
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(heard, ["expire k"]);
   t.is(kv.status().keys, 0);
 });
@@ -242,7 +242,7 @@ test("copies: a write counts the nodes that hold it, and fails with the count wh
       (receipt) => receipt.copies,
       (error: unknown) => (error as ConcordError).code,
     );
-    await quiet();
+    await flushMicrotasks();
     for (let seconds = 0; seconds < 6; seconds++) await tick();
     return writing;
   };

@@ -14,13 +14,13 @@ import {
   createTestNode,
   entriesOf,
   meet,
-  quiet,
+  flushMicrotasks,
   watched,
   type HeldStorage,
   type TestNode,
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
@@ -41,7 +41,7 @@ test("nothing is sent, acknowledged or published, and no dot leaves the node, be
   meet(held, "b");
   held.sent.length = 0;
   const written = watched(held.node.write([put("k")], 1));
-  await quiet();
+  await flushMicrotasks();
   t.is(held.storage.waiting, 1);
   t.deepEqual(entriesOf(held.storage.batches[0]!), [entryAt("k")]);
   t.true(
@@ -64,7 +64,7 @@ test("a push is acknowledged when it is durable here", async (t) => {
   const push = await pushFrom("b", "k");
   const replies: (Message | undefined)[] = [];
   held.node.receive("b", push, (reply) => replies.push(reply));
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual([replies, held.changed], [[], []]);
   await held.storage.release();
   t.deepEqual([replies, held.changed], [[{ kind: "push-ack", exchange: 7, accepted: true }], ["k"]]);
@@ -77,7 +77,7 @@ test("inputs that arrive during a disk write share the next batch, in order", as
   const held = await createHeld();
   const results = ["a", "b", "c", "d"].map((key) => watched(held.node.write([put(key)], 1)));
   held.node.receive("x", await pushFrom("x", "e"));
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"]]);
   await held.storage.release();
   t.deepEqual(held.storage.batches.map(entriesOf), [["ea"], ["eb", "ec", "ed", "ee"]]);
@@ -108,7 +108,7 @@ test("a pong that reflects a pending write is held back until the write is durab
     summary: held.node.replica.store.summary(),
   };
   held.node.receive("b", ping, (reply) => replies.push(reply));
-  await quiet();
+  await flushMicrotasks();
   await held.storage.release();
   t.deepEqual([replies, held.storage.waiting], [[], 1]);
   await held.storage.release();
@@ -140,7 +140,7 @@ test("a full inbox rejects new inputs, and accepts them again once it has draine
   held.node.receive("b", await pushFrom("b", "k"), (reply) => replies.push(reply));
   t.deepEqual(replies, [undefined]);
   t.is(held.node.backlog.inbox, INBOX_MAX);
-  await held.storage.letGo();
+  await held.storage.stopHolding();
   t.true((await held.node.write([put("late")], 1)).ok);
   t.is(held.kv.get("late")?.siblings, 1);
 });
@@ -158,7 +158,7 @@ test("a storage failure rejects all pending and later requests, and is reported 
   const waiting = [held.node.write([put("k")], 1), held.node.write([put("l")], 1)];
   const replies: (Message | undefined)[] = [];
   held.node.receive("b", await pushFrom("b", "m"), (reply) => replies.push(reply));
-  await quiet();
+  await flushMicrotasks();
   await held.storage.fail(new ConcordError("disk-full", "no room"));
   t.deepEqual(
     (await Promise.all(waiting)).map((result) => (result.ok ? "ok" : result.error.code)),
@@ -182,7 +182,7 @@ test("a storage failure rejects all pending and later requests, and is reported 
 test("an error other than ConcordError counts as a storage failure", async (t) => {
   const held = await createHeld();
   const waiting = held.node.write([put("k")], 1);
-  await quiet();
+  await flushMicrotasks();
   await held.storage.fail(new TypeError("a bug"));
   const result = await waiting;
   t.true(!result.ok && result.error.code === "storage-failed" && result.error.message === "a bug");
@@ -191,7 +191,7 @@ test("an error other than ConcordError counts as a storage failure", async (t) =
 
 test("an exception in a step stops the node like a storage failure", async (t) => {
   const held = await createHeld();
-  await held.storage.letGo();
+  await held.storage.stopHolding();
   await held.node.write([put("k")], 1);
   const broken = {
     ...put("k"),

@@ -2,8 +2,8 @@
 import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { ENTRY_BYTES_MAX } from "../../../lib/core/store/capacity.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
 
 const put = (key: string, value: unknown, more: Partial<KvOperation> = {}): KvOperation => ({
   key,
@@ -31,7 +31,7 @@ async function pair(options: TestNodeOptions = {}) {
   const meet = async (...keys: string[]): Promise<void> => {
     tell(a, b, keys);
     tell(b, a, keys);
-    await quiet();
+    await flushMicrotasks();
   };
   return { a, b, meet, clock };
 }
@@ -61,7 +61,7 @@ test("a touch of a number at two nodes does not count it twice", async (t) => {
     const { store } = plain.node.replica;
     node.node.receive("c", { kind: "push", exchange: 1, context: store.context.clone(), entries: [store.wireEntry("n:1", [])] });
   }
-  await quiet();
+  await flushMicrotasks();
   const touch = { key: "n:1", value: undefined, touch: true, ttlMs: 60_000 };
   await Promise.all([a.kv.write([touch]), b.kv.write([touch])]);
   await meet("n:1");
@@ -214,7 +214,7 @@ test("values of different kinds do not merge, and the internal format is never s
   await a.kv.write([put("cart:", [1])]);
   const { store } = plain.node.replica;
   a.node.receive("z", { kind: "push", exchange: 1, context: store.context.clone(), entries: [store.wireEntry("cart:", [])] });
-  await quiet();
+  await flushMicrotasks();
   await meet("cart:");
   for (const node of [a, b]) {
     const values = [node.kv.get("cart:")!, ...node.kv.siblings("cart:")];

@@ -1,7 +1,7 @@
 /** Multi-node reads: values are merged, stale data is repaired on both sides (read repair), and failures are reported. */
 import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
-import { createCluster, quiet } from "../../support/driven-nodes.ts";
+import { createCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
@@ -11,7 +11,7 @@ test("a read of two nodes finds a value or a deletion that only the other node h
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("shared", "1")]);
-  await quiet();
+  await flushMicrotasks();
   await b.write([put("k", "1")], unpushed);
   await b.write([{ key: "shared", value: undefined }], unpushed);
   t.deepEqual([textOf(a.get("k")), textOf(a.get("shared"))], [undefined, "1"]);
@@ -25,12 +25,12 @@ test("a read pushes missing values to the other node, and merges concurrent writ
   const { nodes } = await createCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("k", "1")]);
-  await quiet();
+  await flushMicrotasks();
   await a.write([put("k", "2")], unpushed);
   await a.write([put("both", "1")], unpushed);
   await b.write([put("both", "2")], unpushed);
   for (const key of ["k", "both"]) await a.refresh(key, { copies: 2 });
-  await quiet();
+  await flushMicrotasks();
   t.is(textOf(b.get("k")), "2");
   t.deepEqual([a.get("both")!.siblings, b.get("both")!.siblings], [2, 2]);
   t.is(a.hash(), b.hash());

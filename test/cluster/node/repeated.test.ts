@@ -2,8 +2,8 @@
 import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 
 const put = (text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key: "k", value: Buffer.from(text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
@@ -28,10 +28,10 @@ async function alone() {
 }
 
 async function giveUp({ node }: TestNode, clock: ReturnType<typeof createClock>): Promise<void> {
-  await quiet();
+  await flushMicrotasks();
   clock.advance(60_000);
   node.tick();
-  await quiet();
+  await flushMicrotasks();
 }
 
 test("a create or compare-and-set that reached too few nodes succeeds on retry", async (t) => {

@@ -4,7 +4,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { WAIT_MS } from "../../../lib/core/wire/transport.ts";
 import { ReversePolling } from "../../../lib/cluster/node/reverse-poll.ts";
-import { at } from "../../support/chance.ts";
+import { at } from "../../support/deterministic.ts";
 
 const LINK_MS = 10;
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };

@@ -2,13 +2,13 @@
 import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
-import { createClock } from "../../support/chance.ts";
+import { createClock } from "../../support/deterministic.ts";
 import {
   createHeldStorage,
   createTestNode,
   entriesOf,
   meet,
-  quiet,
+  flushMicrotasks,
   watched,
   type HeldStorage,
   type TestNode,
@@ -36,7 +36,7 @@ test("writes that arrive before the loop runs share a batch, and so do writes th
   results.push(write("d"));
   await storage.release();
   run();
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(storage.batches.map(entriesOf), [
     ["ea", "eb"],
     ["ec", "ed"],
@@ -78,7 +78,7 @@ test("a durable write is acknowledged even if the next batch fails", async (t) =
     await storage.release();
     run();
     if (breaks === "write") await storage.fail(new ConcordError("disk-full", "no room"));
-    await quiet();
+    await flushMicrotasks();
     t.deepEqual([first.value?.ok, second.value?.ok, changed, failures.length], [true, false, ["a"], 1], breaks);
   }
 });

@@ -10,7 +10,7 @@ import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import { EntriesAnswer, answerRequest, type AnswerOptions } from "../../../lib/cluster/repair/answer.ts";
 import { Pull } from "../../../lib/cluster/repair/pull.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 

@@ -14,7 +14,7 @@ import type { RepairAnswer, WireEntry } from "../../../lib/core/wire/message.ts"
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { ANSWER_BYTES, answerRequest } from "../../../lib/cluster/repair/answer.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { histories } from "../../support/histories.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { dots, json, liveDots, openTestStore } from "../../support/stores.ts";

@@ -8,7 +8,7 @@ import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Comparer } from "../../../lib/cluster/repair/comparer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
-import { at, START_MS } from "../../support/chance.ts";
+import { at, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";
 

@@ -10,7 +10,7 @@ import { entryAt, indexAt } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
-import { START_MS as NOW } from "../../support/chance.ts";
+import { START_MS as NOW } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore, stateOf, type TestStore } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS } from "../../support/world.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { Freeze, Receipts } from "../../../lib/cluster/repair/handoff.ts";
-import { createRandom } from "../../support/chance.ts";
+import { createRandom } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
 
 test("only a receipt for the current freeze proves it", (t) => {

@@ -6,7 +6,7 @@ import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import { wholeContext } from "../../../lib/core/data/relative-context.ts";
 import { RequestPlanner } from "../../../lib/cluster/repair/next-request.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS } from "../../support/world.ts";
 

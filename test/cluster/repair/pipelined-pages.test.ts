@@ -10,9 +10,9 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { contradictions, json, openTestStore, stateOf } from "../../support/stores.ts";
+import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd } from "../../support/world.ts";
 
 const NOW = START_MS;
@@ -121,7 +121,7 @@ test("both sides converge for any timing of pages and of writes between slices",
           [b, a],
         ] as const)
           pullToEnd(by, from);
-      assert.deepEqual(contradictions(a), []);
+      assert.deepEqual(inconsistencies(a), []);
       assert.deepEqual(stateOf(a), stateOf(b));
     }),
     { numRuns: 40 },

@@ -10,7 +10,7 @@ import { contentHash, DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.t
 import { summaryOf, type RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
 

@@ -5,7 +5,7 @@ import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/c
 import type { Output, RepairReceipt } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Puller, type PullerStep } from "../../../lib/cluster/repair/puller.ts";
-import { at, createRandom, START_MS } from "../../support/chance.ts";
+import { at, createRandom, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, pullToEnd } from "../../support/world.ts";
 

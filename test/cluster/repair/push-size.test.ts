@@ -3,8 +3,8 @@ import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 
 const INCREMENT = { key: "count", value: undefined, increment: 1 };
 const ONE_BYTE = { key: "k", value: Buffer.from("1") };
@@ -19,7 +19,7 @@ async function agedPair(restarts: number) {
     a = await createTestNode("a", { ...options, storage, id: "aaaaaaaa" });
     clock.advance(1_000);
     for (const { node } of [a, b]) node.tick();
-    await quiet();
+    await flushMicrotasks();
     for (const { kv } of [a, b]) await kv.write([ONE_BYTE, INCREMENT], { copies: 2 });
   }
   return { a, b, network };

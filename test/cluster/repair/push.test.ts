@@ -6,7 +6,7 @@ import type { Dot } from "../../../lib/core/data/dot.ts";
 import type { Push } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { LARGE_BYTES, PUSH_BYTES, PushQueue } from "../../../lib/cluster/repair/push.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { dots, json, openTestStore, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;

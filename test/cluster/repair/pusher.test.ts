@@ -5,7 +5,7 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { Pusher } from "../../../lib/cluster/repair/pusher.ts";
-import { at } from "../../support/chance.ts";
+import { at } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const { copiesTimeoutMs, pushTimeoutMs } = REPLICA_DEFAULTS;

@@ -5,7 +5,7 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { RepairAnswers } from "../../../lib/cluster/repair/responder.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS } from "../../support/world.ts";
 

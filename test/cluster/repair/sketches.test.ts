@@ -11,7 +11,7 @@ import type { PeerHint } from "../../../lib/cluster/repair/strategy.ts";
 import { Pull, type PullOptions, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 

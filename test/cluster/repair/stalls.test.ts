@@ -1,7 +1,7 @@
 /** Stalled repairs are reported after minutes, with the latest reason, and never while data is arriving. */
 import test from "ava";
 import { Stalls } from "../../../lib/cluster/repair/stalls.ts";
-import { at, START_MS } from "../../support/chance.ts";
+import { at, START_MS } from "../../support/deterministic.ts";
 
 const MINUTE_MS = 60_000;
 

@@ -13,9 +13,9 @@ import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { contradictions, json, openTestStore, stateOf } from "../../support/stores.ts";
+import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 
 const NOW = START_MS;
@@ -199,7 +199,7 @@ test("both sides converge whatever happens between the pages", async (t) => {
         [b, a],
       ] as const)
         pullToEnd(by, from);
-    assert.deepEqual(contradictions(a), []);
+    assert.deepEqual(inconsistencies(a), []);
     assert.deepEqual(stateOf(a), stateOf(b));
   };
   // With about 20 entries per page, an entry of 200 bytes counts as large.

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { ReceivedDots, Verification, type CheckResult } from "../../../lib/cluster/repair/verification.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";

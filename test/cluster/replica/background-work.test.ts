@@ -2,7 +2,7 @@
 import test from "ava";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { SketchBuilder } from "../../../lib/cluster/replica/background-work.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 test("the sketch gets every second slice during a repair, all slices otherwise, and none once built", async (t) => {

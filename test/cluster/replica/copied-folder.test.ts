@@ -6,8 +6,8 @@ import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { ROTATIONS_MAX } from "../../../lib/core/store/guards.ts";
-import { at } from "../../support/chance.ts";
-import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
+import { at } from "../../support/deterministic.ts";
+import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 
 const ID = "one-id--";
@@ -24,7 +24,7 @@ function ping(from: Replica, to: Replica, isAnswered: boolean): string[] {
   const pingOutputs = to.step({ type: "message", from: address, message }, at(0));
   const reply = pingOutputs.find((output): output is Extract<Output, { type: "reply" }> => output.type === "reply")!.message;
   const answered = isAnswered ? from.step({ type: "message", from: to.self.address, message: reply }, at(0)) : [];
-  return shownOutputs([...pingOutputs, ...answered]).filter((line) => line.startsWith("id-renewed"));
+  return summarizeOutputs([...pingOutputs, ...answered]).filter((line) => line.startsWith("id-renewed"));
 }
 
 test("exactly one node changes its id, whichever pings first and even with a one-way link", async (t) => {
@@ -67,7 +67,7 @@ test("id changes are rate-limited when every ping claims this node's id", async 
       summary,
       extras: { id: replica.self.id },
     };
-    return shownOutputs(replica.step({ type: "message", from: "x", message }, at(i))).filter((line) => line.startsWith("id-renewed"));
+    return summarizeOutputs(replica.step({ type: "message", from: "x", message }, at(i))).filter((line) => line.startsWith("id-renewed"));
   };
   t.is(Array.from({ length: 3 * ROTATIONS_MAX }, (_, i) => claim(i)).flat().length, ROTATIONS_MAX);
 });

@@ -6,7 +6,7 @@ import type { ReadAnswer } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { keyToBytes } from "../../../lib/core/data/layout.ts";
 import { HolderQueries } from "../../../lib/cluster/replica/reads.ts";
-import { at, START_MS } from "../../support/chance.ts";
+import { at, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const KEY = keyToBytes("k");

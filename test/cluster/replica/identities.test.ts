@@ -6,17 +6,17 @@ import type { Dot } from "../../../lib/core/data/dot.ts";
 import type { Message, ReadRequest } from "../../../lib/core/wire/message.ts";
 import { ROTATION_EVERY_MS, ROTATIONS_MAX, RotationGuard } from "../../../lib/core/store/guards.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at, START_MS } from "../../support/chance.ts";
-import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
+import { at, START_MS } from "../../support/deterministic.ts";
+import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { json } from "../../support/stores.ts";
 
 const HOUR = ROTATION_EVERY_MS;
 
 const hear = (replica: Replica, message: Message, elapsedMs: number): string[] =>
-  shownOutputs(replica.step({ type: "message", from: "b", message }, at(elapsedMs)));
+  summarizeOutputs(replica.step({ type: "message", from: "b", message }, at(elapsedMs)));
 
 const write = (replica: Replica, elapsedMs: number, expiresAtMs = 0): string[] =>
-  shownOutputs(
+  summarizeOutputs(
     replica.step({ type: "write", ticket: 1, operations: [{ key: "k", write: json("1", { expiresAtMs }) }], copies: 1 }, at(elapsedMs)),
   );
 
@@ -108,7 +108,7 @@ test("a node with no space for a new incarnation rejects writes and does not swe
   const { incarnation } = replica.store;
   replica.store.rotateIncarnation();
   t.deepEqual(write(replica, 0), ["answer-client 1 overloaded"]);
-  t.deepEqual(shownOutputs(replica.step({ type: "tick" }, at(1_000_000))), []);
+  t.deepEqual(summarizeOutputs(replica.step({ type: "tick" }, at(1_000_000))), []);
   t.deepEqual([replica.store.count, replica.store.context.incarnationCount], [1, INCARNATIONS_MAX]);
   t.is(replica.store.read("k")[0]!.dot.incarnation, incarnation!);
 });

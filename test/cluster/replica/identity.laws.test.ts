@@ -5,8 +5,8 @@ import fc from "fast-check";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
-import { createClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 
 type Folder = Pick<TestNodeOptions, "id" | "remembered" | "storage">;
@@ -44,7 +44,7 @@ class Site {
     for (let second = 0; second < seconds; second++) {
       this.#clock.advance(1_000);
       for (const { node } of this.nodes.values()) node.tick();
-      await quiet();
+      await flushMicrotasks();
     }
   }
 }

@@ -3,14 +3,14 @@ import test from "ava";
 import { LEAVE_TIMEOUT_MS } from "../../../lib/cluster/replica/leave.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { MemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { createCluster, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { createCluster, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 
 const write = ({ kv }: TestNode, key: string, copies = 1) => kv.write([{ key, value: Buffer.from("1") }], { copies });
 const resultsOf = ({ events }: TestNode) => events.flatMap((event) => (event.kind === "leave-ended" ? event.result : []));
 
 async function leave(...nodes: TestNode[]): Promise<void> {
   for (const { node } of nodes) node.operate({ type: "leave" });
-  await quiet();
+  await flushMicrotasks();
 }
 
 /** Everything that reaches the node passes `filter`, which may change or drop it. */
@@ -62,14 +62,14 @@ test("a lost receipt is repeated, and one from an earlier attempt is ignored", a
   };
   intercept(network, a, loseReceipts);
   a.node.operate({ type: "leave", timeoutMs: 1_000 });
-  await quiet();
+  await flushMicrotasks();
   await tick();
   t.deepEqual(resultsOf(a), ["timeout"]);
   const old = lost.splice(0);
   await leave(a);
   t.true(old.length > 0 && lost.length > 0);
   for (const message of old) a.node.receive("b", message);
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(resultsOf(a), ["timeout"]);
   intercept(network, a, (message) => message);
   await tick();

@@ -5,7 +5,7 @@ import { entryAt } from "../../../lib/core/data/layout.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at, createRandom, START_MS } from "../../support/chance.ts";
+import { at, createRandom, START_MS } from "../../support/deterministic.ts";
 import { damage, json, openTestStore, textsOf, type TestStore } from "../../support/stores.ts";
 import { pullToEnd } from "../../support/world.ts";
 

@@ -8,7 +8,7 @@ import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { RepairAnswers } from "../../../lib/cluster/repair/responder.ts";
 import { Scrubber } from "../../../lib/cluster/replica/scrubber.ts";
-import { at, START_MS as NOW } from "../../support/chance.ts";
+import { at, START_MS as NOW } from "../../support/deterministic.ts";
 import { damage, json, openTestStore } from "../../support/stores.ts";
 
 test("a lost write is not given as the cause of a removal", async (t) => {

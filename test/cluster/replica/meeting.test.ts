@@ -3,7 +3,7 @@ import test from "ava";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at } from "../../support/chance.ts";
+import { at } from "../../support/deterministic.ts";
 import { createTestReplica } from "../../support/driven-nodes.ts";
 
 /** Delivers one node's messages to the other immediately, and the replies too. */

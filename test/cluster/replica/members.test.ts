@@ -4,8 +4,8 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import { withoutExtras } from "../../../lib/core/wire/message.ts";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork, type MemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { createClock, type ManualClock } from "../../support/chance.ts";
-import { createTestNode, quiet, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createClock, type ManualClock } from "../../support/deterministic.ts";
+import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
 
 class Site {
   readonly network: MemoryNetwork = createMemoryNetwork();
@@ -30,7 +30,7 @@ class Site {
     for (let second = 0; second < seconds; second++) {
       this.clock.advance(1_000);
       for (const { node } of this.nodes.values()) node.tick();
-      await quiet();
+      await flushMicrotasks();
     }
   }
 
@@ -60,7 +60,7 @@ test("without a cluster id, an unconfigured member is saved as soon as it respon
   const a = await site.start("a");
   const b = await site.start("b", { peers: ["a"] });
   b.node.tick();
-  await quiet();
+  await flushMicrotasks();
   t.deepEqual(site.up("a"), ["b"]);
   t.true(a.events.some(({ kind }) => kind === "members-changed"));
   t.is(site.stop("a").members.filter(({ name }) => name === "b").length, 1);
@@ -147,7 +147,7 @@ test("a node that leaves stops being a member immediately", async (t) => {
   for (const name of ["a", "b", "c"]) await site.start(name, { peers: ["a", "b", "c"] });
   await site.run(5);
   site.nodes.get("c")!.node.operate({ type: "leave" });
-  await quiet();
+  await flushMicrotasks();
   await site.run(1);
   t.deepEqual([site.all("a"), site.all("b")], [["b"], ["a"]]);
   site.stop("c");

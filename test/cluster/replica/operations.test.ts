@@ -3,7 +3,7 @@ import test from "ava";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { applyOperation, checkOperations } from "../../../lib/cluster/replica/operations.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const put = (key: string, text: string): Operation => ({ key, write: json(text) });

@@ -9,7 +9,7 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Summary } from "../../../lib/core/wire/message.ts";
 import { createStaticMembership } from "../../../lib/cluster/membership/membership.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at } from "../../support/chance.ts";
+import { at } from "../../support/deterministic.ts";
 import { createTestReplica } from "../../support/driven-nodes.ts";
 import { holds } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";

@@ -9,8 +9,8 @@ import { SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
 import { STAMP_AHEAD_MAX_MS } from "../../../lib/core/data/time.ts";
 import type { Operation, Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at, START_MS } from "../../support/chance.ts";
-import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
+import { at, START_MS } from "../../support/deterministic.ts";
+import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { dots, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 
 const put = (key: string, text = "1", more = {}): Operation => ({ key, write: json(text, more) });
@@ -73,9 +73,9 @@ function runUntilIdle(replicas: Record<string, Replica>, from: string, outputs: 
 test("a write is applied, acknowledged, and pushed to every live peer at the end of the batch", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b", "c"] });
   meet(replica, "b");
-  t.deepEqual(shownOutputs(write(replica, [put("k"), put("l")])), ["changed k", "changed l", "answer-client 1 ok"]);
+  t.deepEqual(summarizeOutputs(write(replica, [put("k"), put("l")])), ["changed k", "changed l", "answer-client 1 ok"]);
   const outputs = replica.endBatch(at(0));
-  t.deepEqual(shownOutputs(outputs), ["send push b"]);
+  t.deepEqual(summarizeOutputs(outputs), ["send push b"]);
   t.deepEqual(
     messageIn<Push>(outputs, "push").entries.map(({ key }) => key),
     ["k", "l"],
@@ -93,18 +93,18 @@ test("deleting a missing key changes nothing and reports that", async (t) => {
 test("a request is fully validated before its first operation changes anything", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const tooLarge = put("l", "x".repeat(9_000_000));
-  t.deepEqual(shownOutputs(write(replica, [put("k"), tooLarge])), ["answer-client 1 too-large"]);
-  t.deepEqual(shownOutputs(write(replica, [put("k")], { copies: 3 })), ["answer-client 1 invalid"]);
+  t.deepEqual(summarizeOutputs(write(replica, [put("k"), tooLarge])), ["answer-client 1 too-large"]);
+  t.deepEqual(summarizeOutputs(write(replica, [put("k")], { copies: 3 })), ["answer-client 1 invalid"]);
   const blind = (count: number): Operation[] => Array.from({ length: count }, (_, n) => put("k", `${n}`, { observed: [] }));
-  t.deepEqual(shownOutputs(write(replica, blind(SIBLINGS_WRITE_MAX + 1))), ["answer-client 1 too-large"], "all into one key");
+  t.deepEqual(summarizeOutputs(write(replica, blind(SIBLINGS_WRITE_MAX + 1))), ["answer-client 1 too-large"], "all into one key");
   t.deepEqual(stateOf(replica.store), { entries: {}, context: {} });
-  t.is(shownOutputs(write(replica, blind(SIBLINGS_WRITE_MAX))).at(-1), "answer-client 1 ok");
+  t.is(summarizeOutputs(write(replica, blind(SIBLINGS_WRITE_MAX))).at(-1), "answer-client 1 ok");
 });
 
 test("a local write is not pushed", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   meet(replica, "b");
-  t.deepEqual(shownOutputs(write(replica, [put("k")], { local: true })), ["changed k", "answer-client 1 ok"]);
+  t.deepEqual(summarizeOutputs(write(replica, [put("k")], { local: true })), ["changed k", "answer-client 1 ok"]);
   t.deepEqual(replica.endBatch(at(0)), []);
 });
 
@@ -113,9 +113,9 @@ test("a push is merged, published and acknowledged, and a duplicate is only ackn
   meet(a, "b");
   write(a, [put("k")]);
   const push = messageIn<Push>(a.endBatch(at(0)), "push");
-  t.deepEqual(shownOutputs(hear(b, "a", push)), ["changed k", "reply push-ack"]);
+  t.deepEqual(summarizeOutputs(hear(b, "a", push)), ["changed k", "reply push-ack"]);
   t.deepEqual(textsOf(b.store, "k"), ["1"]);
-  t.deepEqual(shownOutputs(hear(b, "a", push)), ["reply push-ack"]);
+  t.deepEqual(summarizeOutputs(hear(b, "a", push)), ["reply push-ack"]);
 });
 
 test("a push that fails midway keeps the earlier entries, is reported, and is not accepted", async (t) => {
@@ -124,7 +124,7 @@ test("a push that fails midway keeps the earlier entries, is reported, and is no
   const broken = { ...a.wireEntry("l", []), record: Buffer.from([1]) };
   const push: Push = { kind: "push", exchange: 4, entries: [a.wireEntry("k", []), broken, a.wireEntry("m", [])], context: a.context };
   const outputs = hear(b, "a", push);
-  t.deepEqual(shownOutputs(outputs), ["refused a", "changed k", "reply push-ack"]);
+  t.deepEqual(summarizeOutputs(outputs), ["refused a", "changed k", "reply push-ack"]);
   t.deepEqual(messageIn(outputs, "push-ack"), { kind: "push-ack", exchange: 4, accepted: false });
 });
 
@@ -135,11 +135,11 @@ test("a new sibling is reported; a clock that is far ahead is counted, and repor
   for (const key of ["k", "l"]) a.put(key, json("1"), far);
   const push: Push = { kind: "push", exchange: 4, entries: [a.wireEntry("k", []), a.wireEntry("l", [])], context: a.context };
   const first = hear(b, "a", push);
-  t.deepEqual(shownOutputs(first), ["changed k", "changed l", "sibling-created", "clock-far-ahead a", "reply push-ack"]);
+  t.deepEqual(summarizeOutputs(first), ["changed k", "changed l", "sibling-created", "clock-far-ahead a", "reply push-ack"]);
   t.like(first[2], { event: { siblings: 2, isFirst: true } });
   a.put("m", json("1"), far);
   const second = hear(b, "a", { ...push, entries: [a.wireEntry("m", [])] });
-  t.deepEqual(shownOutputs(second), ["changed m", "clock-far-ahead a", "reply push-ack"]);
+  t.deepEqual(summarizeOutputs(second), ["changed m", "clock-far-ahead a", "reply push-ack"]);
   t.like(second[1], { event: { siblings: 1, isFirst: false } });
   write(b, [put("n")]);
   t.is(b.store.read("n")[0]!.stamp.ms, START_MS, "and b's own clock does not move");
@@ -167,7 +167,7 @@ for (const [what, messageFor] of Object.entries(claimMessages)) {
     const { incarnation } = replica.store;
     const claim = (highest: number): string[] => {
       const seen = Context.of(dots(incarnation!, 1, highest));
-      return shownOutputs(hear(replica, "b", messageFor(seen, replica.store.summary())));
+      return summarizeOutputs(hear(replica, "b", messageFor(seen, replica.store.summary())));
     };
     t.false(claim(1).includes("incarnation-renounced b"));
     t.is(replica.store.incarnation, incarnation);
@@ -184,7 +184,7 @@ test("a repair request gets a response, and a repair is scheduled if its sender 
   write(replica, [put("k")]);
   meet(replica, "b");
   const request: RepairRequest = { kind: "repair-request", exchange: 3, seen: new Context(), bytesMax: 1000, count: 0, cells: 0 };
-  t.deepEqual(shownOutputs(hear(replica, "b", request)), ["reply repair-answer", "repair-answered b"]);
+  t.deepEqual(summarizeOutputs(hear(replica, "b", request)), ["reply repair-answer", "repair-answered b"]);
   t.is(replica.load.wantedPulls, 0);
   hear(replica, "b", { ...request, seen: Context.of(dots("zzzzzzzz", 1)) });
   t.is(replica.load.wantedPulls, 1);
@@ -212,7 +212,7 @@ test("nodes that differ on first contact repair immediately in both directions, 
 test("a peer in sync is unscheduled, and a peer that goes down loses its queue and session", async (t) => {
   const replica = await createTestReplica("a", { peers: ["b"] });
   const other = { ...replica.store.summary(), count: 5, dotRoot: "x".repeat(16) };
-  t.deepEqual(shownOutputs(meet(replica, "b", 0, other)), [
+  t.deepEqual(summarizeOutputs(meet(replica, "b", 0, other)), [
     "peer-up b",
     "all-peers-up",
     "differs b",
@@ -224,7 +224,7 @@ test("a peer in sync is unscheduled, and a peer that goes down loses its queue a
   write(replica, [put("k")]);
   t.is(replica.load.pushKeys, 1);
   const down = replica.step({ type: "unreachable", to: "b", why: "connection refused" }, at(5));
-  t.deepEqual(shownOutputs(down), ["peer-down b", "repair-ended", "continue"], "the sketch of the received entries is built now");
+  t.deepEqual(summarizeOutputs(down), ["peer-down b", "repair-ended", "continue"], "the sketch of the received entries is built now");
   t.deepEqual([replica.repairingWith, replica.load.pushKeys], [undefined, 0]);
 });
 
@@ -232,7 +232,7 @@ test("a failed repair is forgotten when the peer is in sync, even if only its ow
   const { answerTimeoutMs } = REPLICA_DEFAULTS;
   const replica = await createTestReplica("a", { peers: ["b"], timeoutMs: 10 * answerTimeoutMs });
   const other = { ...replica.store.summary(), count: 5, dotRoot: "x".repeat(16) };
-  const tick = (elapsedMs: number): string[] => shownOutputs(replica.step({ type: "tick" }, at(elapsedMs)));
+  const tick = (elapsedMs: number): string[] => summarizeOutputs(replica.step({ type: "tick" }, at(elapsedMs)));
   const differsTwice = (elapsedMs: number): void => {
     for (let n = 0; n < 2; n++) hear(replica, "b", { ...pingFrom("b", replica), summary: other }, elapsedMs);
   };
@@ -254,7 +254,7 @@ test("expired values are swept periodically, as deletions that are published and
   write(replica, [put("k", "1", { expiresAtMs: at(10).wallMs }), put("stays")]);
   replica.endBatch(at(0));
   const tick = (elapsedMs: number): string[] =>
-    shownOutputs(replica.step({ type: "tick" }, at(elapsedMs))).filter((one) => !one.startsWith("send ping"));
+    summarizeOutputs(replica.step({ type: "tick" }, at(elapsedMs))).filter((one) => !one.startsWith("send ping"));
   t.deepEqual(tick(sweepEveryMs / 2 - 1), [], "the last sweep was at 0");
   t.deepEqual(tick(sweepEveryMs - 1), ["changed k", "swept"], "a slightly early tick is not skipped");
   t.deepEqual([replica.store.keyCount, replica.store.counter], [1, 3]);
@@ -265,7 +265,7 @@ test("another node's value is swept an hour later, because its writer's clock se
   const [a, b] = [(await openTestStore("a")).store, await createTestReplica("b")];
   a.put("k", json("1", { expiresAtMs: START_MS + 10 }), START_MS);
   hear(b, "a", { kind: "push", exchange: 1, entries: [a.wireEntry("k", [])], context: a.context });
-  const swept = (elapsedMs: number): boolean => shownOutputs(b.step({ type: "tick" }, at(elapsedMs))).includes("swept");
+  const swept = (elapsedMs: number): boolean => summarizeOutputs(b.step({ type: "tick" }, at(elapsedMs))).includes("swept");
   t.false(swept(9 + SWEEP_FOREIGN_AFTER_MS));
   t.true(swept(20_000 + SWEEP_FOREIGN_AFTER_MS));
 });

@@ -7,9 +7,9 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Now } from "../../../lib/core/ports.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { Scrubber } from "../../../lib/cluster/replica/scrubber.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { marked } from "../../support/filled.ts";
-import { contradictions, damage, json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
+import { inconsistencies, damage, json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
 
 /** The scan takes two slices: the first counts the entries, and the second their rows. */
 const KEYS = 500;
@@ -78,7 +78,7 @@ for (const [what, { before, behind, lost }] of Object.entries(cases)) {
     t.deepEqual(marked(side), lost.map(nameOf));
     for (const dot of lostDots) t.false(store.context.has(dot));
     t.is(store.count, KEYS - lost.length);
-    t.deepEqual(contradictions(store), []);
+    t.deepEqual(inconsistencies(store), []);
     t.is(new Scrub(store).runToEnd().kind, "sound");
   });
 }

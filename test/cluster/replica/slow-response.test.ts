@@ -3,8 +3,8 @@ import test from "ava";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Replica } from "../../../lib/cluster/replica/replica.ts";
-import { at } from "../../support/chance.ts";
-import { createTestReplica, shownOutputs } from "../../support/driven-nodes.ts";
+import { at } from "../../support/deterministic.ts";
+import { createTestReplica, summarizeOutputs } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const { timeoutMs } = REPLICA_DEFAULTS;
@@ -34,7 +34,7 @@ function minute(replica: Replica, exchange: number, heard: boolean): Output[] {
 
 test("a peer whose response takes a minute to arrive stays up, and the request is not retried", async (t) => {
   const { replica, exchange } = await createRequesting();
-  const shown = shownOutputs(minute(replica, exchange, true)).join("\n");
+  const shown = summarizeOutputs(minute(replica, exchange, true)).join("\n");
   t.notRegex(shown, /repair|down/);
   t.is(replica.repairingWith, "b");
   t.true(replica.membership.find("b")!.isUp);

@@ -7,8 +7,8 @@ import { SWEEP_FOREIGN_AFTER_MS } from "../../../lib/core/store/expiry.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { at, createClock, createRandom } from "../../support/chance.ts";
-import { createCluster, createTestNode, createTestReplica, meet, quiet, type TestNode } from "../../support/driven-nodes.ts";
+import { at, createClock, createRandom } from "../../support/deterministic.ts";
+import { createCluster, createTestNode, createTestReplica, meet, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const TTL_MS = 2_000;
@@ -87,7 +87,7 @@ test("a value whose writer is gone is removed an hour later, by the first node t
   const nodes = await Promise.all(names.map((name) => createTestNode(name, { peers: names, clock, network, sweepMax: SLICE })));
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
   for (const { node } of nodes) node.tick();
-  await quiet();
+  await flushMicrotasks();
   await a.kv.write(sessions(COUNT));
   await untilAll([b, c], COUNT);
   network.detach("a");
@@ -116,5 +116,5 @@ test("a node that starts with its clock ahead removes nothing early, even in the
 const removedBy = ({ events }: TestNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));
 
 async function untilAll(nodes: readonly TestNode[], keys: number): Promise<void> {
-  for (let rounds = 0; rounds < 1_000 && nodes.some(({ node }) => node.replica.store.keyCount !== keys); rounds++) await quiet();
+  for (let rounds = 0; rounds < 1_000 && nodes.some(({ node }) => node.replica.store.keyCount !== keys); rounds++) await flushMicrotasks();
 }

@@ -16,7 +16,7 @@ import {
   sameDot,
   type Dot,
 } from "../../../lib/core/data/dot.ts";
-import { createLoadedRandom, createRandom } from "../../support/chance.ts";
+import { createScriptedRandom, createRandom } from "../../support/deterministic.ts";
 import { holds } from "../../support/property.ts";
 
 const incarnations = fc
@@ -52,7 +52,7 @@ test("keys are in the order of their dots", (t) => {
 });
 
 test("an incarnation consists of two random numbers, and the second is the low half", (t) => {
-  const incarnation = newIncarnation(createLoadedRandom([0x00c0ffee, 0xdeadbeef]));
+  const incarnation = newIncarnation(createScriptedRandom([0x00c0ffee, 0xdeadbeef]));
   t.is(formatDot({ incarnation, counter: 7 }), "00c0ffeedeadbeef:7");
   t.is(incarnationLow32(incarnation), 0xdeadbeef);
 });
@@ -80,8 +80,8 @@ test("a dot source counts from 1, and generates its incarnation at the first dot
 });
 
 test("a fresh incarnation differs in its low half from all that were ever seen", (t) => {
-  const seen = Context.of([{ incarnation: newIncarnation(createLoadedRandom([1, 0x77])), counter: 1 }]);
-  const source = new DotSource(createLoadedRandom([2, 0x77, 3, 0x77, 4, 0x78]));
+  const seen = Context.of([{ incarnation: newIncarnation(createScriptedRandom([1, 0x77])), counter: 1 }]);
+  const source = new DotSource(createScriptedRandom([2, 0x77, 3, 0x77, 4, 0x78]));
   const { incarnation } = source.next(seen);
   t.is(formatDot({ incarnation, counter: 1 }), "0000000400000078:1");
 });

@@ -7,7 +7,7 @@ import { compareDots, type Dot } from "../../../lib/core/data/dot.ts";
 import { dotsOf, isExpired, merge, NO_SIBLINGS, latestOf, remove, write, type Siblings } from "../../../lib/core/data/entry.ts";
 import { anySiblings } from "../../support/messages.ts";
 import { holds } from "../../support/property.ts";
-import { anyHistory, createSibling, mergeStates, shownState, type State } from "../../support/states.ts";
+import { anyHistory, createSibling, mergeStates, comparableState, type State } from "../../support/states.ts";
 
 const place = fc.nat();
 const threeStates = fc
@@ -42,7 +42,7 @@ test("merge drops a sibling that one side has seen but does not hold", (t) => {
 test("merge is commutative", (t) => {
   holds(
     t,
-    fc.property(threeStates, ([a, b]) => assert.deepEqual(shownState(mergeStates(a, b)), shownState(mergeStates(b, a)))),
+    fc.property(threeStates, ([a, b]) => assert.deepEqual(comparableState(mergeStates(a, b)), comparableState(mergeStates(b, a)))),
     { numRuns: 500 },
   );
 });
@@ -51,7 +51,7 @@ test("merge is associative", (t) => {
   holds(
     t,
     fc.property(threeStates, ([a, b, c]) => {
-      assert.deepEqual(shownState(mergeStates(mergeStates(a, b), c)), shownState(mergeStates(a, mergeStates(b, c))));
+      assert.deepEqual(comparableState(mergeStates(mergeStates(a, b), c)), comparableState(mergeStates(a, mergeStates(b, c))));
     }),
     { numRuns: 500 },
   );
@@ -61,10 +61,10 @@ test("merge is idempotent, also for a state that was merged earlier", (t) => {
   holds(
     t,
     fc.property(threeStates, ([a, b]) => {
-      assert.deepEqual(shownState(mergeStates(a, a)), shownState(a));
+      assert.deepEqual(comparableState(mergeStates(a, a)), comparableState(a));
       const merged = mergeStates(a, b);
-      assert.deepEqual(shownState(mergeStates(merged, b)), shownState(merged));
-      assert.deepEqual(shownState(mergeStates(merged, a)), shownState(merged));
+      assert.deepEqual(comparableState(mergeStates(merged, b)), comparableState(merged));
+      assert.deepEqual(comparableState(mergeStates(merged, a)), comparableState(merged));
     }),
     { numRuns: 500 },
   );

@@ -4,8 +4,8 @@ import { arrivalOf } from "../../../lib/core/store/arrival.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import { STAMP_AHEAD_MAX_MS } from "../../../lib/core/data/time.ts";
-import { START_MS } from "../../support/chance.ts";
-import { contradictions, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
+import { START_MS } from "../../support/deterministic.ts";
+import { inconsistencies, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
 const NOTHING_SEEN = new Context();
@@ -21,7 +21,7 @@ test("a new key is visible immediately, durable after the batch, and decoded laz
   }
   t.deepEqual(stateOf(b), stateOf(a));
   t.is(b.root.toHex(), a.root.toHex());
-  t.deepEqual(contradictions(b), []);
+  t.deepEqual(inconsistencies(b), []);
   await persist();
   t.deepEqual(stateOf((await reopen()).store), stateOf(a));
 });
@@ -51,5 +51,5 @@ test("a stale peer does not resurrect a value that was removed here", async (t) 
   b.remove("k", undefined, NOW);
   b.merge(entry, NOTHING_SEEN, NOW);
   t.deepEqual(textsOf(b, "k"), []);
-  t.deepEqual(contradictions(b), []);
+  t.deepEqual(inconsistencies(b), []);
 });

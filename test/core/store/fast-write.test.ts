@@ -6,7 +6,7 @@ import { Policies } from "../../../lib/core/policy/names.ts";
 import type { LocalWrite } from "../../../lib/core/store/change.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { contradictions, json, openTestStore } from "../../support/stores.ts";
+import { inconsistencies, json, openTestStore } from "../../support/stores.ts";
 
 const KEYS = ["a", "b\xc3\xa4", "max:a", "sum:a"];
 const policies = new Policies([
@@ -71,7 +71,7 @@ test("both paths produce identical rows, notifications and recent removals", asy
       assert.deepEqual(fast.storage.range("", "\xff", 1_000), general.storage.range("", "\xff", 1_000));
       assert.deepEqual(calls[0], calls[1]);
       assert.deepEqual(removalsOf(fast.store), removalsOf(general.store));
-      assert.deepEqual(contradictions(fast.store), []);
+      assert.deepEqual(inconsistencies(fast.store), []);
     }),
   );
   t.true(replaced > 20 && declined > 20, `${replaced} replaced, ${declined} declined`);
@@ -80,5 +80,5 @@ test("both paths produce identical rows, notifications and recent removals", asy
 test("many writes in one millisecond, with ticks of up to three bytes", async (t) => {
   const { store } = await openTestStore("n");
   for (let i = 0; i <= 2 ** 14 + 1; i++) assert.equal(store.putFast("a", json("1"), 1_000)?.after[0]?.stamp.tick, i);
-  t.deepEqual(contradictions(store), []);
+  t.deepEqual(inconsistencies(store), []);
 });

@@ -5,8 +5,8 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
 import { REMOVALS_WINDOW_MS, RemovalGuard } from "../../../lib/core/store/guards.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { START_MS as NOW } from "../../support/chance.ts";
-import { contradictions, json, openTestStore, stateOf } from "../../support/stores.ts";
+import { START_MS as NOW } from "../../support/deterministic.ts";
+import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 
 test("one window allows a share of the store or a fixed minimum, and each request is all or nothing", (t) => {
   const guard = new RemovalGuard();
@@ -96,7 +96,7 @@ test("a new dot justifies a removal for only one key", async (t) => {
   const news: Dot = { incarnation: "hostile!", counter: 1 };
   for (let i = 0; i < 10; i++) store.merge({ key: `k${i}`, record: NOTHING, gone: [dots[i]!, news] }, new Context(), NOW);
   t.is(store.count, 9);
-  t.deepEqual(contradictions(store), []);
+  t.deepEqual(inconsistencies(store), []);
 });
 
 test("different content for a stored dot is rejected, also for another node's dot", async (t) => {

@@ -10,9 +10,9 @@ import { Context } from "../../../lib/core/data/context.ts";
 import { dotsOf } from "../../../lib/core/data/entry.ts";
 import { ENTRY, entryAt, indexAt, MARK, markAt } from "../../../lib/core/data/layout.ts";
 import { decodeMark } from "../../../lib/core/rows/mark.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { contradictions, damage, json, liveDots, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
+import { inconsistencies, damage, json, liveDots, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { createFilled, marked, peerOf } from "../../support/filled.ts";
 import { pullToEnd } from "../../support/world.ts";
 
@@ -36,7 +36,7 @@ for (const key of ["k", "l", "both"]) {
     const again = await side.reopen();
     t.is(again.rebuilt, undefined);
     t.is(again.healed, `1 records are damaged, ${lost.length} values are lost`);
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
     t.true(lost.every((dot) => !again.store.context.has(dot)));
     const rest = side.store.context.minus(Context.of(lost));
     t.true(again.store.context.equals(rest), "and nothing else has left the context");
@@ -49,7 +49,7 @@ for (const key of ["k", "l", "both"]) {
     await again.persist();
     t.deepEqual(stateOf(again.store), before);
     t.deepEqual([marked(again), again.store.quarantine.size, again.store.quarantine.healed], [[], 0, 1]);
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
     t.is((await again.reopen()).healed, undefined);
   });
 }
@@ -136,7 +136,7 @@ test("a record found under the wrong key is removed, and its real key is quarant
   damage(side.storage, entryAt("l"));
   const again = await side.reopen();
   t.deepEqual(marked(again), ["k", "l"]);
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
 });
 
 test("if an entry and its index row are both damaged, the row's key still identifies the dot", async (t) => {
@@ -148,7 +148,7 @@ test("if an entry and its index row are both damaged, the row's key still identi
   t.deepEqual(marked(again), ["k"]);
   t.false(again.store.context.has({ incarnation: side.store.incarnation!, counter: 1 }));
   t.deepEqual(again.store.quarantine.lostDots("k"), [], "the dot may belong to any damaged key, so a delete must not use it");
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
 });
 
 test("a delete never removes a dot that may belong to another key", async (t) => {
@@ -204,7 +204,7 @@ test("random damage never yields a wrong value or a deletion, and a peer restore
       const keys = [...rowsOf(side.storage, "")].map(([key]) => key);
       for (const { row, bit } of some) damage(side.storage, keys[row % keys.length]!, bit);
       const again = await side.reopen();
-      assert.deepEqual(contradictions(again.store), []);
+      assert.deepEqual(inconsistencies(again.store), []);
       for (const [row] of rowsOf(again.store.reader, ENTRY)) {
         const key = row.slice(ENTRY.length);
         assert.deepEqual(textsOf(again.store, key), values[key]);
@@ -221,7 +221,7 @@ test("random damage never yields a wrong value or a deletion, and a peer restore
       assert.deepEqual(liveDots(peer.store), kept, "the peer is unchanged");
       assert.deepEqual(stateOf(again.store), stateOf(peer.store));
       assert.equal(again.store.quarantine.size, 0);
-      assert.deepEqual(contradictions(again.store), []);
+      assert.deepEqual(inconsistencies(again.store), []);
     }),
     { numRuns: 300 },
   );

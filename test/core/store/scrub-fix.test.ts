@@ -3,9 +3,9 @@ import test from "ava";
 import { Scrub } from "../../../lib/core/store/scrub.ts";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { contextAt, entryAt, EXPIRY, INDEX, indexAt, META, SEVERAL, severalAt } from "../../../lib/core/data/layout.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { createFilled, marked } from "../../support/filled.ts";
-import { contradictions, damage, json, openTestStore, rowsOf, stateOf, type TestStore } from "../../support/stores.ts";
+import { inconsistencies, damage, json, openTestStore, rowsOf, stateOf, type TestStore } from "../../support/stores.ts";
 
 const NOW = START_MS;
 
@@ -24,7 +24,7 @@ for (const [what, keyOf] of Object.entries(rowKinds)) {
     t.is(again.rebuilt, undefined);
     t.regex(again.healed ?? "", /^1 records are damaged, 1 rows of the index are missing$/);
     t.deepEqual(stateOf(again.store), before);
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
     t.is((await again.reopen()).healed, undefined);
   });
 }
@@ -39,7 +39,7 @@ test("missing, stray and damaged rows in the index of keys with several siblings
   const again = await side.reopen();
   t.deepEqual([again.rebuilt, again.healed], [undefined, "the index of keys with several siblings does not match the entries"]);
   t.deepEqual(stateOf(again.store), before);
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
   damage(side.storage, severalAt("both"), 3);
   const third = await again.reopen();
   t.deepEqual(
@@ -47,7 +47,7 @@ test("missing, stray and damaged rows in the index of keys with several siblings
     [undefined, "1 records are damaged, the index of keys with several siblings does not match the entries"],
   );
   t.deepEqual(stateOf(third.store), before);
-  t.deepEqual(contradictions(third.store), []);
+  t.deepEqual(inconsistencies(third.store), []);
   t.is((await third.reopen()).healed, undefined);
 });
 
@@ -58,7 +58,7 @@ test("an entry that does not match its hash is lost and leaves no row behind", a
   const again = await side.reopen();
   t.deepEqual([again.rebuilt, marked(again)], [undefined, ["both"]]);
   t.deepEqual([...rowsOf(again.storage, SEVERAL)], []);
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
   t.is((await again.reopen()).healed, undefined);
 });
 
@@ -86,7 +86,7 @@ test("an incremental scrub of a store in use computes the same totals", async (t
   }
   t.true(i > 10);
   await side.persist();
-  t.deepEqual(contradictions(side.store), []);
+  t.deepEqual(inconsistencies(side.store), []);
   t.deepEqual(marked(side).sort(), ["key1500", "key2999", "key3"]);
   const again = await side.reopen();
   t.deepEqual([again.rebuilt, again.healed], [undefined, undefined]);

@@ -7,7 +7,7 @@ import type { ScrubFinding } from "../../../lib/core/store/scrub-findings.ts";
 import { encodeSiblings } from "../../../lib/core/data/codec.ts";
 import { contextAt, entryAt, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { StorageChange } from "../../../lib/core/ports.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json, openTestStore, type TestStore } from "../../support/stores.ts";
 import { openStore } from "../../../lib/core/store/store-open.ts";

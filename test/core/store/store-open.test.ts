@@ -11,9 +11,9 @@ import { contextAt, ENTRY, entryAt, EXPIRY, INDEX, indexAt, META } from "../../.
 import type { Storage, StorageChange } from "../../../lib/core/ports.ts";
 import { SCRUB_AT_OPEN_MAX, openStore } from "../../../lib/core/store/store-open.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import {
-  contradictions,
+  inconsistencies,
   copyOf,
   damage,
   json,
@@ -44,7 +44,7 @@ test("a closed store reopens without a rebuild", async (t) => {
   t.is(again.rebuilt, undefined);
   t.deepEqual(stateOf(again.store), stateOf(side.store));
   t.deepEqual(again.store.summary(), side.store.summary());
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
 });
 
 test("changes that were not durable are gone after a reopen", async (t) => {
@@ -52,7 +52,7 @@ test("changes that were not durable are gone after a reopen", async (t) => {
   side.store.put("k", json("lost"), NOW);
   const again = await side.reopen();
   t.deepEqual(textsOf(again.store, "k"), ["1"]);
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
 });
 
 test("the clock does not run backwards over a restart", async (t) => {
@@ -105,7 +105,7 @@ for (const [what, [spoil, why]] of Object.entries(disagreements)) {
     await side.storage.write(spoil(side));
     const again = await side.reopen();
     t.regex(again.rebuilt ?? "", why);
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
     const live = ["k", "l", "both"].flatMap((key) => dotsOf(again.store.read(key)));
     t.true(again.store.context.equals(Context.of(live)), "nothing else has been seen");
     t.not(again.store.put("new", json("1"), NOW).dot.incarnation, before!);
@@ -123,7 +123,7 @@ for (const [what, keyOf] of Object.entries({
     damage(side.storage, keyOf(side));
     const again = await side.reopen();
     t.regex(again.rebuilt ?? "", /^the stored record of key "[mc].* is damaged/);
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
     t.deepEqual(liveDots(again.store), liveDots(side.store));
     t.true(again.store.context.equals(Context.of(["k", "l", "both"].flatMap((key) => dotsOf(again.store.read(key))))));
   });
@@ -146,7 +146,7 @@ test("data written under another cluster key is rehashed with the current key", 
   const side = await createFilled();
   const moved = await openTestStore("a", { storage: await copyOf(side.storage), digestKey: OTHER_KEY });
   t.regex(moved.rebuilt ?? "", /another cluster key/);
-  t.deepEqual(contradictions(moved.store), []);
+  t.deepEqual(inconsistencies(moved.store), []);
   t.deepEqual(liveDots(moved.store), liveDots(side.store));
   t.false(moved.store.root.equals(side.store.root));
   t.is((await moved.reopen()).rebuilt, undefined);
@@ -192,7 +192,7 @@ test("a rebuild that is interrupted at any batch restarts at the next open", asy
     const again = await openTestStore("a", { storage });
     t.not(again.rebuilt, undefined);
     t.deepEqual(stateOf(again.store), stateOf(whole.store));
-    t.deepEqual(contradictions(again.store), []);
+    t.deepEqual(inconsistencies(again.store), []);
   }
   t.true(interrupted >= 4, `${interrupted} batches`);
 });
@@ -205,7 +205,7 @@ test("an interrupted rebuild also restarts if the store is too large to be scrub
   await t.throwsAsync(openStore(failingAfter(side.storage, 2), otherCluster), { code: "storage-failed" });
   const again = await side.reopen();
   t.is(again.rebuilt, "its metadata record is missing");
-  t.deepEqual(contradictions(again.store), []);
+  t.deepEqual(inconsistencies(again.store), []);
   t.is(again.store.count, SCRUB_AT_OPEN_MAX + 1);
 });
 

@@ -15,8 +15,8 @@ import { checkWrite } from "../../../lib/core/store/local-write.ts";
 import { EARLY_DELETIONS_MAX } from "../../../lib/core/store/touches.ts";
 import { DELETED, META } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
-import { createRandom, START_MS } from "../../support/chance.ts";
-import { contradictions, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
+import { createRandom, START_MS } from "../../support/deterministic.ts";
+import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
 
@@ -89,7 +89,7 @@ for (const [way, see] of Object.entries(waysToSee)) {
     const next = store.put("l", json("2"), NOW).dot;
     t.not(next.incarnation, incarnation);
     t.is(next.counter, 1);
-    t.deepEqual(contradictions(store), []);
+    t.deepEqual(inconsistencies(store), []);
   });
 }
 
@@ -192,7 +192,7 @@ test("no tombstones: 100,000 deletions leave only one range and bounded caches",
   t.deepEqual([...store.context.rangesOf(store.incarnation!)], [1, 200_000]);
   t.is(store.recentDeletions.size, 500);
   t.deepEqual([store.count, store.keyCount], [0, 0]);
-  t.deepEqual(contradictions(store), []);
+  t.deepEqual(inconsistencies(store), []);
 });
 
 test("the store's hash depends on neither the order of writes nor that of a JSON value's properties", async (t) => {
@@ -250,7 +250,7 @@ test("dots that an entry lists as gone are removed, even if the accompanying con
   store.put("k", json("2", { observed: [] }), NOW);
   store.merge({ key: "k", record: new Uint8Array(), gone: [dot, { incarnation: "theirs..", counter: 1 }] }, new Context(), NOW);
   t.deepEqual(textsOf(store, "k"), ["2"]);
-  t.deepEqual(contradictions(store), []);
+  t.deepEqual(inconsistencies(store), []);
 });
 
 test("the clock follows merged timestamps and never runs backwards", async (t) => {

@@ -8,7 +8,7 @@ import fc from "fast-check";
 import type { PartsPolicy } from "../../../lib/core/policy/names.ts";
 import { KEY, Placement } from "../../support/placement.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { contradictions, stateOf } from "../../support/stores.ts";
+import { inconsistencies, stateOf } from "../../support/stores.ts";
 
 const NODES = 3;
 
@@ -74,13 +74,13 @@ async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readon
   const form = (elements: readonly number[]): unknown =>
     policy === "fields" ? Object.fromEntries(elements.map((e) => [`p${e}`, e])) : elements;
   nodes.put(0, form(FIRST), { expiresAtMs: firstTtlMs === 0 ? 0 : nodes.nowMs + firstTtlMs, parts });
-  nodes.meet();
-  const observed = nodes.sight(0);
+  nodes.converge();
+  const observed = nodes.observedDots(0);
   acts.forEach((act, i) => {
     nodes.nowMs += 100;
-    for (const [from, to] of syncs[i]!) if (from !== to) nodes.tell(from, to);
-    if (act.do === "delete") nodes.act(at[i]!, { write: undefined, observed });
-    else if (act.do === "touch") nodes.act(at[i]!, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
+    for (const [from, to] of syncs[i]!) if (from !== to) nodes.push(from, to);
+    if (act.do === "delete") nodes.apply(at[i]!, { write: undefined, observed });
+    else if (act.do === "touch") nodes.apply(at[i]!, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
     else {
       const value = form([...FIRST.filter((element) => element !== act.drops), 10 * i + act.adds + 10]);
       nodes.put(at[i]!, value, {
@@ -90,7 +90,7 @@ async function play({ policy, parts }: Merging, firstTtlMs: number, acts: readon
       });
     }
   });
-  nodes.meet();
+  nodes.converge();
   const { value, expiresAtMs } = nodes.shown(0) ?? {};
   return { nodes, value: Array.isArray(value) ? (value as number[]).toSorted((a, b) => a - b) : value, expiresAtMs };
 }
@@ -119,7 +119,7 @@ for (const merging of MERGING) {
         for (const { nodes } of [a, b]) {
           for (const store of nodes.stores) {
             assert.deepEqual(stateOf(store).entries, stateOf(nodes.stores[0]!).entries);
-            assert.deepEqual(contradictions(store), []);
+            assert.deepEqual(inconsistencies(store), []);
           }
         }
         assert.deepEqual(a.value, b.value);
@@ -163,11 +163,11 @@ test("a touch that is concurrent with a delete resurrects nothing, whichever arr
     ] as const) {
       const nodes = await Placement.create(2, "latest");
       nodes.put(0, "session", { expiresAtMs: ttlMs === 0 ? 0 : nodes.nowMs + ttlMs });
-      nodes.meet();
-      nodes.act(0, { write: undefined });
-      nodes.act(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
-      nodes.tell(order[0], order[1]);
-      nodes.meet();
+      nodes.converge();
+      nodes.apply(0, { write: undefined });
+      nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
+      nodes.push(order[0], order[1]);
+      nodes.converge();
       t.deepEqual(
         [0, 1].map((at) => nodes.shown(at)),
         [undefined, undefined],
@@ -180,10 +180,10 @@ test("a touch does not resurrect a deleted sibling, even after a restart", async
   const nodes = await Placement.create(2, "latest");
   nodes.put(0, "stays");
   const observed = nodes.put(0, "deleted", { observed: [], expiresAtMs: nodes.nowMs + 5_000 });
-  nodes.meet();
+  nodes.converge();
   nodes.stores[0]!.remove(KEY, observed, nodes.nowMs);
   await nodes.reopen(0);
-  nodes.act(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
-  nodes.meet();
+  nodes.apply(1, { write: undefined, touch: { expiresAtMs: nodes.nowMs + 60_000 } });
+  nodes.converge();
   t.deepEqual([nodes.shown(0)?.value, nodes.shown(1)?.value], ["stays", "stays"]);
 });

@@ -12,7 +12,7 @@ import { framePartSteps, PAGES_FOLLOW, pagePartSteps, canStream } from "../../..
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { START_MS } from "../../support/chance.ts";
+import { START_MS } from "../../support/deterministic.ts";
 import { pause } from "../../support/nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { read } from "../../support/world.ts";

@@ -1,7 +1,7 @@
 /** Repairs over a slow link make progress, and small keys do not wait behind a large one. */
 import test from "ava";
 import { freePorts, startTestNode, until } from "../../support/nodes.ts";
-import { openSlowLine } from "../../support/slow-line.ts";
+import { openSlowLink } from "../../support/slow-link.ts";
 
 /**
  * Timeouts that are much shorter than the transfer of the large value. They cannot be shorter still: the transport reports progress twice a
@@ -13,7 +13,7 @@ const LARGE_BYTES = 300_000;
 
 test("a value whose transfer outlasts several timeouts arrives, after the small ones", async (t) => {
   const [port] = (await freePorts(1)) as [number];
-  const line = `http://localhost:${await openSlowLine(t, port, BYTES_PER_SECOND)}`;
+  const line = `http://localhost:${await openSlowLink(t, port, BYTES_PER_SECOND)}`;
   const far = await startTestNode(t, { port, address: line, ...TIMES });
   const large = Buffer.from(JSON.stringify("x".repeat(LARGE_BYTES)));
   await far.kv.write([{ key: "large", value: large }]);

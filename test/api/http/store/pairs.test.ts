@@ -1,6 +1,6 @@
 /** POST /store accepts the output of GET /store with types, bytes and TTLs, and reports ignored fields and invalid pairs. */
 import test from "ava";
-import { send, type Answer } from "../../../support/http.ts";
+import { send, type TestResponse } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 
 const PNG = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00]);
@@ -32,7 +32,7 @@ test("a store can be copied to another node, as an array or as lines", async (t)
 
 test("ttl works in a pair, in the query and as a string, and invalid ones are rejected", async (t) => {
   const { url, kv } = await startTestNode(t);
-  const post = (path: string, body: string): Promise<Answer> => send(url, "POST", path, { body });
+  const post = (path: string, body: string): Promise<TestResponse> => send(url, "POST", path, { body });
   const left = (key: string): number => Math.ceil((kv.get(key)?.expiresInMs ?? 0) / 100_000);
   await post("/store", '{"key":"a","value":1,"ttl":100}');
   await post("/store?ttl=100", '{"key":"b","value":1}');

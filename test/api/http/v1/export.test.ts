@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { KvOperation, KvValue } from "../../../../lib/core/interface/kv.ts";
 import type { PolicyRule } from "../../../../lib/core/policy/names.ts";
 import { elementsOf, membersOf } from "../../../../lib/core/json/json-parts.ts";
-import { send, type Answer } from "../../../support/http.ts";
+import { send, type TestResponse } from "../../../support/http.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../../support/nodes.ts";
 import { anyCharacter, holdsAsync } from "../../../support/property.ts";
 
@@ -19,7 +19,7 @@ interface ImportResult {
 }
 
 const exported = async ({ url }: TestNode, query = ""): Promise<string> => (await send(url, "GET", `/v1/export${query}`)).text;
-const take = ({ url }: TestNode, body: string | Uint8Array, query = ""): Promise<Answer> =>
+const take = ({ url }: TestNode, body: string | Uint8Array, query = ""): Promise<TestResponse> =>
   send(url, "POST", `/v1/import${query}`, { body });
 const importLines = async (node: TestNode, body: string, query = ""): Promise<ImportResult> =>
   (await take(node, body, query)).json as ImportResult;

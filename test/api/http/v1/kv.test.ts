@@ -1,10 +1,10 @@
 /** GET, HEAD, PUT, DELETE and touch under /v1/kv, over real sockets. */
 import test from "ava";
-import { send, type Answer, type Sent } from "../../../support/http.ts";
+import { send, type TestResponse, type TestRequestOptions } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
-type Ask = (method: string, path: string, sent?: Sent) => Promise<Answer>;
+type Ask = (method: string, path: string, sent?: TestRequestOptions) => Promise<TestResponse>;
 const asking =
   (url: string): Ask =>
   (method, path, sent) =>
@@ -83,7 +83,7 @@ test("keys with slashes, escapes, dots and Unicode stay distinct", async (t) => 
 test("conditions: If-Match and If-None-Match, on writes and on reads", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
-  const put = (headers: Record<string, string>, body = "x"): Promise<Answer> => ask("PUT", "/v1/kv/k", { body, headers });
+  const put = (headers: Record<string, string>, body = "x"): Promise<TestResponse> => ask("PUT", "/v1/kv/k", { body, headers });
   t.is((await put({ "if-match": "*" })).status, 412);
   const first = (await put({ "if-none-match": "*" })).headers.etag!;
   t.regex(first, /^"[\w-]{11}"$/);
@@ -141,7 +141,7 @@ test("conditions follow RFC 9110: on reads, on missing keys, combined, and with 
 test("conditions: a tag changed by a compressing proxy still matches", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
-  const put = (headers: Record<string, string>): Promise<Answer> => ask("PUT", "/v1/kv/k", { body: "x", headers });
+  const put = (headers: Record<string, string>): Promise<TestResponse> => ask("PUT", "/v1/kv/k", { body: "x", headers });
   const changes = [
     (tag: string) => `W/${tag}`,
     (tag: string) => tag.replace(/"$/, '-gzip"'),
@@ -256,7 +256,7 @@ test("r=2 merges and repairs two nodes; w and r above the cluster size are rejec
 test("errors are problem documents with a field and a hint", async (t) => {
   const { url } = await startTestNode(t);
   const ask = asking(url);
-  const cases: [method: string, path: string, sent: Sent, status: number, field?: string][] = [
+  const cases: [method: string, path: string, sent: TestRequestOptions, status: number, field?: string][] = [
     ["GET", "/v1/kv/k?sibling", {}, 400, "sibling"],
     ["GET", "/v1/kv/k?siblings=perhaps", {}, 400, "siblings"],
     ["GET", "/v1/kv/k?r=1&r=2", {}, 400, "URL"],

@@ -8,7 +8,7 @@ const INTERVAL_MS = 20;
 const WAITING_BYTES_MAX = 16 * 1024;
 
 /** Resolves with the proxy's port. */
-export async function openSlowLine(t: ExecutionContext, port: number, bytesPerSecond: number): Promise<number> {
+export async function openSlowLink(t: ExecutionContext, port: number, bytesPerSecond: number): Promise<number> {
   const waiting = new Map<Socket, { readonly node: Socket; bytes: Buffer }>();
   const server = createServer((caller) => {
     const node = connect({ port, host: "127.0.0.1" });

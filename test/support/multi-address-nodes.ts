@@ -3,15 +3,15 @@ import type { Ping, Summary } from "../../lib/core/wire/message.ts";
 import type { Output } from "../../lib/core/interface/output.ts";
 import { createStaticMembership, type Membership } from "../../lib/cluster/membership/membership.ts";
 import { Pinger } from "../../lib/cluster/membership/pinger.ts";
-import { at } from "./chance.ts";
+import { at } from "./deterministic.ts";
 
 /** Like localhost, this address resolves to the sender. */
 export const LOCAL = "local";
 
-export interface SpelledNode {
+export interface MultiAddressNode {
   readonly addresses: readonly string[];
   /** The advertised address: one of `addresses`, or LOCAL. */
-  readonly told: string;
+  readonly advertised: string;
   readonly peers: readonly string[];
   /** Behaves like 0.1.0, which sends no id. */
   readonly isReleased: boolean;
@@ -32,8 +32,8 @@ interface PendingPing {
 const SUMMARY: Summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const TIMEOUT_MS = 3_000;
 
-export class SpelledNodes {
-  readonly nodes: readonly SpelledNode[];
+export class MultiAddressNodes {
+  readonly nodes: readonly MultiAddressNode[];
   /** A summary of each node's events. */
   readonly events: string[][];
   readonly #processes: (Process | undefined)[];
@@ -41,7 +41,7 @@ export class SpelledNodes {
   #nowMs = 0;
   #count = 0;
 
-  constructor(nodes: readonly SpelledNode[]) {
+  constructor(nodes: readonly MultiAddressNode[]) {
     this.nodes = nodes;
     this.#processes = nodes.map(() => undefined);
     this.events = nodes.map(() => []);
@@ -49,7 +49,7 @@ export class SpelledNodes {
 
   /** A restart keeps the id and uses a new instance. */
   start(node: number): void {
-    const { told, peers } = this.nodes[node]!;
+    const { advertised: told, peers } = this.nodes[node]!;
     const instance = `i${++this.#count}`.padEnd(8, "-");
     const membership = createStaticMembership({ self: told, instance, peers, timeoutMs: TIMEOUT_MS }, 0);
     const self = { name: `node${node}`, address: told, instance, id: `id${node}`.padEnd(8, "-") };
@@ -78,7 +78,7 @@ export class SpelledNodes {
   }
 
   /** The node learns another node's address from a third party. */
-  sight(node: number, other: number, address: string): void {
+  discover(node: number, other: number, address: string): void {
     const [running, seen] = [this.#processes[node], this.#processes[other]];
     if (running === undefined || seen === undefined) return;
     const sighting = { address, name: `node${other}`, id: `id${other}`.padEnd(8, "-"), instance: seen.instance };
@@ -97,7 +97,7 @@ export class SpelledNodes {
     const [pending] = this.#pending.splice(choice % this.#pending.length, 1);
     if (pending === undefined) return;
     const { from, to, ping } = pending;
-    const [sender, node] = [this.#processes[from], this.leadsTo(to, from)];
+    const [sender, node] = [this.#processes[from], this.resolveAddress(to, from)];
     const receiver = node === undefined ? undefined : this.#processes[node];
     this.#nowMs += 1;
     const now = at(this.#nowMs);
@@ -126,10 +126,10 @@ export class SpelledNodes {
   /** The node's members: an index for each that is up, otherwise its address and status. */
   membersOf(node: number): (number | string)[] {
     const members = this.#processes[node]?.membership.members() ?? [];
-    return members.map(({ isUp, status, route, address }) => (isUp ? this.leadsTo(route, node)! : `${address} ${status}`)).sort();
+    return members.map(({ isUp, status, route, address }) => (isUp ? this.resolveAddress(route, node)! : `${address} ${status}`)).sort();
   }
 
-  leadsTo(address: string, sender: number): number | undefined {
+  resolveAddress(address: string, sender: number): number | undefined {
     if (address === LOCAL) return sender;
     const node = this.nodes.findIndex(({ addresses }) => addresses.includes(address));
     return node < 0 ? undefined : node;

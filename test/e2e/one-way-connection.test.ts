@@ -3,7 +3,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { clusterKeyFile } from "../support/secrets.ts";
 import { openGate, type Gate } from "./gate.ts";
-import { NodeHere } from "./in-process-node.ts";
+import { InProcessNode } from "./in-process-node.ts";
 import { freePorts, pairs, putAll, sameData, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
 /** The office cannot reach home: nothing listens at home's address. Home reaches the office, through `gate` if one is given. */
@@ -25,7 +25,7 @@ async function waitForReversePoll(office: TestNode, home: TestNode): Promise<voi
 for (const isSigned of [false, true]) {
   test(`the node that cannot connect catches up within seconds of its start${isSigned ? ", with a cluster key" : ""}`, async (t) => {
     const extra = isSigned ? [`--cluster-key-file=${await clusterKeyFile(t)}`] : [];
-    const { office, home } = await officeAndHome(t, NodeHere);
+    const { office, home } = await officeAndHome(t, InProcessNode);
     await Promise.all([office.start({ extra }), home.start({ extra })]);
     await waitForReversePoll(office, home);
     await putAll(office, pairs("old", 300));

@@ -19,7 +19,7 @@ function scatter(bits: number): number {
 }
 
 /** Returns these numbers first, then seeded random ones. */
-export function createLoadedRandom(first: readonly number[]): Random {
+export function createScriptedRandom(first: readonly number[]): Random {
   const rest = createRandom(1);
   let next = 0;
   return { uint32: () => first[next++] ?? rest.uint32() };
