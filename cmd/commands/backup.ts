@@ -53,7 +53,7 @@ export const backup = createCommand({
   },
 });
 
-/** Client errors pass through: withClient converts them. */
+/** Converts a ConcordError to a Failure. Other errors are returned unchanged, because withClient converts the client's errors. */
 function failureOf(error: unknown, file: string): unknown {
   if (!(error instanceof ConcordError)) return error;
   const { code, message } = error;

@@ -276,7 +276,7 @@ async function readStdin({ stdin }: Terminal, value: string | undefined): Promis
   return Buffer.concat(chunks);
 }
 
-/** `isExact`: do not add a newline after JSON. */
+/** If `isExact` is true, do not add a newline after JSON. */
 async function writeBytes(stdout: Output, value: StoredValue, isExact: boolean): Promise<void> {
   const bytes = toFileBytes(value);
   const text = decodeText(bytes);

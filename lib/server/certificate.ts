@@ -25,7 +25,7 @@ const HOUR_MS = 3_600_000;
 /** The log warns once at each of these thresholds, in days before the expiry. */
 const WARN_DAYS = [30, 7, 1] as const;
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the TLS files cannot be loaded. */
 export function openCertificate(paths: TlsPaths): Certificate {
   const read = (before?: TlsIdentity): TlsIdentity => {
     const renewed = readTlsFiles(paths);

@@ -83,7 +83,7 @@ export interface NodeOptions {
   readonly createTicker?: CreateTicker | undefined;
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if an option has a value that is not allowed. */
 export function checkOptions(options: ServeOptions): void {
   const { port, peerPort = 0, idleMs } = options;
   for (const value of [port, peerPort])
@@ -94,7 +94,7 @@ export function checkOptions(options: ServeOptions): void {
   checkAccess(options);
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if an option has a value that is not allowed. */
 export function checkNodeOptions(options: NodeOptions): void {
   const { name, cluster, valueBytesMax, pingEveryMs, timeoutMs, scrub, tokenFile, clusterKeyFile, merge = [], allowOrigins = [] } = options;
   checkMerge(merge);

@@ -117,7 +117,7 @@ export async function startNode(options: ServeOptions): Promise<RunningNode> {
   return startOn({ server, access, peers, address: options.address ?? `${scheme}://localhost:${peerPort}` }, options);
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if an address in `peers` or `join` is not valid. */
 export function peersOf(options: Pick<NodeOptions, "peers" | "join" | "tls">): string[] {
   const { peers, join: others = [] } = options;
   return [...peers.map((peer) => baseUrl(peer, "peer", options)), ...others.map((peer) => baseUrl(peer, "the node to join", options))];

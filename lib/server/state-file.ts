@@ -3,8 +3,8 @@ import { renameSync, writeFileSync } from "node:fs";
 import type { Log } from "../core/ports.ts";
 
 /**
- * Replaces the file atomically. A failure is only logged at debug level, because the storage reports disk errors. `what` names the
- * contents.
+ * Replaces the file atomically. A failure is only logged at debug level, because the storage engine already reports disk errors. `what`
+ * describes the contents in that log message.
  */
 export function writeStateFile(path: string, text: string, what: string, log: Log): void {
   try {

@@ -113,7 +113,7 @@ export type PlannedFault =
   | { readonly kind: "pause"; readonly atMs: number; readonly node: string; readonly forMs: number }
   /** Sets the offset of the wall clock. A smaller offset than before makes the clock jump backwards. */
   | { readonly kind: "clock"; readonly atMs: number; readonly node: string; readonly offsetMs: number }
-  /** The node restarts with a different clock offset. `reboots`: the whole machine restarts too. */
+  /** The node restarts with a different clock offset. `reboots` is true if the whole machine restarts too. */
   | {
       readonly kind: "restart-clock";
       readonly atMs: number;

@@ -3,7 +3,7 @@ import { judge, weigh } from "../../../lib/sim/rule/judge.ts";
 import { loadRule, SCHEDULES } from "../simulate-rule.ts";
 import type { Missing } from "./cluster-view.ts";
 
-/** In characters. Enough for a few values and a version vector. */
+/** The maximum size of a node's state, in characters. Enough for a few values and a version vector. */
 const KEPT_MAX = 400;
 
 export const OWN_RULE_GOALS = [

@@ -82,7 +82,7 @@ export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Progr
   return { command: execPath, nodeFlags, script, shown };
 }
 
-/** For a POSIX shell. */
+/** Quotes text for a POSIX shell. */
 function quote(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -9,7 +9,7 @@ import { splitWords } from "./split-words.ts";
 import { encodeReplies, CommandError, toCommandError } from "./reply.ts";
 import type { CommandRunner } from "./runner.ts";
 
-/** In lower case. */
+/** The names of all commands, in lower case and sorted. */
 export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()].map((name) => name.toLowerCase()).sort();
 
 /** Splits a line into words, which may be quoted. Returns undefined if a quote is not closed. */

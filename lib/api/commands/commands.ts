@@ -9,7 +9,7 @@ import { scriptCommands } from "./scripting/commands.ts";
 import { MULTI_KEY_COMMANDS } from "./multi-key.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 
-/** By upper-case name. */
+/** All commands, keyed by upper-case name. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [
     ...STRING_COMMANDS,

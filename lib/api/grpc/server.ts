@@ -94,7 +94,7 @@ export function createCalls(deps: GrpcDeps): Calls {
   };
 }
 
-/** In the order in which reflection lists them. */
+/** The services, in the order in which reflection lists them. */
 const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
 
 function clampDeadline(headers: Headers): void {

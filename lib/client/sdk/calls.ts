@@ -168,7 +168,7 @@ function catchUpRequest(key: string, token: string, signal: AbortSignal | undefi
   };
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the key cannot be encoded in a URL. */
 function pathOf(key: string, suffix: string, query: Readonly<Record<string, string | number | undefined>>): string {
   const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
   return `/v1/kv/${encodeKey(key)}${suffix}${params.length === 0 ? "" : `?${params.join("&")}`}`;
@@ -225,8 +225,8 @@ function foundIn({ codec }: Nodes, { node, headers, bytes }: Reply): Found<unkno
 }
 
 /**
- * Restores the ETag that the node sent. A compressing proxy makes it weak (W/"…") or appends the encoding's name, and nodes of 0.1.0 never
- * match such an ETag in a condition.
+ * Restores the ETag that the node sent. A compressing proxy makes it weak (W/"…") or appends the encoding's name, and nodes running version
+ * 0.1.0 never match such an ETag in a condition.
  */
 function originalEtag(etag: string): string {
   const strong = etag.replace(/^W\//, "");

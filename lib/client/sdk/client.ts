@@ -44,7 +44,7 @@ export interface NodeReport extends NodeStatus {
     /** Values whose timestamp was too far in the future to advance this node's clock. */
     readonly valuesFarAhead: number;
   };
-  /** This field and the following ones are missing on nodes of 0.1.0. */
+  /** This field and the following ones are missing on nodes running version 0.1.0. */
   readonly clock?: ClockView;
   /** Present if the node uses an MQTT broker. */
   readonly mqtt?: BrokerView;
@@ -238,7 +238,7 @@ async function* chunksOf(nodes: Nodes, path: string): AsyncGenerator<Uint8Array>
 /** Detects an API route that was pasted along with the node's URL. Any other path is taken as a mount path. */
 const ROUTE = /\/(?:store|ping|peer|replicate|status|v1|healthz|readyz|metrics)(?:\/|$)/;
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the text is not the base URL of a node. */
 function parseBaseUrl(node: string): string {
   const url = URL.canParse(node) ? new URL(node) : undefined;
   if (url === undefined || !/^https?:$/.test(url.protocol) || ROUTE.test(url.pathname) || url.search !== "" || url.username !== "") {

@@ -195,7 +195,7 @@ export function createBatch(nodes: Nodes, memory: SessionMemory | undefined): Ba
 
 /**
  * Conditional writes, touches and increments cannot carry a token. This read is sent first, and makes the node catch up with the session.
- * Nodes of 0.1.0 lack the route, so the write then proceeds without it.
+ * Nodes running version 0.1.0 lack the route, so the write then proceeds without it.
  */
 function catchUpRequest(
   keys: readonly string[],

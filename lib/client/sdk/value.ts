@@ -166,7 +166,7 @@ export function encodeKey(key: string): string {
   return encodeText(key);
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the text contains an unpaired surrogate. */
 export function encodeText(text: string): string {
   try {
     return encodeURIComponent(text);

@@ -33,7 +33,7 @@ export class ClusterIdentity {
   #ids: readonly string[];
   #isAlone: boolean;
 
-  /** `isEmpty`: nothing was ever written to the store. */
+  /** `isEmpty` is true if nothing was ever written to the store. */
   constructor(name: string, saved: SavedCluster | undefined, isEmpty: boolean) {
     // Discard an id that no other node shares and that protects no data.
     const ids = saved === undefined || (saved.isAlone && isEmpty) ? [] : saved.ids;

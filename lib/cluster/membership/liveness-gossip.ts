@@ -7,7 +7,7 @@
  */
 import type { LivenessReport } from "../../core/wire/member-gossip.ts";
 
-/** In seconds. This age means "never seen". */
+/** The highest age, in seconds. It means "never seen". */
 const AGE_MAX = 255;
 
 /**
@@ -35,7 +35,7 @@ export class LivenessGossip {
     this.#lastSeenMs.set(id, nowMs);
   }
 
-  /** Records a missed ping. `isSure`: the member's machine reported that the process is gone. */
+  /** Records a missed ping. `isSure` is true if the member's machine reported that the process is gone. */
   suspect(id: string, isSure: boolean, nowMs: number): void {
     this.#suspicions.set(id, { missedMs: nowMs, isSure, receivedMs: nowMs });
   }

@@ -16,7 +16,7 @@ export class Member {
   currentAddress: string;
   /** A `--join` address that has led to this node itself, as a load balancer may. */
   leadsToSelf = false;
-  /** The peer's persistent id. Empty if it has not sent one, like nodes of 0.1.0. */
+  /** The peer's persistent id. Empty if it has not sent one, as in version 0.1.0. */
   id = "";
   /** The random number that the peer generated at startup. Empty until it has replied. */
   instance = "";

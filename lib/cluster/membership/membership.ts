@@ -10,7 +10,7 @@
  *   an address that a new node has taken  becomes a separate member
  *
  * A node identifies itself with a random number generated at each start (its instance) and a persistent id from its data folder. The id
- * identifies it after a restart or a move. Nodes of 0.1.0 send no persistent id.
+ * identifies it after a restart or a move. Nodes running version 0.1.0 send no persistent id.
  *
  * A node that pings this one without being listed is added too, so that two nodes with different lists still repair each other.
  */
@@ -21,13 +21,13 @@ import { Member } from "./member.ts";
 
 /** How a node identifies itself in its pings. */
 export interface NodeIds {
-  /** The persistent id. Empty for a node of 0.1.0. */
+  /** The persistent id. Empty for a node running version 0.1.0. */
   readonly id: string;
   readonly instance: string;
 }
 
 export interface Membership {
-  /** In the order in which they became known. */
+  /** All peers, in the order in which they became known. */
   members(): readonly Member[];
   /** The peer at this address. */
   find(address: string): Member | undefined;
@@ -99,8 +99,8 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
   };
 
   /**
-   * Removes an address from a peer. If it is the peer's key, the peer is removed and returned, and its other addresses become separate
-   * peers.
+   * Removes an address from a peer. If it is the address that identifies the peer (`Member.address`), the peer is removed and returned, and
+   * its other addresses become separate peers.
    */
   const removeRoute = (address: string, member: Member, nowWallMs: number): Member | undefined => {
     if (address !== member.address) {
@@ -161,7 +161,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     identify(address, { id, instance }, nowWallMs) {
       const pinged = byAddress.get(address)!;
       if (instance === ownInstance) {
-        // A load balancer may send the next connection to another member.
+        // While this node is alone, keep a --join address that led back to it: a load balancer may pick another member next time.
         pinged.leadsToSelf = options.joins === true && pinged.listed && pinged.routes.length === 1 && !isAnyOtherUp(members, pinged);
         if (pinged.leadsToSelf) return { member: undefined, gone: undefined };
         ownAddresses.add(address);
@@ -180,7 +180,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
         const gone = removeRoute(address, pinged, nowWallMs);
         identified = { member: add(address, nowWallMs), gone };
       } else if (pinged.isUp && pinged.instance !== instance) {
-        // Only this address is known to lead to the process that answered. Another may lead to a node on a copy of its folder.
+        // Prefer this address, which is known to reach the new process. The others may reach a node that runs on a copy of its data folder.
         pinged.dropRoute(address);
         pinged.routes.unshift(address);
       }

@@ -415,7 +415,10 @@ class UnknownNodes {
     this.#waiting.set(instance, { address, name, id, instance, isTold, sinceMs: known?.sinceMs ?? monotonicMs });
   }
 
-  /** Removes and returns the nodes that are ready to be added. `isAwaited`: a listed peer that could be this node has not replied yet. */
+  /**
+   * Removes and returns the nodes that are ready to be added. `isAwaited` is true if a listed peer that could be this node has not replied
+   * yet.
+   */
   takeReady(isAwaited: (candidate: UnknownNode) => boolean, monotonicMs: number): UnknownNode[] {
     const ready = [...this.#waiting.values()].filter(
       (candidate) => monotonicMs - candidate.sinceMs >= IDENTIFY_WAIT_MS || !isAwaited(candidate),

@@ -283,13 +283,13 @@ export function checkKey(key: string): EntryKey {
   return bytes;
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the increment or the time to live is not allowed. */
 function incrementOf({ increment, ttlMs }: KvOperation, nowMs: number): LocalWrite {
   checkIncrement(increment);
   return { contentType: "", value: NO_BYTES, expiresAtMs: expiryOf(ttlMs, nowMs), increment };
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the key's policy rejects objects, or an increment or the time to live is not allowed. */
 function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyName, nowMs: number): LocalWrite {
   const problem = policyError(policy, { contentType: "", value: Buffer.from("{}") });
   if (problem !== undefined) throw new ConcordError("invalid", problem);

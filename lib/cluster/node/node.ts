@@ -135,7 +135,7 @@ export class Node {
     this.#notify({ type: "unreachable", to, why });
   }
 
-  /** A slow exchange is still making progress. `isReceiving`: part of its reply has arrived. */
+  /** A slow exchange is still making progress. `isReceiving` is true if part of its reply has arrived. */
   moving(to: string, exchange: number, isReceiving: boolean): void {
     this.#notify({ type: "moving", to, exchange, isReceiving });
   }

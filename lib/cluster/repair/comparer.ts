@@ -21,7 +21,7 @@ import { CELL_BYTES, cellsFor } from "./sketch.ts";
 import { DifferenceNames, NAMES_BYTES_MAX } from "./difference-names.ts";
 import type { Sketches } from "./sketches.ts";
 
-/** Enough for 14,000 differences, in 200 kB. */
+/** The size of the largest sketch. It takes 200 kB and can decode 14,000 differences. */
 const CELLS_MAX = 16_384;
 
 /** Growth factor for the next sketch when there is no better estimate. */

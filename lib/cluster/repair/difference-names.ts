@@ -39,7 +39,7 @@ export class DifferenceNames {
     return dots.length === 0 ? undefined : Context.of(dots);
   }
 
-  /** `entries`: the peer's response. Throws `malformed`. */
+  /** Returns all four lists of names, completed from the `entries` that the peer sent. Throws `malformed` if a record cannot be decoded. */
   with(entries: readonly WireEntry[]): DifferingKeys {
     const keys = new Map<string, EntryKey>();
     for (const { key, record } of entries) for (const { dot } of siblingsIn(record)) keys.set(dotKey(dot.incarnation, dot.counter), key);

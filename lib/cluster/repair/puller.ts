@@ -130,7 +130,7 @@ export class Puller {
     return this.activePeer === peer || !this.#failures.has(peer);
   }
 
-  /** Schedules a repair because the peer may hold data that this node lacks. `atOnce`: skip the jitter, as on first contact. */
+  /** Schedules a repair because the peer may hold data that this node lacks. If `atOnce` is true, skip the jitter, as on first contact. */
   schedule(peer: string, atOnce: boolean, now: Now, summary?: Summary): void {
     this.stalls.onDiffers(peer, now);
     if (this.#session?.peer === peer) return;

@@ -73,7 +73,7 @@ export class Verification {
   #onlyOurs = 0;
   readonly #stopListening: () => void;
 
-  /** `full`: the peer has sent everything that it holds. */
+  /** `full` is true if the peer has sent everything that it holds. */
   constructor(store: Store, theirs: Context, summary: Summary, received: ReceivedDots, full: boolean, shown?: SketchResult) {
     this.#store = store;
     this.#theirs = theirs;

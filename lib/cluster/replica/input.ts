@@ -36,7 +36,7 @@ export type Input =
   | { readonly type: "sighted"; readonly address: string; readonly name: string; readonly id: string; readonly instance: string }
   /** The transport could not reach a peer. */
   | { readonly type: "unreachable"; readonly to: string; readonly why: string }
-  /** A slow request or its response is still making progress. `isReceiving`: part of the response has arrived. */
+  /** A slow request or its response is still making progress. `isReceiving` is true if part of the response has arrived. */
   | { readonly type: "moving"; readonly to: string; readonly exchange: number; readonly isReceiving: boolean }
   /** The peer closed a connection, which may mean that its process has exited. */
   | { readonly type: "hung-up"; readonly to: string }

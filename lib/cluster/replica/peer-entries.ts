@@ -57,7 +57,7 @@ const REPORTED_PEERS_MAX = 1024;
 export class MergeReports {
   readonly #reportedFarAhead = new Set<string>();
 
-  /** `isRepair`: there may be thousands of outcomes, so keys that are new to this node are reported by name only. */
+  /** If `isRepair` is true, there may be thousands of outcomes, so keys that are new to this node are reported by name only. */
   describe(from: string, merged: readonly MergeOutcome[], isRepair = false): Output[] {
     const outputs: Output[] = [];
     const changes: MergeOutcome[] = [];

@@ -159,7 +159,7 @@ export class Reads {
     return all;
   }
 
-  /** `isFrozen`: nothing may be merged, so the response counts as a failure. */
+  /** If `isFrozen` is true, nothing may be merged, so the response counts as a failure. */
   onAnswer(from: string, answer: ReadAnswer, now: Now, isFrozen = false): ReadStep {
     const { exchange, entry } = answer;
     const outputs: Output[] = [];

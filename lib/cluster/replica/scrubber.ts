@@ -48,7 +48,7 @@ export class Scrubber {
     if (store.count > SCRUB_AT_OPEN_MAX) this.#begin("open", now);
   }
 
-  /** The number that the next scrub will have, or the running one. */
+  /** The number of the scrub that serves a request: the running one, or the next one if none or only the startup scrub is running. */
   get nextNumber(): number {
     return this.#running === undefined || this.#running.reason === "open" ? this.#number + 1 : this.#running.number;
   }

@@ -117,8 +117,8 @@ export function contentHash(digestKey: DigestKey, key: string, contentType: stri
 }
 
 /**
- * Like `contentHash`, for a value that starts at offset `from`. The hash is the first 16 characters of the result, which is not truncated
- * to save time.
+ * Like `contentHash`, for a value that starts at offset `from`. To save time, it returns the whole SHA-256. The content hash is its first
+ * 16 characters.
  */
 export function contentHashIn(digestKey: DigestKey, key: string, contentType: string, bytes: Uint8Array, from: number): string {
   const hashed = hashOfContent(digestKey, key, contentType, bytes, from, contentType === "");
@@ -163,7 +163,7 @@ function putType(target: Buffer, at: number, text: string): number {
 }
 
 /**
- * JSON without objects and escapes is already canonical, so most values are hashed as they are. Short values are scanned in JavaScript,
+ * JSON with no objects and no escapes is already canonical, so most values are hashed as they are. Short values are scanned in JavaScript,
  * because two native calls cost as much as scanning about 100 bytes.
  */
 function isPlainJson(value: Uint8Array): boolean {
@@ -183,7 +183,7 @@ export function dotHash(digestKey: DigestKey, incarnation: Incarnation, counter:
 export class DotHasher {
   readonly digestKey: DigestKey;
   readonly #chaskey: Chaskey;
-  /** The incarnation of the last dot, cached with its two words. */
+  /** The incarnation of the last dot. `#halves` caches it as two 32-bit words. */
   #incarnation = "";
   readonly #halves = new Int32Array(2);
 

@@ -91,7 +91,7 @@ export interface RepairProgress extends Pick<RepairReceipt, "peer" | "kind" | "w
 /** A peer's data differs, and repair has made no progress for minutes. */
 export interface StalledRepair {
   readonly peer: string;
-  /** By this machine's clock. */
+  /** When the stall began, by this machine's clock. */
   readonly sinceMs: number;
   readonly why: string;
 }
@@ -101,9 +101,9 @@ export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-lea
 
 export type ReplicaEvent =
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
-  /** `isNew`: the peer has not been up since this node started. */
+  /** `isNew` is true if the peer has not been up since this node started. */
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
-  /** `isTold`: another member reported the peer. Otherwise the peer pinged this node. */
+  /** `isTold` is true if another member reported the peer. Otherwise the peer pinged this node. */
   | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isTold?: boolean }
   /** The address turned out to belong to another known peer or to this node, and is no longer a separate peer. */
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }

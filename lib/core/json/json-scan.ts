@@ -178,7 +178,7 @@ function scanString(scan: Scan, open: number): number {
   return fail(scan, text.length, "the text ends inside a string");
 }
 
-/** Normalises a quoted string to the output of JSON.stringify. `escaped`: the string contains a backslash. */
+/** Normalises a quoted string to the output of JSON.stringify. `escaped` is true if the string contains a backslash. */
 function normalString(quoted: string, escaped: boolean): string {
   return escaped ? JSON.stringify(JSON.parse(quoted)) : quoted;
 }

@@ -46,7 +46,7 @@ export function checkBytes(value: Uint8Array, json: boolean, bytesMax: number, o
   throw new ConcordError("too-large", `the value has ${bytes} bytes; the limit on this node is ${bytesMax}`, { operation });
 }
 
-/** Returns the size of a value if it is over the limit, else undefined. `json`: the value is JSON. */
+/** Returns the size of a value if it is over the limit, else undefined. `json` is true if the value is JSON. */
 export function bytesOver(value: Uint8Array, json: boolean, bytesMax: number): number | undefined {
   if (value.length <= bytesMax) return undefined;
   const bytes = json && value[0] === 0x22 ? textBytes(value) : value.length;

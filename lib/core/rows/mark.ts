@@ -43,7 +43,7 @@ export function encodeMark({ dots, isCertain }: Mark): Uint8Array {
   return writer.copy();
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the bytes are not a valid mark. */
 export function decodeMark(value: Uint8Array): Mark {
   const reader = new ByteReader(value);
   const isCertain = reader.varint(1) === 1;

@@ -51,7 +51,7 @@ export function encodeMeta(meta: Meta): Uint8Array {
   return writer.view();
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the bytes are not a valid meta record. */
 export function decodeMeta(bytes: Uint8Array): Meta {
   const reader = new ByteReader(bytes);
   const meta: Meta = {
@@ -92,7 +92,7 @@ export function contextRecord(context: Context, incarnation: Incarnation): Uint8
   return writer.view();
 }
 
-/** Throws `malformed` or `damaged`. */
+/** Throws `malformed` if a row cannot be decoded, or `damaged` if its checksum does not match. */
 export function loadContext(reader: StorageReader): Context {
   const context = new Context();
   let from = CONTEXT;

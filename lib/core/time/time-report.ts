@@ -21,7 +21,7 @@ export function writeTime(writer: ByteWriter, { ms, clockMs, guessMs, errorMs, a
   writer.uint8(trust);
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the bytes are not a valid time report. */
 export function readTime(reader: ByteReader): TimeReport {
   const [ms, clockMs, guessMs] = [reader.uint48(), reader.uint48(), reader.uint48()];
   const [errorMs, ageMs] = [reader.uint48(), reader.uint48()];

@@ -82,7 +82,7 @@ export function writeExtras(writer: ByteWriter, extras: Extras): void {
   }
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if a field cannot be decoded or occurs twice. */
 export function readExtras(reader: ByteReader): Extras {
   const extras: Record<string, unknown> = {};
   const count = reader.varint(FIELDS_MAX);

@@ -43,7 +43,10 @@ export interface MemberGossip {
 export interface LivenessReport {
   /** For each member, the seconds since any node last received a message from it. */
   readonly ages: Uint8Array;
-  /** Members that do not reply to some node, and for how many seconds. `isSure`: the member's machine reported that the process is gone. */
+  /**
+   * Members that do not reply to some node, and for how many seconds. `isSure` is true if the member's machine reported that the process is
+   * gone.
+   */
   readonly missed: readonly { readonly at: number; readonly isSure: boolean; readonly age: number }[];
 }
 
@@ -120,7 +123,7 @@ export function writeMembers(writer: ByteWriter, { hash, list, liveness }: Membe
   }
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the bytes are not valid member gossip. */
 export function readMembers(reader: ByteReader): MemberGossip {
   const hash = reader.fixedChars(8);
   const count = reader.varint(LIST_MAX);
@@ -157,7 +160,7 @@ export function writeCluster(writer: ByteWriter, cluster: ClusterGossip): void {
   writer.uint8(FLAGS.reduce((bits, flag, at) => bits | (cluster[flag] ? 1 << at : 0), 0));
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the bytes are not a valid cluster identity. */
 export function readCluster(reader: ByteReader): ClusterGossip {
   const ids = Array.from({ length: reader.varint(CLUSTER_IDS_MAX) }, () => reader.fixedChars(8));
   const name = reader.text(NAME_BYTES_MAX);
@@ -202,7 +205,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
   }
 }
 
-/** Throws `malformed`. */
+/** Throws `malformed` if the id is not 16 lower-case hexadecimal digits. */
 function charsOf(hex: string): string {
   if (!/^[0-9a-f]{16}$/.test(hex)) throw malformed("an invalid id");
   return incarnationIn(hex);

@@ -18,7 +18,7 @@ const KEY_BYTES = 32;
 const KEY_CHARS_MIN = 32;
 const KEY_CHARS_MAX = 1_024;
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the file cannot be used or does not hold one or two valid keys. */
 export function readClusterKeys(path: string): ClusterKeys {
   const what = "the cluster key file";
   const lines = linesOf(readTextFile(path, what, "owner"));

@@ -28,7 +28,7 @@ export interface TlsIdentity extends TlsTexts {
 
 export const TLS_VERSION_MIN = "TLSv1.3";
 
-/** Throws `invalid`. */
+/** Throws `invalid` if a file cannot be used, or the certificate and the key do not match. */
 export function readTlsFiles(paths: TlsPaths): TlsIdentity {
   const cert = readTextFile(paths.cert, "the certificate", "anybody");
   const key = readTextFile(paths.key, "the certificate's key", "owner");
@@ -41,7 +41,7 @@ export function readTlsFiles(paths: TlsPaths): TlsIdentity {
   }
 }
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the file cannot be read or is not a PEM certificate. */
 export function readTlsCa(path: string): string {
   const ca = readTextFile(path, "the CA's certificate", "anybody");
   try {

@@ -40,7 +40,7 @@ const TOKEN = /^[\w.~+/=-]+$/;
 
 const WHAT = "the token file";
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the file cannot be used or is not a valid token file. */
 export function readTokens(path: string): Tokens {
   const lines = linesOf(readTextFile(path, WHAT, "owner"));
   if (lines.length === 1 && lines[0]!.text === NO_CLIENTS) return { roleOf: () => undefined };

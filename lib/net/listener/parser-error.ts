@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { targetBytesMax } from "../../api/http/exchange/url.ts";
 
-/** For the request line and the headers together. This is Node's default. */
+/** The size limit for the request line and the headers together. This is Node's default. */
 export const HEADERS_BYTES_MAX = 16 * 1024;
 
 interface ParserError extends Error {
@@ -14,14 +14,14 @@ interface ParserError extends Error {
 
 /** Returns the status that was sent, or undefined if none could be. `current` is the response in progress on this socket. */
 export function respondToParserError(error: ParserError, socket: Socket, current: ServerResponse | undefined): number | undefined {
-  // The bad bytes follow a complete request. The client would take a 400 for the response to that request, which is still running.
+  // The bad bytes follow a complete request. The client would mistake a 400 for the response to that request, which is still running.
   if (current !== undefined && current.req.complete && !current.writableFinished && socket.writable) {
     socket.pause();
     current.shouldKeepAlive = false;
     current.once("close", () => socket.destroy(error));
     return undefined;
   }
-  // A second response cannot be sent in the middle of one. After an error below HTTP, such as a failed handshake, none can be read.
+  // Close without a response if one is already being sent, or if the error is below HTTP, such as a failed handshake.
   const isHttpError = error.code === "ERR_HTTP_REQUEST_TIMEOUT" || error.code?.startsWith("HPE_") === true;
   if (!isHttpError || !socket.writable || current?.headersSent === true) {
     socket.destroy(error);
@@ -42,7 +42,10 @@ function describeError({ code, rawPacket }: ParserError, socket: Socket): readon
   return [431, "Request Header Fields Too Large", `the URL and the headers are larger than ${HEADERS_BYTES_MAX} bytes`];
 }
 
-/** Only detectable in a connection's first packet, because later packets do not show where a request begins. */
+/**
+ * Whether the URL is too long. This is only detectable in a connection's first packet, because later packets do not show where a request
+ * begins.
+ */
 function isLongTarget(packet: Uint8Array | undefined, { bytesRead }: Socket): boolean {
   if (packet === undefined || packet.length !== bytesRead) return false;
   const lineEnd = packet.indexOf(0x0a);

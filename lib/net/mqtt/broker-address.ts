@@ -25,7 +25,7 @@ export interface BrokerAddress {
 
 const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "embedded:": 1883 };
 
-/** Throws `invalid`. */
+/** Throws `invalid` if the URL is malformed, or an embedded broker on a non-loopback address has no password. */
 export function readBrokerAddress(input: string): BrokerAddress {
   const text = input.replace(
     /^embedded(?::(\d+))?$/,

@@ -77,7 +77,7 @@ export interface HttpTransport extends Transport {
   close(): Promise<void>;
 }
 
-/** Per peer. Enough for a ping, a push and a repair at the same time. */
+/** The maximum number of connections per peer. Enough for a ping, a push and a repair at the same time. */
 const CONNECTIONS_MAX = 4;
 
 /** The maximum number of queued and running requests per peer. Further messages are dropped, and repair recovers the data. */

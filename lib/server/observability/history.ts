@@ -13,7 +13,7 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
-/** Per peer. Enough for a change every four seconds. */
+/** The maximum number of spans per peer. Enough for a change every four seconds. */
 const SPANS_MAX = 1_000;
 const PEERS_MAX = 64;
 const REPAIRS_MAX = 100;

@@ -72,7 +72,7 @@ export class Leaves {
     }
   }
 
-  /** `isForGood`: the node's disk is gone from now on. */
+  /** `isForGood` is true if the node's disk is gone from now on. */
   onLeft(node: string, isForGood: boolean): void {
     const world = this.#world;
     const disk = world.disks.get(node)!;

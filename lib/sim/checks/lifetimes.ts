@@ -49,7 +49,7 @@ export class Lifetimes {
     this.#errorMs = ERROR_MS + settings.linkMs + settings.diskMs + (faults.some(({ kind }) => SLOW.has(kind)) ? SLOW_ERROR_MS : 0);
   }
 
-  /** Called when a node starts. `isLost`: its only time source is its own clock, which is wrong. */
+  /** Called when a node starts. `isLost` is true if its only time source is its own clock, which is wrong. */
   start(node: string, isLost: boolean): void {
     this.#sure.delete(node);
     if (!isLost) return;

@@ -4,7 +4,7 @@ import type { Disk } from "../world/disk.ts";
 import type { DiskFate } from "../plan.ts";
 import type { World } from "../world/world.ts";
 
-/** `wasHit`: bits flipped while the store was opening, so the damage may have been missed. */
+/** If `wasHit` is true, bits flipped while the store was opening, so the damage may have been missed. */
 export function checkOpening(
   world: World,
   { name, disk }: { readonly name: string; readonly disk: Disk },

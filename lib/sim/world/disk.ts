@@ -118,7 +118,7 @@ export class Disk {
     return this.#rows.has(INDEX + dotKey(incarnation, counter));
   }
 
-  /** Crashes the machine. `kept`: the pending batch has just reached the disk. Returns whether a batch was pending. */
+  /** Crashes the machine. `kept` is true if the pending batch has just reached the disk. Returns whether a batch was pending. */
   crash(kept: boolean): boolean {
     this.#generation++;
     const pending = this.#pending;

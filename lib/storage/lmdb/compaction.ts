@@ -181,7 +181,7 @@ async function copySome(copy: RunningCopy, fresh: Storage): Promise<void> {
   await Promise.all([written, rest(performance.now() - begunMs)]);
 }
 
-/** Throws `disk-full`. */
+/** Throws `disk-full` if the disk has fewer than `needed` bytes free. */
 function checkSpace(folder: string, needed: number): void {
   const free = diskSpace(folder).freeBytes;
   if (free >= needed) return;

@@ -96,7 +96,10 @@ export function freeBytes(file: string): number {
   return diskSpace(dirname(file)).freeBytes;
 }
 
-/** Each large value needs consecutive pages. `isReserve`: demand a page for every change, even if the file has fewer pages in use. */
+/**
+ * Each large value needs consecutive pages. If `isReserve` is true, demand a page for every change, even if the file has fewer pages in
+ * use.
+ */
 function fitsWithFreePages(file: string, free: number, { changes, valueBytes, large }: BatchSize, isReserve = false): boolean {
   const pages = readFreePages(file);
   if (pages === undefined) return false;

@@ -24,7 +24,7 @@ export const BIG = 1;
 export const NO_PAGE = 0xffff_ffff_ffff_ffffn;
 /** Deeper than any tree of 2^48 pages. */
 const DEPTH_MAX = 32;
-/** Pages between two clock readings. */
+/** The number of pages read between two checks of the deadline. */
 const PAGES_PER_CHECK = 256;
 
 /** Describes a structural problem. Undefined if there is none, or if time runs out. */
@@ -173,13 +173,13 @@ class Check {
     }
   }
 
-  /** A record on overflow pages. Its checksum covers the contents. */
+  /** Reads a record from its overflow pages. The contents are not checked here, because the record's checksum covers them. */
   async #overflow({ data, dataBytes }: PageNode): Promise<Buffer> {
     const first = this.#number(data.readBigUInt64LE(0));
     const count = this.#number(data.readBigUInt64LE(16));
     const { pageBytes, lastPage } = this.#meta;
     const needed = Math.floor((HEADER_BYTES - 1 + dataBytes) / pageBytes) + 1;
-    // A value that replaced a larger one keeps all of its pages.
+    // `count` may exceed `needed`: a value that replaced a larger one keeps all pages of the old value.
     if (count < needed || first + count - 1 > lastPage) throw new BrokenPage(`a record on page ${first} has ${count} pages of ${needed}`);
     const head = await this.#read(first);
     if ((head.readUInt16LE(18) & KINDS) !== OVERFLOW || head.readUInt32LE(20) !== count) {
@@ -189,7 +189,10 @@ class Check {
     return readAt(this.#file, first * pageBytes + HEADER_BYTES, dataBytes);
   }
 
-  /** A count, then entries: a page number, 0 for an unused slot, or a negated run length followed by the run's first page. */
+  /**
+   * Checks one record of the free list. It holds a count, then entries: a page number, 0 for an unused slot, or a negated run length
+   * followed by the run's first page.
+   */
   #checkFree(list: Buffer): void {
     const places = list.length >= 8 ? Number(list.readBigInt64LE(0)) : -1;
     if (places < 0 || 8 * (places + 1) > list.length) throw new BrokenPage("the list of free pages has a wrong length");

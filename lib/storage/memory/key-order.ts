@@ -31,7 +31,7 @@ const BLOCK_KEYS_MAX = 512;
 const BLOCK_KEYS_MERGE = BLOCK_KEYS_MAX / 2;
 
 export function createKeyOrder(): KeyOrder {
-  /** By first byte. */
+  /** One list of blocks for each possible first byte of a key. */
   const lists: StorageKey[][][] = Array.from({ length: 256 }, () => []);
   return {
     add: (key) => addKey(listOf(lists, key), key),

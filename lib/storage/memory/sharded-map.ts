@@ -2,13 +2,13 @@
  * A map that grows without long pauses: 256 small maps, selected by a hash of the end of the key.
  *
  * A JavaScript Map rehashes all entries when it doubles, which blocks for a third of a second at a million keys. Equal shards would all
- * double at about the same time. Their shares therefore range from one to two, which spreads the rehashing evenly.
+ * double at about the same time. The shards therefore differ in size, by up to a factor of two, which spreads the rehashing evenly.
  */
 import type { StorageKey } from "../../core/ports.ts";
 
 const SHARDS = 256;
 
-/** The length of a dot. Keys of one kind mostly differ within their last 12 characters. */
+/** How many characters at the end of a key are hashed. This is the length of a dot (a write's id). Similar keys mostly differ there. */
 const CHARS = 12;
 /** The FNV-1a constants. */
 const [BASIS, PRIME] = [0x811c_9dc5, 0x0100_0193];

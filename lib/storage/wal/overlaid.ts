@@ -27,7 +27,7 @@ export class Overlaid {
     this.#hidden = hidden;
   }
 
-  /** `isBack`: the last rows of the range, in descending order. */
+  /** If `isBack` is true, returns the last rows of the range, in descending order. */
   page(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
     if (!this.#tables.some((table) => table.mayKnow(from, to)) && !this.#hidden.some((key) => from <= key && key < to))
       return this.#read(from, to, limit, isBack);

@@ -301,7 +301,10 @@ class LoggedStorage implements WalStorage {
     return true;
   }
 
-  /** Starts a checkpoint of the active segment and switches to the other, which must be checkpointed already. `isFull`: more writes are expected. */
+  /**
+   * Starts a checkpoint of the active segment and switches to the other, which must be checkpointed already. `isFull` is true if more
+   * writes are expected.
+   */
   #switchSegments(isFull: boolean): void {
     // Reuse the large memtable only while bursts continue.
     [this.#older, this.#fresh] = [this.#fresh, isFull ? this.#older : new Memtable()];

@@ -83,7 +83,7 @@ function clockFindings(name: string, { clock }: NodeReport): Finding[] {
 function differences({ nodes }: Cluster): Finding[] {
   const { odd, forMs } = findOutliers(nodes);
   return odd.map((node): Finding => {
-    // A node can only be compared with a peer. If the queried node is the outlier, any peer will do.
+    // The queried node runs the comparison, and cannot compare with itself. If it is the outlier, use any peer that is up.
     const peer = node.asked === true ? nodes.find((other) => other.asked !== true && isUp(other))! : node;
     const what = `${nameOf(node)} has been out of sync for ${duration(forMs)}`;
     return { what, isBad: false, text: progressOf(node, nodes), button: { does: "compare", peer: peer.address } };

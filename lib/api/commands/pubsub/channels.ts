@@ -50,7 +50,7 @@ export interface Subscriptions {
   close(): void;
 }
 
-/** Per client. */
+/** The maximum number of channels and patterns per client. */
 const SUBSCRIPTIONS_MAX = 10_000;
 
 interface Pattern {

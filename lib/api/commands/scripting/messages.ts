@@ -32,10 +32,10 @@ export interface WorkerData {
   readonly signal: Int32Array;
 }
 
-/** Twice the largest value that a node can store. */
+/** The size limit of a message: twice the largest value that a node can store. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Charged for each element, so that the byte limits also bound the number of objects. */
+/** The overhead added to the size of each element, so that the byte limits also bound the number of objects. */
 export const ELEMENT_BYTES = 64;
 
 export function sizeOf(value: Value): number {

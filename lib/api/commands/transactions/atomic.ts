@@ -8,7 +8,7 @@ import { createDraft } from "./draft.ts";
 
 /**
  * `body` may span many event loop iterations, and is called again with a new draft after a conflict. If it rejects, nothing is written.
- * `keys` are the keys that it is expected to use. They only select its queues: every key that it reads is validated.
+ * The transaction waits behind others that use any of `keys`. The list need not be complete: every key that `body` reads is validated.
  */
 export async function runAtomically(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
   const committed = await store.changes.transact(keys.map(String), async (snapshot) => {

@@ -57,7 +57,7 @@ const ESCAPED_LETTER = /%(?:[46][1-9a-f]|[57][0-9a])/gi;
 
 /**
  * A Hono app that routes on the raw path. By default Hono routes on the normalised URL, where `/v1/kv/%2e%2e/x` is `/v1/x`, so a request
- * could reach another key or route than the one it names. Only under /v1 may the letters of a route's name be escaped.
+ * could reach another key or route than the one it names. Percent-encoded letters are decoded for routing, but only under /v1.
  */
 export function createHono(): Hono<HttpEnv> {
   return new Hono<HttpEnv>({

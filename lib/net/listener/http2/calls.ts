@@ -4,7 +4,7 @@ import type { Http2Request, Http2Response } from "./messages.ts";
 /** The gRPC status codes that are needed before the gRPC library is loaded. */
 export const GRPC_CODES = { deadlineExceeded: 4, tooLarge: 8, unimplemented: 12, unavailable: 14 } as const;
 
-/** `isOverloaded`: the listener has too many connections or requests. */
+/** `isOverloaded` is true if the listener has too many connections or requests. */
 export type GrpcHandler = (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
 
 export function isGrpcCall({ headers }: Http2Request): boolean {

@@ -13,7 +13,7 @@ export interface Http2Options extends Http2DeadlinesOptions {
   readonly requestsMax: number;
   /** The connection arrived over the connection limit, which is still exceeded. */
   readonly isOverLimit: (socket: Socket) => boolean;
-  /** `isOverloaded`: the listener has too many connections or requests. */
+  /** `isOverloaded` is true if the listener has too many connections or requests. */
   readonly onRequest: (incoming: Http2Request, outgoing: Http2Response, isOverloaded: boolean) => void;
 }
 

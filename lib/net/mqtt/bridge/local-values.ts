@@ -38,7 +38,7 @@ export class LocalValues {
     this.#options = options;
   }
 
-  /** Throws `damaged`. */
+  /** Throws `damaged` if the key's stored record is corrupt. */
   of(key: string): LocalKey {
     const { storage, policies, nowMs } = this.#options;
     const now = nowMs();

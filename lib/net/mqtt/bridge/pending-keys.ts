@@ -45,7 +45,7 @@ export class PendingKeys {
     return this.#keys.has(key);
   }
 
-  /** `isStandby`: another node publishes, so the oldest key may be dropped on overflow. */
+  /** If `isStandby` is true, another node publishes, so the oldest key may be dropped on overflow. */
   add(key: string, nowMs: number, isStandby: boolean): void {
     this.#keys.delete(key);
     this.#keys.set(key, nowMs);

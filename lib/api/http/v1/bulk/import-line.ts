@@ -19,7 +19,7 @@ export interface WantedValue {
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
   readonly merge?: Merge | undefined;
-  /** By property name. */
+  /** The time to live of each expiring property, keyed by its name. */
   readonly fieldTtlsMs?: ReadonlyMap<string, number> | undefined;
 }
 
