@@ -157,8 +157,8 @@ function createPost(
       } catch (error) {
         const cause = error instanceof Error ? error.cause : undefined;
         if (!(cause instanceof ClientError) || !TRANSIENT.has(cause.code)) throw error;
-        // A mistyped address should fail at once.
-        if (!hasAnswered && cause.code === "unreachable") throw error;
+        // A mistyped address should fail at once. A node that received the request and then stopped was not mistyped.
+        if (!hasAnswered && cause.code === "unreachable" && !(hasFailover && cause.mayBeStored)) throw error;
         failingSinceMs ??= performance.now();
         const mayDoubleCount = hasFailover && !dryRun && cause.mayBeStored && body.includes('"merge":"counter"');
         if (mayDoubleCount || performance.now() - failingSinceMs > RETRY_FOR_MS) throw resumeAdvice(cause, tally, mayDoubleCount);

@@ -65,7 +65,7 @@ interface Received {
   readonly atMost: number;
 }
 
-const NOT_READY = "this node is still building its sketch; try again in some seconds";
+const NOT_READY = "this node is still building its sketch; try again in a few seconds";
 
 export class Comparer {
   readonly #store: Store;
@@ -125,7 +125,7 @@ export class Comparer {
     const { summary } = answer;
     if (!this.#sketches.isReady) return this.#end(failed(run, NOT_READY));
     if (answer.sketch === undefined || summary === undefined)
-      return this.#end(failed(run, "it is still building its sketch; try again in some seconds"));
+      return this.#end(failed(run, "it is still building its sketch; try again in a few seconds"));
     const theirs = absoluteOf(answer.context, run.sentContext);
     const atMost = differencesAtMost(this.#store, { context: theirs, count: summary.count });
     try {
