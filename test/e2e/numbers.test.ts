@@ -55,14 +55,15 @@ test.serial("an extension survives a cut that outlasts the old deadline, for eve
   const [a, b] = redis;
   const keys = ["string", "counter", "hash", "set"];
   await Promise.all([a.set("string", "s"), a.incrby("counter", 100), a.hset("hash", "f", "v"), a.sadd("set", "m")]);
-  for (const key of keys) await a.expire(key, 5);
-  await sameHash(nodes);
+  await Promise.all(keys.map((key) => a.expire(key, 8)));
+  // The store hash does not cover deadlines, so wait for the TTLs themselves.
+  await expect("both nodes to have the TTLs", async (client) => (await Promise.all(keys.map((key) => client.ttl(key)))).every((s) => s > 0));
   cluster.cut();
   for (const key of keys) t.is(await b.expire(key, 1_000), 1);
   await waitFor("the first node to remove the expired keys", async () => (await nodes[0]!.status())?.keys === 0, { nodes });
   cluster.heal();
   await expect("the keys to be back with the longer TTL", async (client) =>
-    (await Promise.all(keys.map((key) => client.ttl(key)))).every((seconds) => seconds > 5),
+    (await Promise.all(keys.map((key) => client.ttl(key)))).every((seconds) => seconds > 8),
   );
   t.deepEqual([await a.mget("string", "counter"), await a.hgetall("hash"), await a.smembers("set")], [["s", "100"], { f: "v" }, ["m"]]);
 });
