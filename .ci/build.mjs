@@ -7,15 +7,17 @@ import { buildBrowserFiles } from "./browser-files.mjs";
 const ENTRY_POINTS = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
 
 rmSync("dist", { recursive: true, force: true });
-tsc(".ci/tsconfig.build.json");
+tsc(".ci/tsconfig.build.json", "--emitDeclarationOnly");
+// The declarations keep their comments for editors. The JavaScript is almost a megabyte smaller without them.
+tsc(".ci/tsconfig.build.json", "--declaration", "false", "--removeComments", "--noCheck");
 // The client and the adapters also ship as CommonJS, because Jest and older bundlers cannot require() ES modules.
 tsc(".ci/tsconfig.commonjs.json");
 writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');
 removeUnreachableDeclarations();
 buildBrowserFiles();
 
-function tsc(project) {
-  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project], { stdio: "inherit" });
+function tsc(project, ...flags) {
+  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project, ...flags], { stdio: "inherit" });
   if (status !== 0) process.exit(status ?? 1);
 }
 

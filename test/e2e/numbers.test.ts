@@ -57,7 +57,9 @@ test.serial("an extension survives a cut that outlasts the old deadline, for eve
   await Promise.all([a.set("string", "s"), a.incrby("counter", 100), a.hset("hash", "f", "v"), a.sadd("set", "m")]);
   await Promise.all(keys.map((key) => a.expire(key, 8)));
   // The store hash does not cover deadlines, so wait for the TTLs themselves.
-  await expect("both nodes to have the TTLs", async (client) => (await Promise.all(keys.map((key) => client.ttl(key)))).every((s) => s > 0));
+  await expect("both nodes to have the TTLs", async (client) =>
+    (await Promise.all(keys.map((key) => client.ttl(key)))).every((s) => s > 0),
+  );
   cluster.cut();
   for (const key of keys) t.is(await b.expire(key, 1_000), 1);
   await waitFor("the first node to remove the expired keys", async () => (await nodes[0]!.status())?.keys === 0, { nodes });
