@@ -56,7 +56,11 @@ export class LuaThread {
     if (isNew) await instance.receive();
     const startMs = (this.busySinceMs = performance.now());
     // This timer also keeps the process alive while the job runs.
-    const timer = setTimeout(() => instance.stop(timedOut()), budget.timeMs);
+    const timer = setTimeout(() => {
+      // A timer may fire a fraction of a millisecond early, which would leave time for the next script.
+      budget.timeMs = 0;
+      instance.stop(timedOut());
+    }, budget.timeMs);
     try {
       instance.send(job);
       for (;;) {
