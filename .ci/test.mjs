@@ -2,7 +2,7 @@
  * `npm test`: runs every check and ends with "N passed, N failed". Each ava test counts as one, and so does each other step.
  * `npm run test:quick` runs only the tests of pure code.
  */
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 
@@ -12,6 +12,8 @@ const PURE_TESTS = ["dist/test/core/**", "dist/test/cluster/**"];
 
 // Node parses these certificates at every start, and the tests only talk to loopback.
 delete process.env.NODE_EXTRA_CA_CERTS;
+process.env.SEED ??= String(seedOfCommit());
+console.log(`SEED=${process.env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
 
 for (const folder of ["cmd", "lib", "test", "examples"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
@@ -30,6 +32,12 @@ if (process.argv.includes("--quick")) {
 }
 console.log(`\n${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`);
 process.exitCode = total.failed === 0 ? 0 : 1;
+
+/** Each commit tries new random cases, and CI tries the same ones as the commit's author. Outside a git checkout the seed is random. */
+function seedOfCommit() {
+  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], { encoding: "utf8" });
+  return status === 0 ? parseInt(stdout.slice(0, 7), 16) : Math.floor(Math.random() * 2 ** 28);
+}
 
 async function checkSources() {
   await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);

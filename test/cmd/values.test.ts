@@ -2,7 +2,7 @@
 import test from "ava";
 import fc from "fast-check";
 import { jsonSyntaxError, valueOfFile, toFileBytes } from "../../cmd/cli/values.ts";
-import { anyCharacter } from "../support/property.ts";
+import { anyCharacter, holds } from "../support/property.ts";
 
 const space = fc.constantFrom("", " ", "\n", "\r\n", "\n\n", "\t");
 const json = fc.tuple(space, fc.json(), space).map((parts) => Buffer.from(parts.join("")));
@@ -10,7 +10,8 @@ const text = fc.tuple(fc.string({ unit: anyCharacter }), space).map((parts) => B
 const bytes = fc.uint8Array().map((array) => Buffer.from(array));
 
 test("any file is written out as it was read", (t) => {
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.oneof(json, text, bytes), (file) => {
       t.deepEqual(Buffer.from(toFileBytes(valueOfFile(file))), file);
     }),

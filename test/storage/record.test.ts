@@ -4,6 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { DamagedRecordError } from "../../lib/core/rows/damaged.ts";
 import { seal, unseal, unsealCopy } from "../../lib/storage/lmdb/record.ts";
+import { holds } from "../support/property.ts";
 
 test("record: the format is stable", (t) => {
   t.is(seal("key", Buffer.from("value")).toString("hex"), "e6f355c676616c7565");
@@ -11,7 +12,8 @@ test("record: the format is stable", (t) => {
 
 test("record: CRC-32 over the key's bytes and the value's, for values of any length", (t) => {
   const key = fc.array(fc.nat(255), { minLength: 1, maxLength: 40 }).map((codes) => String.fromCharCode(...codes));
-  fc.assert(
+  holds(
+    t,
     fc.property(key, fc.uint8Array({ maxLength: 200 }), (name, value) => {
       const record = seal(name, value);
       t.is(record.readUInt32LE(0), crc32(Buffer.concat([Buffer.from(name, "latin1"), value])));

@@ -1,17 +1,27 @@
 /**
  * Runs fast-check properties as tests, and prints the seed and the shrunk counterexample on failure. Inside a property, use node:assert: a
  * failing assertion on ava's `t` would hide both.
+ *
+ * SEED=n replays a run. PROPERTY_RUNS=20 tries twenty times as many cases.
  */
 import type { ExecutionContext } from "ava";
 import fc from "fast-check";
 
+export const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
+
+const RUNS_FACTOR = Number(process.env["PROPERTY_RUNS"] ?? 1);
+
+function withDefaults<T>({ seed = SEED, numRuns = 100, ...others }: fc.Parameters<T>): fc.Parameters<T> {
+  return { ...others, seed, numRuns: Math.ceil(numRuns * RUNS_FACTOR), includeErrorInReport: true };
+}
+
 export function holds<T>(t: ExecutionContext, property: fc.IProperty<T>, parameters: fc.Parameters<T> = {}): void {
-  const details = fc.check(property, { ...parameters, includeErrorInReport: true });
+  const details = fc.check(property, withDefaults(parameters));
   t.false(details.failed, fc.defaultReportMessage(details));
 }
 
 export async function holdsAsync<T>(t: ExecutionContext, property: fc.IAsyncProperty<T>, parameters: fc.Parameters<T> = {}): Promise<void> {
-  const details = await fc.check(property, { ...parameters, includeErrorInReport: true });
+  const details = await fc.check(property, withDefaults(parameters));
   t.false(details.failed, await fc.asyncDefaultReportMessage(details));
 }
 

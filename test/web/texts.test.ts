@@ -25,7 +25,7 @@ import {
 } from "../../lib/web/see/story.ts";
 import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
-import { holds } from "../support/property.ts";
+import { SEED, holds } from "../support/property.ts";
 
 test("paging through the key tree lists every key exactly once", (t) => {
   const key = fc
@@ -166,7 +166,7 @@ test("fingerprints are deterministic, and differ in colour and word when shown t
 
 test("curl commands survive shell quoting for any input", (t) => {
   const word = fc.string({ unit: "grapheme", maxLength: 20 }).filter((text) => !text.includes("\0"));
-  const requests = fc.sample(fc.tuple(word, word), 200).map(([value, path]) => {
+  const requests = fc.sample(fc.tuple(word, word), { numRuns: 200, seed: SEED }).map(([value, path]) => {
     return { method: "PUT", path: `v1/kv/${encodeURIComponent(path)}`, headers: { "X-A": `"${value}"` }, body: `@${value}` } as const;
   });
   // Use one shell for all commands. The fake curl prints its arguments, then an empty one as a separator.

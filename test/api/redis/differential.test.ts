@@ -4,13 +4,12 @@ import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { startTestNode } from "../../support/nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
 import { anyProgram, type Step } from "./random-commands.ts";
 import { connectResp, type Send } from "./resp-client.ts";
 
-const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
 const RUNS = Number(process.env["RUNS"] ?? 100);
 
 /** Returns a function that opens a connection to each server. */

@@ -10,6 +10,7 @@ import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, until } from "../../support/nodes.ts";
 import { connectResp, itemsOf, type Resp, type Send } from "./resp-client.ts";
 import { findAnomaly, type Committed } from "./serial-order.ts";
+import { SEED } from "../../support/property.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
@@ -118,7 +119,7 @@ const peerClient =
   };
 
 test("MULTI, WATCH and scripts are serializable alongside HTTP writers and a peer", async (t) => {
-  const seed = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
+  const seed = SEED;
   t.log(`SEED=${seed} repeats the transactions, though not their timing`);
   const nodes = await startCluster(t, 2);
   const [node, peer] = [nodes[0]!, nodes[1]!];

@@ -3,6 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { Contents, type Filling } from "../../../lib/client/sdk/mirror.ts";
+import { holds } from "../../support/property.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
@@ -57,7 +58,7 @@ test("the mirror converges to the store, and is never emptied during a reload", 
     t.false(contents.isFilling);
     t.deepEqual([...contents.shown].sort(), [...store].sort());
   });
-  fc.assert(run, { numRuns: 2_000 });
+  holds(t, run, { numRuns: 2_000 });
 });
 
 test("keysMax is enforced for listed and for watched keys", (t) => {

@@ -4,11 +4,13 @@ import fc from "fast-check";
 import { connect } from "../../../lib/client/sdk/connect.ts";
 import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/client/sdk/json-text.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { holdsAsync, holds } from "../../support/property.ts";
 
 const json = fc.tuple(fc.jsonValue(), fc.constantFrom(undefined, 1)).map(([value, indent]) => JSON.stringify(value, undefined, indent));
 
 test("arrays and objects can be split and rejoined", (t) => {
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.array(json), fc.array(fc.string()), (texts, names) => {
       const space = [" ", ""][texts.length % 2];
       t.deepEqual(slicesOf(`${space}[${texts.join(`${space},`)}${space}]`), texts);
@@ -20,7 +22,8 @@ test("arrays and objects can be split and rejoined", (t) => {
 });
 
 test("valuesAsTexts changes only properties named value", (t) => {
-  fc.assert(
+  holds(
+    t,
     fc.property(json, fc.string(), (text, other) => {
       const received = valuesAsTexts(`{"entries": [{"key":${JSON.stringify(other)}, "value" : ${text}, "a":["value"]}],"n":1.0}`);
       t.deepEqual(JSON.parse(received), { entries: [{ key: other, value: ` ${text}`, a: ["value"] }], n: 1 });
@@ -40,7 +43,8 @@ async function elementsOf(text: string, sizes: readonly number[] = [1]): Promise
 
 test("a streamed array parses the same for any chunking, and truncation is an error", async (t) => {
   const chunkSizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 });
-  await fc.assert(
+  await holdsAsync(
+    t,
     fc.asyncProperty(fc.array(json, { maxLength: 6 }), chunkSizes, fc.constantFrom("", "\n", "  "), async (texts, sizes, space) => {
       t.deepEqual(await elementsOf(`${space}[${texts.join(`${space},${space}`)}${space}]${space}`, sizes), texts);
     }),

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { canonicalJson, jsonDepthMax, parsePair, parsePairs, validateJson } from "../../../lib/core/json/json.ts";
-import { anyCharacter } from "../../support/property.ts";
+import { anyCharacter, holds } from "../../support/property.ts";
 
 function minify(text: string): string {
   const read = validateJson(text);
@@ -108,7 +108,8 @@ const tricky = fc.dictionary(fc.constantFrom("__proto__", "constructor", "toStri
 const value = fc.oneof(anyValue, tricky).filter((one) => !/\\ud[89a-f]/i.test(JSON.stringify(one)));
 
 test("what JSON.stringify writes is accepted, and minified back to itself", (t) => {
-  fc.assert(
+  holds(
+    t,
     fc.property(value, fc.constantFrom("", " ", "\t", "\n  "), (one, indent) => {
       const read = validateJson(JSON.stringify(one, null, indent));
       t.true(read.ok && read.text === JSON.stringify(one), read.ok ? read.text : read.problem);
@@ -166,7 +167,8 @@ const soup = fc.array(fc.constantFrom(...pieces), { maxLength: 9 }).map((parts) 
 
 test("agrees with JSON.parse, except for the four stricter rules", (t) => {
   const counts = { refuse: 0, accept: 0 };
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.oneof(broken, soup, fc.string()), (text) => {
       const read = validateJson(text);
       counts[parses(text) ? "accept" : "refuse"] += 1;
@@ -192,7 +194,8 @@ function disguise(one: unknown, coin: () => boolean): string {
 }
 
 test("the canonical form ignores the order of properties and escaping, and is its own canonical form", (t) => {
-  fc.assert(
+  holds(
+    t,
     fc.property(value, fc.infiniteStream(fc.boolean()), (one, coins) => {
       const coin = (): boolean => coins.next().value as boolean;
       const plain = canonicalJson(JSON.stringify(one));
@@ -278,7 +281,8 @@ test("an array of pairs", (t) => {
 
 test("pairs survive: any keys and values, with any indent", (t) => {
   const key = fc.string({ unit: anyCharacter });
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.array(fc.record({ key, value })), fc.constantFrom("", "  "), (pairs, indent) => {
       const read = parsePairs(JSON.stringify(pairs, null, indent));
       t.deepEqual(read, { ok: true, pairs: pairs.map((pair) => ({ key: pair.key, valueText: JSON.stringify(pair.value) })) });

@@ -2,6 +2,7 @@
 import test from "ava";
 import fc from "fast-check";
 import { parsePairs, plainPair } from "../../../lib/core/json/json.ts";
+import { holds } from "../../support/property.ts";
 
 test("the fast path parses a simple pair like the scanner", (t) => {
   for (const value of ['"x"', '""', '"a b!#[]~{}"', "0", "-0", "-17", "9007199254740993", "true", "false", "null"])
@@ -38,7 +39,8 @@ test("any pair that the fast path returns equals the scanner's result", (t) => {
   ];
   const anything = fc.array(fc.constantFrom(...parts), { maxLength: 9 }).map((some) => some.join(""));
   const nearly = fc.tuple(anything, anything).map(([key, value]) => `{"key":"${key}","value":${value}}`);
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.oneof(anything, nearly), (text) => {
       const pair = plainPair(text);
       if (pair !== undefined) t.deepEqual(parsePairs(text), { ok: true, pairs: [pair] });

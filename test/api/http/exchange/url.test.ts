@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { parseTarget, targetBytesMax } from "../../../../lib/api/http/exchange/url.ts";
-import { anyCharacter } from "../../../support/property.ts";
+import { anyCharacter, holds } from "../../../support/property.ts";
 
 function read(target: string): unknown {
   const parsed = parseTarget(target);
@@ -94,7 +94,8 @@ test("the length is limited, also when an escape would make the text shorter", (
 
 test("any printable key survives a round trip through a segment, the query and URLSearchParams", (t) => {
   const text = fc.string({ unit: anyCharacter, maxLength: 50 }).filter((one) => !/[\u0000-\u001f\u007f]/.test(one));
-  fc.assert(
+  holds(
+    t,
     fc.property(text, fc.array(text, { minLength: 1, maxLength: 3 }), (key, path) => {
       const target = `/k/${path.map(encodeURIComponent).join("/")}?key=${encodeURIComponent(key)}`;
       t.deepEqual(read(target), [["k", ...path], { key }]);
@@ -106,7 +107,8 @@ test("any printable key survives a round trip through a segment, the query and U
 test("a segment decodes to exactly its escaped bytes, so different keys never collide", (t) => {
   const pieces = ["%", "2", "5", "e", "F", "/", ".", "%2F", "%2e", "%ff", "%c3%a9", "%25", "+", "a", "?", "&", "=", "#", "\u00e9", " "];
   let taken = 0;
-  fc.assert(
+  holds(
+    t,
     fc.property(fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 8 }), (parts) => {
       const target = `/${parts.join("")}`;
       const parsed = parseTarget(target);
