@@ -36,6 +36,14 @@ export type ErrorCode =
   | "condition-failed"
   /** This node has not yet received the writes that the client has seen on another node. */
   | "behind"
+  /** The key is not stored on this node. Nothing was read or written. */
+  | "elsewhere"
+  /** The nodes that store the key cannot be reached; the message names them. Nothing was written. */
+  | "unavailable"
+  /** A write was sent on and not answered. It may or may not have been applied, so it must not be retried blindly. */
+  | "unknown-outcome"
+  /** Keys that must change atomically are not stored together. Nothing was written. */
+  | "cross-slot"
   /** A peer did not reply, or its reply violated the protocol. */
   | "peer-failed";
 

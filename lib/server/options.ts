@@ -6,6 +6,7 @@ import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
+import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";
 import { ENTRY_BYTES_MAX } from "../core/store/capacity.ts";
 import { readBrokerAddress } from "../net/mqtt/broker-address.ts";
@@ -56,6 +57,8 @@ export interface NodeOptions {
   readonly folder?: string | undefined;
   /** An open storage to use instead of a folder or memory. The node closes it on shutdown. */
   readonly storage?: Storage | undefined;
+  /** Sends some keys to a store of the caller's own, ahead of agreement and the ring. For tests and experiments. */
+  readonly router?: KeyRouter | undefined;
   /** The maximum size of a value: 1 MiB by default, 8 MiB at most. */
   readonly valueBytesMax?: number | undefined;
   readonly pingEveryMs?: number | undefined;

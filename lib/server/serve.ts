@@ -51,6 +51,7 @@ import { readMembersFile, writeMembersFile } from "./members-file.ts";
 import { createNodeMetrics, type MetricsDeps } from "./observability/metrics.ts";
 import { createObserver } from "./observability/observer.ts";
 import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
+import { createRouting } from "./routing.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { combineListeners } from "./peer-listener.ts";
 import { EventCounters } from "./observability/counters.ts";
@@ -298,13 +299,20 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   );
   const valueBytesMax = options.valueBytesMax ?? VALUE_BYTES_MAX;
   const kv = createKv({ node, storage, clock, name, address, valueBytesMax, later, sideOf: (peer) => links.sideOf(peer) });
-  const clientsKv = withoutWritesWhen(isStopping, kv);
+  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router]);
+  const clientsKv = routing.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links });
   const { reserve } = node.reservations;
-  const forCommands = { kv: clientsKv, reserve, policies: store.policies, members: () => replica.membership.members() };
+  const forCommands = {
+    kv: clientsKv,
+    router: routing.router,
+    reserve,
+    policies: store.policies,
+    members: () => replica.membership.members(),
+  };
   const commands = createCommands({ ...parts, ...forCommands, clock, later, transport });
   links.begin();
-  return { node, kv, clientsKv, valueBytesMax, links, broker, round, pace, counters, observer, members, commands, failed };
+  return { node, kv, clientsKv, routing, valueBytesMax, links, broker, round, pace, counters, observer, members, commands, failed };
 }
 
 interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
@@ -362,7 +370,7 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const { address, log, access, server, store } = parts;
   const { clientsKv, round, valueBytesMax, commands } = core;
   const { inbox, takePairs } = core.links;
-  const clients = { kv: clientsKv, policies: store.policies, log, gate: round.gate, valueBytesMax, stopping };
+  const clients = { kv: clientsKv, router: core.routing.router, policies: store.policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };

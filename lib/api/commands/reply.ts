@@ -72,6 +72,10 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
   overloaded: "BUSY",
   stopping: "LOADING",
   "too-few-copies": "NOREPLICAS",
+  elsewhere: "TRYAGAIN",
+  unavailable: "CLUSTERDOWN",
+  "unknown-outcome": "UNKNOWN",
+  "cross-slot": "CROSSSLOT",
 };
 
 /** Undefined for an error that is not meant for the client. */

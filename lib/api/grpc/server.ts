@@ -166,6 +166,9 @@ const CODES: { readonly [code in ErrorCode]?: Code } = {
   "condition-failed": Code.FailedPrecondition,
   "not-allowed": Code.PermissionDenied,
   "disk-full": Code.ResourceExhausted,
+  "cross-slot": Code.InvalidArgument,
+  // Not Unavailable, which clients retry.
+  "unknown-outcome": Code.Unknown,
 };
 
 /** Maps store errors to gRPC statuses, and logs unexpected errors. */

@@ -16,6 +16,11 @@ export interface ProblemKind {
 
 export const PROBLEM_KINDS = {
   invalid: { status: 400, title: "Invalid request", hint: "See /docs or /openapi.json for what this route accepts." },
+  "cross-slot": {
+    status: 400,
+    title: "The keys are not stored together",
+    hint: "Send agreed keys and other keys in separate requests. On a ring, give the keys the same {tag}, or leave out the conditions.",
+  },
   "no-token": { status: 401, title: "Authentication required", hint: "Send Authorization: Bearer with one of this node's tokens." },
   "not-allowed": {
     status: 403,
@@ -51,6 +56,16 @@ export const PROBLEM_KINDS = {
     status: 503,
     title: "This node has not received the writes in the token yet",
     hint: "Try again, use the node that issued the token, or omit the token.",
+  },
+  unavailable: {
+    status: 503,
+    title: "The nodes that store the key cannot be reached",
+    hint: "Nothing was written. Try again, or use another node.",
+  },
+  "unknown-outcome": {
+    status: 504,
+    title: "The outcome of the write is unknown",
+    hint: "The write may have been applied, or may still be. Read the key before you decide whether to repeat it.",
   },
   "disk-full": { status: 507, title: "The node's disk is full", hint: "Free some disk space, or use another node." },
 } as const satisfies Readonly<Record<string, ProblemKind>>;
@@ -101,7 +116,7 @@ export function errorResponseForPath(path: string, status: number, text: string,
   return problemResponse(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
 }
 
-const RETRYABLE: ReadonlySet<ProblemName> = new Set(["overloaded", "stopping", "behind", "damaged"]);
+const RETRYABLE: ReadonlySet<ProblemName> = new Set(["overloaded", "stopping", "behind", "damaged", "unavailable"]);
 
 const KIND_OF_STATUS: Readonly<Record<number, ProblemName>> = {
   401: "no-token",
@@ -131,6 +146,10 @@ const KIND_OF_CODE: Readonly<Record<ErrorCode, ProblemName>> = {
   "too-few-copies": "too-few-copies",
   "condition-failed": "condition-failed",
   behind: "behind",
+  elsewhere: "unavailable",
+  unavailable: "unavailable",
+  "unknown-outcome": "unknown-outcome",
+  "cross-slot": "cross-slot",
   "peer-failed": "peer-failed",
   "not-allowed": "not-allowed",
 };

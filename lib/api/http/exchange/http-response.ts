@@ -71,12 +71,16 @@ const STATUSES: Readonly<Record<ErrorCode, number>> = {
   behind: 503,
   "peer-failed": 502,
   damaged: 503,
+  elsewhere: 503,
+  unavailable: 503,
+  "unknown-outcome": 504,
+  "cross-slot": 400,
   locked: 500,
   foreign: 500,
   "newer-format": 500,
 };
 
-const RETRYABLE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "damaged"]);
+const RETRYABLE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "damaged", "elsewhere", "unavailable"]);
 
 /** Undefined for an error that is not meant for the client. */
 export function httpErrorOf(error: unknown): HttpError | undefined {

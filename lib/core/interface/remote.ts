@@ -1,0 +1,123 @@
+/**
+ * Keys that are not stored on this node: agreed keys, which etcd holds, and the partitions of the ring that other nodes hold.
+ *
+ * A `KeyRouter` says where a key is, and a `RemoteKv` reads and writes it there. Calls reject with a ConcordError:
+ * - `unavailable`: the source cannot be reached, and a write is known NOT to have been applied. The message names who is missing.
+ * - `unknown-outcome`: a write was sent and not answered. It may have been applied, or may still be. Nobody may retry it.
+ * - any code that `Kv` uses, such as `invalid` or `condition-failed`, with `operation` and `tokens` as `Kv` sets them.
+ *
+ * A source that cannot be reached never reads as an absent key or an empty page. Every call ends within a few seconds.
+ */
+import type {
+  KvCount,
+  KvCountOptions,
+  KvEvent,
+  KvHolder,
+  KvListing,
+  KvListOptions,
+  KvOperation,
+  KvRangeOptions,
+  KvReceipt,
+  KvValue,
+  KvWhy,
+  KvWriteOptions,
+} from "./kv.ts";
+
+export interface RemoteReadOptions {
+  /** The number of copies to read, as in `Kv.refresh`. A linearizable source may ignore it, and `token` too. */
+  readonly copies?: number | undefined;
+  /** The token of an earlier read or write of the key, which the result must include. Only with a single key. */
+  readonly token?: string | undefined;
+  /** Also returns the unmerged values. */
+  readonly withSiblings?: boolean | undefined;
+}
+
+export interface RemoteSnapshot {
+  /** For each key: its value, or undefined if it does not exist. */
+  readonly values: readonly (KvValue | undefined)[];
+  /** For each key: what `Kv.siblings` returns. If it is left out, each key has only the value in `values`. */
+  readonly siblings?: readonly (readonly KvValue[])[] | undefined;
+  /** The number of copies that were read. */
+  readonly copies: number;
+}
+
+export interface RemoteWriteOptions extends KvWriteOptions {
+  /** Also returns the resulting values, such as the sum after an increment. */
+  readonly withValues?: boolean | undefined;
+}
+
+export interface RemoteReceipt extends KvReceipt {
+  /** For each operation: the key's value after the write. Required with `withValues`. */
+  readonly values?: readonly (KvValue | undefined)[] | undefined;
+}
+
+export interface RemoteRangeOptions extends KvRangeOptions {
+  /** The `revision` of an earlier page: lists the keys as they were then. */
+  readonly revision?: string | undefined;
+}
+
+export interface RemoteListing extends KvListing {
+  /** Set by a source that can list its past states. An export passes it back, and so reads one state in all pages. */
+  readonly revision?: string | undefined;
+}
+
+export interface KeyWatcher {
+  onEvent(event: KvEvent): void;
+  /** Changes may have been missed. Called when events flow again, so that keys which are read after the call are up to date. */
+  onGap(): void;
+}
+
+/** The asynchronous counterpart of `Kv`. It validates keys, values and tokens as `Kv` does, and options mean the same. */
+export interface AsyncKv {
+  /** Reads the keys at one instant. */
+  read(keys: readonly string[], options?: RemoteReadOptions): Promise<RemoteSnapshot>;
+  /**
+   * Applies the operations atomically. They may be of every kind, including increments and touches. A delete with `beside` changes nothing
+   * and only carries its condition.
+   */
+  write(operations: readonly KvOperation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
+  /** Lists only the keys of this source. The cursor is a key or a folder: all before it have been listed. */
+  list(options: RemoteRangeOptions): Promise<RemoteListing>;
+  count(options: KvCountOptions): Promise<KvCount>;
+  conflicts(options: KvListOptions): Promise<KvListing>;
+  why(key: string): Promise<KvWhy>;
+  holders(key: string): Promise<KvHolder[]>;
+}
+
+/** One place where keys are stored. */
+export interface RemoteKv extends AsyncKv {
+  /** A write may not mix `agreed` keys with others. A write of several `ring` sources is split, unless it must be atomic. */
+  readonly kind: "agreed" | "ring";
+  /** The most keys that one `read` or `write` accepts, and the most bytes of keys and values in one `write`. No limit by default. */
+  readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
+  /**
+   * Has the holder run a Redis command, transaction or script whole: it passes `request` to `CommandRunner.runForwarded`, and returns the
+   * result. Without this method, commands run on this node over a snapshot, and commit with a condition on each key that they read.
+   */
+  runCommands?(request: Uint8Array, options: { readonly isWrite: boolean }): Promise<Uint8Array>;
+}
+
+export interface KeyRouter {
+  /**
+   * The source of the key, or undefined if this node stores it. It is called for every key of every request, so it must be fast, and it
+   * never throws: an unreachable source rejects its calls instead. Keys with the same source object may share one call.
+   */
+  route(key: string): RemoteKv | undefined;
+  /**
+   * The sources that may hold keys with this prefix, for lists and counts. Together with what the local `Kv` lists in the same synchronous
+   * step, they cover each key exactly once. They need not be the objects that `route` returns.
+   */
+  sources(prefix: string): readonly RemoteKv[];
+  /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */
+  covers?(prefix: string): boolean;
+  /**
+   * Keys may share a transaction, a script or a conditional batch only if their slots are equal, wherever they are stored at present.
+   * Without this method, keys of one source may.
+   */
+  slotOf?(key: string): number | undefined;
+  /**
+   * Reports the changes of keys with this prefix that the local `Kv` does not report, and follows keys that move. Returns a function that
+   * stops watching. A change made after this call is either reported or followed by `onGap`.
+   */
+  watch(prefix: string, watcher: KeyWatcher): () => void;
+}

@@ -1,0 +1,29 @@
+/** A node's own `Kv` behind the asynchronous interface. A holder answers forwarded requests with it. */
+import type { Kv } from "../interface/kv.ts";
+import type { AsyncKv } from "../interface/remote.ts";
+
+/** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
+export function localSource(kv: Kv): AsyncKv {
+  return {
+    async read(keys, { copies = 1, token, withSiblings } = {}) {
+      const isRefreshed = copies > 1 || token !== undefined;
+      const counts = isRefreshed ? await Promise.all(keys.map((key) => kv.refresh(key, { copies, token }))) : [];
+      return {
+        values: keys.map((key) => kv.get(key)),
+        siblings: withSiblings === true ? keys.map((key) => kv.siblings(key)) : undefined,
+        copies: counts.length === 0 ? 1 : Math.min(...counts),
+      };
+    },
+    async write(operations, options) {
+      const receipt = await kv.write(operations, options);
+      if (options?.withValues !== true) return receipt;
+      const { changed, tokens, tags, copies } = receipt;
+      return { changed, tokens, tags, copies, values: operations.map(({ key }) => kv.get(key)) };
+    },
+    list: async (options) => kv.list(options),
+    count: async (options) => kv.count(options),
+    conflicts: async (options) => kv.conflicts(options),
+    why: async (key) => kv.why(key),
+    holders: (key) => kv.holders(key),
+  };
+}
