@@ -151,7 +151,7 @@ export class Node {
   }
 
   /** An operator's command. The result is reported as an event. */
-  operate(input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" }>): void {
+  operate(input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" | "report" }>): void {
     this.#notify(input);
   }
 

@@ -56,6 +56,8 @@ export type Input =
    * does. The simulator uses that to test the member list; no command does.
    */
   | { readonly type: "leave"; readonly timeoutMs?: number; readonly withoutProof?: boolean }
+  /** Sets the text that this node's pings carry (node-reports.ts), and sends it to the members that lack it. */
+  | { readonly type: "report"; readonly text: string }
   | { readonly type: "tick" }
   /** Starts a scrub of all stored data. */
   | { readonly type: "scrub"; readonly reason: ScrubReason }

@@ -19,6 +19,7 @@ import type { Pusher } from "../repair/pusher.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
+import { NodeReports } from "./node-reports.ts";
 import type { Reads } from "./reads.ts";
 
 export interface PeerPingsDeps {
@@ -36,6 +37,7 @@ export interface PeerPingsDeps {
 }
 
 export class PeerPings {
+  readonly reports = new NodeReports();
   readonly #deps: PeerPingsDeps;
   readonly #pinger: Pinger;
   readonly #summary = () => this.#deps.store.summary();
@@ -85,6 +87,12 @@ export class PeerPings {
     return this.#pinger.pingThese(idle, this.#summary(), now);
   }
 
+  setReport(text: string, now: Now): Output[] {
+    this.reports.set(text);
+    const members = this.reports.takeUninformed(this.#deps.membership.members());
+    return members.length === 0 ? [] : this.pingIdle(members, now);
+  }
+
   forget(id: string, address: string, now: Now): Output[] {
     return this.#withConsequences(
       [...this.#deps.members.forget(id, address, now), ...this.#pinger.pingThese(this.#deps.membership.members(), this.#summary(), now)],
@@ -100,6 +108,7 @@ export class PeerPings {
     const mine = this.#summary();
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     if (gossip.isForeign !== undefined || members.isLeaving(ping)) return [...before, this.#pinger.answer(ping, mine)];
+    this.reports.receive(ping);
     const isFirst = ping.extras?.hasJustMet === true && !sameSummary(ping.summary, mine);
     const member = isFirst ? this.#deps.membership.findNode({ id: "", instance: ping.instance }) : undefined;
     // Otherwise the difference would be attributed to a write in flight, and the repair would wait for the next ping.
@@ -117,6 +126,7 @@ export class PeerPings {
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     if (gossip.isForeign !== undefined)
       return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, gossip.isForeign, now), now)];
+    this.reports.receive(pong);
     const result = this.#pinger.onPong(from, pong, this.#summary(), now);
     const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;
     const more = this.#onPingResult({ ...result, outputs }, pong, now);

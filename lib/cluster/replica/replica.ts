@@ -171,6 +171,11 @@ export class Replica {
     return this.#freeze.mark;
   }
 
+  /** The text that the member has published with the `report` input. */
+  reportOf(member: { readonly id: string }): string | undefined {
+    return this.#peers.reports.of(member);
+  }
+
   /** The peer of the running repair, if any. */
   get repairingWith(): string | undefined {
     return this.#puller.activePeer;
@@ -208,7 +213,7 @@ export class Replica {
       this.#peers.addressed(this.#withOneContinue(this.#ownDots.withRotationEvents(peer, outputs))),
       now,
     );
-    return this.time.withTime(this.#leave.withHandoff(withMembers), now);
+    return this.time.withTime(this.#leave.withHandoff(this.#peers.reports.withReport(withMembers)), now);
   }
 
   /** Keeps at most one `continue` outstanding. All background tasks share it and run in alternation. */
@@ -251,6 +256,8 @@ export class Replica {
         return this.#peers.forget(input.id, input.address, now);
       case "leave":
         return input.withoutProof === true ? this.#peers.leave(now) : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, now);
+      case "report":
+        return this.#peers.setReport(input.text, now);
       case "tick":
         return this.#onTick(now);
       case "continue":

@@ -32,7 +32,17 @@ export interface Extras {
   readonly mark?: string | undefined;
   /** In a ping: the marks of other nodes whose frozen data the sender holds durably. */
   readonly receipts?: readonly string[] | undefined;
+  /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
+  readonly report?: NodeReport | undefined;
 }
+
+export interface NodeReport {
+  /** Counts the changes since the sender started. */
+  readonly version: number;
+  readonly text: string;
+}
+
+export const REPORT_BYTES_MAX = 32 * 1024;
 
 export const RECEIPTS_MAX = 256;
 
@@ -62,6 +72,14 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
       for (const mark of marks) writer.fixedChars(mark);
     },
     read: (reader) => Array.from({ length: reader.varint(RECEIPTS_MAX) }, () => reader.fixedChars(8)),
+  },
+  report: {
+    number: 80,
+    write(writer, { version, text }) {
+      writer.varint(version);
+      writer.text(text);
+    },
+    read: (reader) => ({ version: reader.varint(Number.MAX_SAFE_INTEGER), text: reader.text(REPORT_BYTES_MAX) }),
   },
 };
 
