@@ -32,6 +32,7 @@ const layers: Readonly<Record<string, Layer>> = {
   "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
   "cluster/node": { from: ["core", "cluster/replica"], node: false },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
+  agree: { from: ["core", "runtime", "net/auth"], node: true },
   storage: { from: ["core"], node: true },
   runtime: { from: ["core"], node: true },
   "net/auth": { from: ["core"], node: true },
@@ -63,7 +64,7 @@ const layers: Readonly<Record<string, Layer>> = {
   web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"], node: false },
   server: {
     from: [
-      ...[...PURE, "cluster/config", "storage", "runtime", "client/sdk"],
+      ...[...PURE, "cluster/config", "storage", "runtime", "client/sdk", "agree"],
       ...["net/auth", "net/transport", "net/listener", "net/mqtt", "api/http", "api/commands", "api/redis", "api/grpc"],
     ],
     node: true,
@@ -91,7 +92,7 @@ const layers: Readonly<Record<string, Layer>> = {
  * Where each library may be imported. A single file means that replacing the library changes only that file. A folder is for libraries that
  * shape all of its files (routes, commands). Unlisted libraries may not be imported by lib or cmd.
  */
-export const libraries: Readonly<Record<string, string>> = {
+export const libraries: Readonly<Record<string, string | readonly string[]>> = {
   "@hono/node-server": "lib/net/listener/adapter.ts",
   "@peculiar/x509": "lib/net/auth/certificates.ts",
   "@valibot/to-json-schema": "lib/api/http/v1/openapi/openapi.ts",
@@ -103,7 +104,7 @@ export const libraries: Readonly<Record<string, string>> = {
   luaparse: "lib/api/commands/scripting/source.ts",
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
-  undici: "lib/net/transport/",
+  undici: ["lib/net/transport/", "lib/agree/client/endpoint.ts"],
   valibot: "lib/api/http/v1/",
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",
@@ -189,8 +190,9 @@ function violationOf(path: string, name: string, layer: Layer, imported: Import)
   const owner = libraries[library] ?? optionalLibraries[library] ?? pageLibraries[library];
   if (owner === undefined)
     return `imports ${library}, which is not in the library table: add it to test/tidy/imports.ts, or remove the import`;
-  const isOwner = owner.endsWith("/") ? path.startsWith(owner) : path === owner;
-  return isOwner ? undefined : `imports ${library}, which only ${owner} may import`;
+  const owners = [owner].flat();
+  const isOwner = owners.some((place) => (place.endsWith("/") ? path.startsWith(place) : path === place));
+  return isOwner ? undefined : `imports ${library}, which only ${owners.join(" and ")} may import`;
 }
 
 function fileViolation(name: string, layer: Layer, target: string, typeOnly: boolean): string | undefined {

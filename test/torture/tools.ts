@@ -4,12 +4,12 @@
  */
 import { spawnSync } from "node:child_process";
 
-/** Each program has the same name as its Debian package. */
-export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell" | "curl" | "redis-server" | "mosquitto";
+/** Each program has the same name as its Debian package, except etcd. */
+export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell" | "curl" | "redis-server" | "mosquitto" | "etcd";
 
 /** Throws if the tool is missing and cannot be installed. */
 export function needTool(tool: Tool): void {
-  needPackage(tool, () => isInstalled(tool));
+  needPackage(tool === "etcd" ? "etcd-server" : tool, () => isInstalled(tool));
 }
 
 /** Like `needTool`, for any package. `isThere` checks whether it is installed. */

@@ -116,7 +116,11 @@ export class EtcdClient {
 
   /** The remaining whole seconds, rounded down, and the seconds granted. Undefined if the lease has ended. */
   async leaseTimeToLive(id: string, options?: CallOptions): Promise<{ readonly seconds: number; readonly granted: number } | undefined> {
-    const raw = await this.#gateway.call<{ TTL?: string; grantedTTL?: string }>("/v3/lease/timetolive", { ID: id }, { ...READ, ...options });
+    const raw = await this.#gateway.call<{ TTL?: string; grantedTTL?: string }>(
+      "/v3/lease/timetolive",
+      { ID: id },
+      { ...READ, ...options },
+    );
     return raw.grantedTTL === undefined ? undefined : { seconds: Number(raw.TTL ?? 0), granted: Number(raw.grantedTTL) };
   }
 

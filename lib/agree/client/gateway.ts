@@ -67,7 +67,15 @@ export class Gateway {
     const { isChange, signal, onMessage } = call;
     const headers: Record<string, string> = call.needsLeader ? { "grpc-metadata-hasleader": "true" } : {};
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs ?? TIMEOUT_MS;
-    const exchange: Exchange = { path, body, headers, isChange, timeoutMs, signal, onMessage: onMessage && ((m) => onMessage(m, endpoint)) };
+    const exchange: Exchange = {
+      path,
+      body,
+      headers,
+      isChange,
+      timeoutMs,
+      signal,
+      onMessage: onMessage && ((m) => onMessage(m, endpoint)),
+    };
     if (this.#options.credentials === undefined) return endpoint.send(exchange);
     for (let isRenewed = false; ; isRenewed = true) {
       const login = (this.#token ??= this.#logIn(endpoint));

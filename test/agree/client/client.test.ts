@@ -79,7 +79,14 @@ test.serial("a watch reports past and new changes, and ends with its signal", as
 test.serial("with a halted etcd, a read is unavailable, a write is unknown, and a watch fails", async (t) => {
   t.teardown(() => etcd.signal("SIGCONT"));
   const onOpen = (): void => etcd.signal("SIGSTOP");
-  const watch = etcd.client.watch({ key: "h", startRevision: 0, onOpen, onEvents() {}, signal: new AbortController().signal, probeMs: 700 });
+  const watch = etcd.client.watch({
+    key: "h",
+    startRevision: 0,
+    onOpen,
+    onEvents() {},
+    signal: new AbortController().signal,
+    probeMs: 700,
+  });
   t.is(await failure(t, watch), "unavailable");
   etcd.signal("SIGSTOP");
   t.is(await failure(t, etcd.client.range({ key: "h" }, { timeoutMs: 700 })), "unavailable");
