@@ -106,7 +106,7 @@ test.serial("members are added as learners, and removed", async (t) => {
 
 test.serial("the client logs in, and logs in again when its token has become invalid", async (t) => {
   const post = async (path: string, body: object): Promise<void> =>
-    t.is((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).status, 200);
+    void t.is((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).status, 200);
   const client = connect(t, { endpoints: [etcd.url], credentials: { user: "root", password: "secret" } });
   t.true((await client.txn(put("auth"))).succeeded, "credentials are harmless while authentication is off");
   await post("user/add", { name: "root", password: "secret" });
