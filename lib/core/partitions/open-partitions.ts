@@ -1,0 +1,70 @@
+/** Opens the stores of a partitioned node. Each copy is checked, and rebuilt if necessary, like a single store. */
+import type { Partition } from "../data/placement.ts";
+import { ConcordError } from "../errors.ts";
+import type { Storage } from "../ports.ts";
+import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { openStore } from "../store/store-open.ts";
+import type { StoreOptions } from "../store/store.ts";
+import {
+  copyAt,
+  decodeCopy,
+  decodePartitionCount,
+  encodeCopy,
+  encodePartitionCount,
+  PARTITION_COUNT,
+  ROWS_END,
+  TABLE,
+  type CopyRecord,
+} from "./partition-rows.ts";
+import { PartitionStores, type OpenedCopy } from "./partition-stores.ts";
+import { PrefixedStorage } from "./prefixed-storage.ts";
+import { allPartitions } from "./slots.ts";
+
+export interface OpenedPartitions {
+  readonly stores: PartitionStores;
+  /** The copies that were rebuilt from their entries, each with the reason. */
+  readonly rebuilt: ReadonlyMap<Partition, string>;
+  /** The copies whose damage was fixed without a rebuild. */
+  readonly healed: ReadonlyMap<Partition, string>;
+}
+
+/** `options` apply to each store. Throws like `openStore`, and `invalid` if the storage has another number of partitions. */
+export async function openPartitions(storage: Storage, options: StoreOptions, partitions: number): Promise<OpenedPartitions> {
+  const stored = storedPartitionCount(storage);
+  if (stored === undefined) await storage.write([{ key: PARTITION_COUNT, value: encodePartitionCount(partitions) }]);
+  else if (stored !== partitions)
+    throw new ConcordError("invalid", `the data is divided into ${stored} partitions, and cannot be opened with ${partitions}`);
+  const copies: OpenedCopy[] = [];
+  const [rebuilt, healed] = [new Map<Partition, string>(), new Map<Partition, string>()];
+  for (const partition of allPartitions(partitions)) {
+    const view = new PrefixedStorage(storage, partition);
+    const record = await recordOf(storage, view);
+    if (record === undefined) continue;
+    // The remaining rows of a half-dropped copy disagree with its totals, which is no damage.
+    const opened = record.state === "dropping" ? undefined : await openStore(view, options);
+    copies.push({ partition, store: opened?.store, ...record });
+    if (opened?.rebuilt !== undefined) rebuilt.set(partition, opened.rebuilt);
+    if (opened?.healed !== undefined) healed.set(partition, opened.healed);
+  }
+  // A damaged table is received again from the peers.
+  const table = valueAt(storage, TABLE);
+  return { stores: new PartitionStores(storage, options, partitions, table === "damaged" ? undefined : table, copies), rebuilt, healed };
+}
+
+/** Undefined if the storage is not partitioned, or if the row is damaged. */
+export function storedPartitionCount(storage: Storage): number | undefined {
+  const row = valueAt(storage, PARTITION_COUNT);
+  return row === undefined || row === "damaged" ? undefined : decodePartitionCount(row);
+}
+
+/** Rows without a readable state may be incomplete, so they count as `filling`. */
+async function recordOf(storage: Storage, view: PrefixedStorage): Promise<CopyRecord | undefined> {
+  const key = copyAt(view.partition);
+  const row = valueAt(storage, key);
+  if (row !== undefined && row !== "damaged") return decodeCopy(row);
+  const { rows, damaged } = readPastDamage(view, "", ROWS_END, 1);
+  if (row === undefined && rows.length === 0 && damaged === undefined) return undefined;
+  const record: CopyRecord = { state: "filling", detail: "" };
+  await storage.write([{ key, value: encodeCopy(record) }]);
+  return record;
+}

@@ -1,0 +1,67 @@
+/**
+ * The storage layout of a partitioned node. Each copy of a partition is a complete store (lib/core/data/layout.ts) under a prefix:
+ *
+ *   P <partition> <row>    a row of that partition's store
+ *   Rc <partition>         the state of this node's copy of the partition
+ *   Rp                     the number of partitions
+ *   Rt                     the layout table (lib/cluster/ring/table.ts)
+ *   Rv                     the progress of an unfinished conversion (conversion.ts)
+ *
+ * The rows of an unpartitioned store start with lower-case letters, so both layouts can share a storage during a conversion.
+ */
+import { bytesOfChars, charsOfBytes, malformed } from "../data/bytes.ts";
+import type { Partition } from "../data/placement.ts";
+import type { StorageKey } from "../ports.ts";
+
+export const PARTITIONED = "P";
+export const PREFIX_BYTES = 2;
+export const PARTITION_COUNT: StorageKey = "Rp";
+export const TABLE: StorageKey = "Rt";
+export const CONVERSION: StorageKey = "Rv";
+
+export function prefixOf(partition: Partition): string {
+  return PARTITIONED + String.fromCharCode(partition);
+}
+
+/** Sorts after all rows of a partition: no kind of row is this byte. */
+export const ROWS_END = "\xff";
+
+/** The length of a row's partition prefix; 0 if it has none. */
+export function prefixBytesOf(key: StorageKey): number {
+  return key.startsWith(PARTITIONED) ? PREFIX_BYTES : 0;
+}
+
+export function copyAt(partition: Partition): StorageKey {
+  return "Rc" + String.fromCharCode(partition);
+}
+
+/** The position of a state in this list is its stored value. */
+const COPY_STATES = ["filling", "ready", "closed", "dropping"] as const;
+
+/** Only a `ready` copy serves clients. */
+export type CopyState = (typeof COPY_STATES)[number];
+
+export interface CopyRecord {
+  readonly state: CopyState;
+  /** A byte string that is stored with the state, such as the mark under which the copy was closed. */
+  readonly detail: string;
+}
+
+export function encodeCopy({ state, detail }: CopyRecord): Uint8Array {
+  return bytesOfChars(String.fromCharCode(COPY_STATES.indexOf(state)) + detail);
+}
+
+/** Throws `malformed`. */
+export function decodeCopy(bytes: Uint8Array): CopyRecord {
+  const state = COPY_STATES[bytes[0] ?? -1];
+  if (state === undefined) throw malformed("an unknown state of a copy");
+  return { state, detail: charsOfBytes(bytes, 1, bytes.length) };
+}
+
+export function encodePartitionCount(partitions: number): Uint8Array {
+  return Uint8Array.of(Math.log2(partitions));
+}
+
+export function decodePartitionCount(bytes: Uint8Array): number {
+  return 2 ** bytes[0]!;
+}

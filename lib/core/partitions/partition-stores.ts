@@ -1,0 +1,214 @@
+/**
+ * The stores of a partitioned node: one per copy of a partition, all on one storage (partition-rows.ts).
+ *
+ * As in a single store, a change takes effect in memory at once, and is written with the next batch. One batch covers all stores, the
+ * states of the copies and the layout table, so they commit together.
+ */
+import { Context } from "../data/context.ts";
+import { Digest } from "../data/digest.ts";
+import { META, type EntryKey } from "../data/layout.ts";
+import type { Partition } from "../data/placement.ts";
+import type { Totals } from "../data/tally.ts";
+import { assert } from "../errors.ts";
+import type { Storage, StorageBatch, StorageKey } from "../ports.ts";
+import { RowPack } from "../rows/row-pack.ts";
+import { readPastDamage } from "../rows/walk.ts";
+import { Store, type StoreOptions } from "../store/store.ts";
+import { copyAt, encodeCopy, prefixOf, ROWS_END, TABLE, type CopyRecord, type CopyState } from "./partition-rows.ts";
+import { addPrefixed, PrefixedStorage } from "./prefixed-storage.ts";
+import { allPartitions, partitionOf } from "./slots.ts";
+
+export type { CopyState } from "./partition-rows.ts";
+
+/** Rows removed in one step: about a millisecond. */
+const DROP_SLICE_ROWS = 512;
+
+/** A copy as it was found at startup. `store` is undefined if the copy is `dropping`. */
+export interface OpenedCopy extends CopyRecord {
+  readonly partition: Partition;
+  readonly store: Store | undefined;
+}
+
+interface Copy {
+  readonly partition: Partition;
+  store: Store | undefined;
+  record: CopyRecord;
+  /** The record in the storage; undefined before the copy's first batch. */
+  durable: CopyRecord | undefined;
+  /** Where dropping continues; undefined when all rows are removed. */
+  dropFrom: StorageKey | undefined;
+}
+
+export class PartitionStores {
+  /** The number of partitions in the cluster. */
+  readonly partitions: number;
+  readonly options: StoreOptions;
+  /** The storage that all stores share. */
+  readonly storage: Storage;
+  readonly #views: readonly PrefixedStorage[];
+  readonly #copies: (Copy | undefined)[];
+  #table: Uint8Array | undefined;
+  /** Pending changes that belong to no store. */
+  #rows = new Map<StorageKey, Uint8Array | undefined>();
+  /** What to do once the pending batch, or the batch in flight, is durable. */
+  #afterPending: (() => void)[] = [];
+  #afterWritten: (() => void)[] = [];
+  #writtenStores: Store[] = [];
+
+  /** Use openPartitions (open-partitions.ts). */
+  constructor(storage: Storage, options: StoreOptions, partitions: number, table: Uint8Array | undefined, copies: readonly OpenedCopy[]) {
+    this.partitions = partitions;
+    this.options = options;
+    this.storage = storage;
+    this.#table = table;
+    this.#views = allPartitions(partitions).map((partition) => new PrefixedStorage(storage, partition));
+    this.#copies = this.#views.map(() => undefined);
+    for (const { partition, store, ...record } of copies)
+      this.#copies[partition] = { partition, store, record, durable: record, dropFrom: "" };
+  }
+
+  partitionOf(key: EntryKey): Partition {
+    return partitionOf(key, this.partitions);
+  }
+
+  /** Undefined if this node has no copy, or is dropping it. */
+  get(partition: Partition): Store | undefined {
+    return this.#copies[partition]?.store;
+  }
+
+  /** The durable rows of a partition. */
+  storageOf(partition: Partition): Storage {
+    return this.#views[partition]!;
+  }
+
+  /** Includes pending changes. Undefined if this node has no copy. A copy stays `dropping` until its removal is durable. */
+  stateOf(partition: Partition): CopyState | undefined {
+    return this.#copies[partition]?.record.state;
+  }
+
+  /** What was stored with the state; empty if nothing was. */
+  detailOf(partition: Partition): string {
+    return this.#copies[partition]?.record.detail ?? "";
+  }
+
+  /** Whether clients may read the durable rows: the copy is `ready`, both in memory and in the storage. */
+  isServing(partition: Partition): boolean {
+    const copy = this.#copies[partition];
+    return copy?.record.state === "ready" && copy.durable?.state === "ready";
+  }
+
+  /** The partitions of which this node has a copy in any state, in ascending order. */
+  held(): Partition[] {
+    return this.#copies.flatMap((copy) => copy?.partition ?? []);
+  }
+
+  /** The encoded layout table, including a pending change. */
+  get table(): Uint8Array | undefined {
+    return this.#table;
+  }
+
+  setTable(encoded: Uint8Array): void {
+    this.#table = encoded;
+    this.#rows.set(TABLE, encoded);
+  }
+
+  /** Creates an empty copy. The partition must have none, not even one that is `dropping`. */
+  create(partition: Partition, state: "filling" | "ready" = "filling"): Store {
+    assert(this.#copies[partition] === undefined, "a copy is created only where there is none");
+    const store = new Store(this.storageOf(partition), this.options, undefined, new Context());
+    const copy: Copy = { partition, store, record: { state, detail: "" }, durable: undefined, dropFrom: "" };
+    this.#copies[partition] = copy;
+    this.#record(copy, copy.record);
+    return store;
+  }
+
+  setState(partition: Partition, state: Exclude<CopyState, "dropping">, detail = ""): void {
+    const copy = this.#copies[partition];
+    assert(copy?.store !== undefined, "only an open copy changes its state");
+    this.#record(copy, { state, detail });
+  }
+
+  /** Gives up a copy, including its pending changes. Its store must not be used again. `dropSlice` removes the rows. */
+  drop(partition: Partition): void {
+    const copy = this.#copies[partition];
+    assert(copy?.store !== undefined, "only an open copy is dropped");
+    copy.store = undefined;
+    this.#record(copy, { state: "dropping", detail: "" });
+    // If the state is ever lost, the remaining rows are rebuilt, and the missing ones are not mistaken for deletions.
+    this.#rows.set(prefixOf(partition) + META, undefined);
+  }
+
+  /** Whether any copy is `dropping`. */
+  get isDropping(): boolean {
+    return this.#copies.some((copy) => copy?.record.state === "dropping");
+  }
+
+  /**
+   * Adds the removal of some rows of a dropped copy to the next batch. Returns false if there was nothing to do. A copy's rows are only
+   * removed once its state is durable, so call this again after later batches while `isDropping` is true.
+   */
+  dropSlice(rowsMax = DROP_SLICE_ROWS): boolean {
+    const copy = this.#copies.find((one) => one?.durable?.state === "dropping" && one.dropFrom !== undefined);
+    if (copy === undefined) return false;
+    const { partition } = copy;
+    const { rows, damaged, next } = readPastDamage(this.storageOf(partition), copy.dropFrom!, ROWS_END, rowsMax);
+    const prefix = prefixOf(partition);
+    for (const { key } of rows) this.#rows.set(prefix + key, undefined);
+    if (damaged !== undefined) this.#rows.set(prefix + damaged, undefined);
+    copy.dropFrom = next;
+    if (next !== undefined) return true;
+    this.#rows.set(copyAt(partition), undefined);
+    this.#afterPending.push(() => (this.#copies[partition] = undefined));
+    return true;
+  }
+
+  /** The number of rows in the next batch. */
+  get pendingRows(): number {
+    let rows = this.#rows.size;
+    for (const copy of this.#copies) rows += copy?.store?.pendingRows ?? 0;
+    return rows;
+  }
+
+  /** The sum of the durable totals of these partitions; by default, of all open copies. */
+  durableTotals(partitions: readonly Partition[] = this.held()): Totals {
+    const sum = { root: new Digest(), count: 0, keyCount: 0 };
+    for (const partition of partitions) {
+      const totals = this.get(partition)?.durable;
+      if (totals === undefined) continue;
+      sum.root.add(totals.root.toHash());
+      sum.count += totals.count;
+      sum.keyCount += totals.keyCount;
+    }
+    return sum;
+  }
+
+  /** Returns all changes since the last call as one storage batch. The previous batch must be durable. */
+  takeChanges(): StorageBatch {
+    if (this.pendingRows === 0) return [];
+    const pack = new RowPack();
+    for (const copy of this.#copies) {
+      if (copy?.store === undefined || copy.store.pendingRows === 0) continue;
+      addPrefixed(pack, copy.partition, copy.store.takeChanges());
+      this.#writtenStores.push(copy.store);
+    }
+    for (const [key, value] of this.#rows) pack.add(key, value);
+    if (this.#rows.size > 0) this.#rows = new Map();
+    this.#afterWritten = this.#afterPending;
+    this.#afterPending = [];
+    return pack;
+  }
+
+  /** Call this when the batch is durable and visible in the storage. */
+  markDurable(): void {
+    for (const store of this.#writtenStores) store.markDurable();
+    for (const task of this.#afterWritten) task();
+    this.#writtenStores = [];
+    this.#afterWritten = [];
+  }
+
+  #record(copy: Copy, record: CopyRecord): void {
+    copy.record = record;
+    this.#rows.set(copyAt(copy.partition), encodeCopy(record));
+    this.#afterPending.push(() => (copy.durable = record));
+  }
+}
