@@ -11,7 +11,7 @@ import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { NO_SIBLINGS, type Sibling, type Siblings } from "./entry.ts";
 import { nameWithTouch, touchIn } from "./touched.ts";
-import { nameWithTtlVersion, ttlVersionIn } from "./ttl-version.ts";
+import { nameWithTtlMark, ttlMarkIn, type TtlMark } from "./ttl-version.ts";
 
 export { ByteReader, ByteWriter, malformed };
 
@@ -110,9 +110,9 @@ export function encodeSiblings(siblings: Siblings): Buffer {
 }
 
 /** The writer's name, followed by the metadata that older versions preserve as a part of it. */
-export function storedName({ writer, ttlVersion, touched }: Sibling): string {
-  const name = nameWithTtlVersion(writer, ttlVersion);
-  return touched === undefined ? name : nameWithTouch(name, touched);
+export function storedName(sibling: Sibling): string {
+  const name = nameWithTtlMark(sibling.writer, sibling);
+  return sibling.touched === undefined ? name : nameWithTouch(name, sibling.touched);
 }
 
 /** The siblings' values are views of `record`. Throws `malformed`. */
@@ -195,10 +195,10 @@ export const STAMP_AT = 1 + 12;
 export const TICK_AT = STAMP_AT + 6;
 export const DIGEST_BYTES = 16;
 
-type Head = Omit<Sibling, "digest" | "value">;
+type Head = Omit<Sibling, "digest" | "value" | keyof TtlMark> & { readonly mark: TtlMark | undefined };
 
 function readSibling(reader: ByteReader): Sibling {
-  const { dot, stamp, expiresAtMs, writer, contentType, touched, ttlVersion } = readHead(reader);
+  const { dot, stamp, expiresAtMs, writer, contentType, touched, mark } = readHead(reader);
   const sibling = {
     dot,
     stamp,
@@ -208,8 +208,8 @@ function readSibling(reader: ByteReader): Sibling {
     digest: reader.fixedChars(DIGEST_BYTES),
     value: reader.bytes(reader.left),
   };
-  if (touched === undefined && ttlVersion === undefined) return sibling;
-  return { ...sibling, ...(touched && { touched }), ...(ttlVersion !== undefined && { ttlVersion }) };
+  if (touched === undefined && mark === undefined) return sibling;
+  return { ...sibling, ...(touched && { touched }), ...mark };
 }
 
 function readHead(reader: ByteReader): Head {
@@ -219,9 +219,9 @@ function readHead(reader: ByteReader): Head {
   const name = reader.text(NAME_BYTES_MAX);
   const contentType = reader.text(NAME_BYTES_MAX);
   const touch = touchIn(name);
-  const versioned = ttlVersionIn(touch?.writer ?? name);
+  const versioned = ttlMarkIn(touch?.writer ?? name);
   const writer = versioned?.writer ?? touch?.writer ?? name;
-  return { dot, stamp, expiresAtMs, writer, contentType, touched: touch?.touched, ttlVersion: versioned?.ttlVersion };
+  return { dot, stamp, expiresAtMs, writer, contentType, touched: touch?.touched, mark: versioned?.mark };
 }
 
 const recordWriter = new ByteWriter();

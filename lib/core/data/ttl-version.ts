@@ -32,12 +32,15 @@ export function winningTtl(siblings: Siblings): Ttl {
   return best;
 }
 
-export function nameWithTtlVersion(writer: string, version: number | undefined): string {
-  return version === undefined ? writer : `${writer} (ttl version ${version})`;
+export type TtlMark = Pick<Sibling, "ttlVersion" | "isTtlKept">;
+
+export function nameWithTtlMark(writer: string, { ttlVersion, isTtlKept }: TtlMark): string {
+  return ttlVersion === undefined ? writer : `${writer} (${isTtlKept === true ? "kept " : ""}ttl version ${ttlVersion})`;
 }
 
 /** Undefined if the text is only a name. */
-export function ttlVersionIn(name: string): { readonly writer: string; readonly ttlVersion: number } | undefined {
-  const [, writer, version] = (name.endsWith(")") && /^(.*) \(ttl version (0|[1-9][0-9]{0,14})\)$/s.exec(name)) || [];
-  return writer === undefined ? undefined : { writer, ttlVersion: Number(version) };
+export function ttlMarkIn(name: string): { readonly writer: string; readonly mark: TtlMark } | undefined {
+  const [, writer, kept, version] = (name.endsWith(")") && /^(.*) \((kept )?ttl version (0|[1-9][0-9]{0,14})\)$/s.exec(name)) || [];
+  if (writer === undefined) return undefined;
+  return { writer, mark: { ttlVersion: Number(version), ...(kept !== undefined && { isTtlKept: true }) } };
 }

@@ -23,7 +23,7 @@ import {
   type Stored,
 } from "../policy/policy.ts";
 import { NAME_BYTES_MAX, storedName } from "../data/codec.ts";
-import { ttlFrom, ttlOf, winningTtl } from "../data/ttl-version.ts";
+import { ttlFrom, ttlOf, winningTtl, type TtlMark } from "../data/ttl-version.ts";
 import { fractionIn, isStored, plainNumberIn, policyHeld } from "../policy/stored.ts";
 import type { Policies, PolicyName } from "../policy/names.ts";
 import { checkPolicyWriteCapacity, checkWriteCapacity } from "./capacity.ts";
@@ -68,13 +68,12 @@ export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], writ
   const current = winningTtl(held);
   if (keepsTtl(input, held)) {
     const kept = { ...written, expiresAtMs: current.expiresAtMs };
-    // On a plain value the version also marks that the TTL was copied, so that a concurrent change of it applies (touches.ts).
-    return isStored(kept) ? withTtlVersion(kept, current.version) : markTtlVersion(kept, current.version);
+    return isStored(kept) ? withTtlVersion(kept, current.version) : withKeptTtl(kept, current.version);
   }
   if (input.touches !== undefined) {
     const copy = asCopy(written, input.touches);
     const { version } = ttlFrom(input.ttlVersion ?? Math.max(current.version, 1), written.expiresAtMs);
-    return input.touches.some(({ ttlVersion }) => ttlVersion !== undefined) ? markTtlVersion(copy, version) : withTtlVersion(copy, version);
+    return input.touches.some(({ isTtlKept }) => isTtlKept) ? withKeptTtl(copy, version) : withTtlVersion(copy, version);
   }
   const expiresAtMs = expiryOf(planned, replaced);
   const sibling = expiresAtMs === written.expiresAtMs ? written : asTouched({ ...written, expiresAtMs });
@@ -93,11 +92,16 @@ function keepsTtl(input: LocalWrite, held: Siblings): boolean {
 
 /** Stores the version only if it does not follow from the value. */
 function withTtlVersion(sibling: Sibling, version: number): Sibling {
-  return ttlOf(sibling).version === version ? sibling : markTtlVersion(sibling, version);
+  return ttlOf(sibling).version === version ? sibling : withMark(sibling, { ttlVersion: version });
 }
 
-function markTtlVersion(sibling: Sibling, ttlVersion: number): Sibling {
-  const marked = { ...sibling, ttlVersion };
+/** Marks that the TTL was copied, so that a concurrent change of it applies (touches.ts). */
+function withKeptTtl(sibling: Sibling, ttlVersion: number): Sibling {
+  return withMark(sibling, { ttlVersion, isTtlKept: true });
+}
+
+function withMark(sibling: Sibling, mark: TtlMark): Sibling {
+  const marked = { ...sibling, ...mark };
   return Buffer.byteLength(storedName(marked)) > NAME_BYTES_MAX ? sibling : marked;
 }
 

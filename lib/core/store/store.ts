@@ -175,7 +175,7 @@ export class Store {
   }
 
   /** Applies a client's delete. Returns undefined, and changes nothing, if there is nothing to delete. */
-  remove(key: EntryKey, observedByCaller: readonly Dot[] | undefined, nowMs: number): Change | undefined {
+  remove(key: EntryKey, observedByCaller: readonly Dot[] | undefined, nowMs: number, isReplaced = false): Change | undefined {
     const before = this.read(key);
     const observed = observedByCaller ?? [...dotsOf(before), ...this.quarantine.lostDots(key)];
     const unseen = observed.some((dot) => !this.context.has(dot));
@@ -184,7 +184,7 @@ export class Store {
     const dot = this.#issueDot(observed, nowMs);
     const record = this.#apply(key, before, siblings, [dot]);
     this.recentDeletions.add(dot, key);
-    this.touches.earlyDeletions.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
+    if (!isReplaced) this.touches.earlyDeletions.onDeleted(key, remove(before, dotsOf(siblings)), nowMs);
     return { key, before, after: siblings, dot, entry: { key, record, gone: [...observed, dot] } };
   }
 

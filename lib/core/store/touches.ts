@@ -53,7 +53,7 @@ export interface TouchedStore {
   readonly touches: TouchState;
   readonly recentRemovals: RecentRemovals;
   put(key: EntryKey, input: LocalWrite, nowMs: number): Change;
-  remove(key: EntryKey, observed: readonly Dot[], nowMs: number): Change | undefined;
+  remove(key: EntryKey, observed: readonly Dot[], nowMs: number, isReplaced: boolean): Change | undefined;
 }
 
 /** Newly received copies. `outlived` are those whose original was deleted or replaced. */
@@ -132,14 +132,17 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
     const heldMs = touches.reduce((latest, copy) => laterExpiry(latest, copy.expiresAtMs), 1);
     const isShared = touches.some((sibling) => sharesTtl(sibling, live));
     const expiresAtMs = isShared ? winner.expiresAtMs : laterExpiry(heldMs, touchedMs);
-    if (expiresAtMs === heldMs || !(isShared ? isParty : resolvesCopies)) continue;
+    // The copies that are removed may be the only values with the winning version, and a later merge still needs it.
+    const losesVersion = isShared && left.length > 0 && winningTtl(others).version < winner.version;
+    if ((expiresAtMs === heldMs && !losesVersion) || !(isShared ? isParty : resolvesCopies)) continue;
     const [{ contentType, value }] = touches as readonly [Sibling];
     const observed = [...dotsOf(touches), ...left];
     const ttlVersion = isShared ? winner.version : undefined;
     changes.push(here.put(key, { contentType, value, expiresAtMs, ttlVersion, observed, isStored: true, touches }, nowMs));
     left = [];
   }
-  const removed = left.length === 0 ? undefined : here.remove(key, left, nowMs);
+  // Recorded as a deletion, this would later also count against an extension of an older value that stays.
+  const removed = left.length === 0 ? undefined : here.remove(key, left, nowMs, others.length > 0);
   if (removed !== undefined) changes.push(removed);
   here.touches.unsent.push(...changes);
   const now = changes.at(-1)?.after ?? after;
@@ -149,7 +152,7 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
 /** Whether the value follows the key's TTL instead of having one of its own. */
 function sharesTtl(sibling: Sibling, live: Siblings): boolean {
   const policy = policyHeld(live);
-  return sibling.ttlVersion !== undefined || policyOf(sibling) !== undefined || (policy !== undefined && canMerge(policy, sibling));
+  return sibling.isTtlKept === true || policyOf(sibling) !== undefined || (policy !== undefined && canMerge(policy, sibling));
 }
 
 /** Whether the conflict is left to another node: the one that wrote the key's other values. */

@@ -178,6 +178,47 @@ test("a SET that clears the TTL beats an increment that only kept it", async (t)
   }
 });
 
+test("concurrent SETs keep their own TTLs, whatever TTLs the key had before", async (t) => {
+  const nodes = await runPartitioned(["SET k 1 EX 60", "SET k 2"], ["SET k 3"], ["SET k 4 EX 60"]);
+  t.deepEqual(nodes.texts(), ["4", "4"]);
+  await nodes.wait(100_000);
+  t.deepEqual(nodes.texts(), ["3", "3"]);
+});
+
+test("a PERSIST survives a merge with a write that had never seen the TTL", async (t) => {
+  for (const change of Object.values(TYPES)) {
+    const nodes = await CommandNodes.create(3);
+    await nodes.run(0, change(1));
+    await nodes.send(0, 2);
+    await nodes.run(2, change(2));
+    await nodes.run(0, "EXPIRE k 100");
+    await nodes.send(0, 1);
+    await nodes.run(1, "PERSIST k");
+    await nodes.run(0, change(3));
+    await nodes.send(1, 2);
+    await nodes.send(2, 0);
+    await nodes.converge();
+    t.is(await nodes.run(0, "TTL k"), -1, change(0));
+  }
+});
+
+test("an extension keeps all shares of a counter, also after a late EXPIRE of a replaced share", async (t) => {
+  const nodes = await CommandNodes.create(3);
+  await nodes.run(0, "INCRBY k 1");
+  await nodes.run(2, "INCRBY k 2");
+  await nodes.send(2, 1);
+  await nodes.run(2, "INCRBY k 3");
+  await nodes.send(2, 0);
+  await nodes.run(1, "EXPIRE k 5");
+  await nodes.converge();
+  await nodes.run(0, "EXPIRE k 5");
+  await nodes.converge();
+  await nodes.run(2, "EXPIRE k 100");
+  await nodes.wait(8_000);
+  await nodes.converge();
+  t.deepEqual(nodes.texts(), ["6", "6", "6"]);
+});
+
 test("a deletion beats a concurrent extension, for every type", async (t) => {
   for (const change of Object.values(TYPES))
     t.deepEqual((await runPartitioned([change(1), "EXPIRE k 5"], [change(2), "DEL k"], ["EXPIRE k 100"])).texts(), [undefined, undefined]);
