@@ -4,6 +4,7 @@
  * Reads are synchronous and return only durable data. A write resolves when it is durable on this node and on as many others as requested.
  * A failed write rejects with a ConcordError.
  */
+import type { Collection, CollectionResult, CollectionWrite } from "./collections.ts";
 import type { Comparison, MemberView, ScrubView } from "./status.ts";
 import type { Condition } from "../data/condition.ts";
 import type { ConcordError } from "../errors.ts";
@@ -37,6 +38,8 @@ export interface KvValue {
   readonly writtenMs: number;
   /** Orders writes within the same millisecond. */
   readonly writtenTick?: number;
+  /** Set if the key's members are stored one by one. `value` is then their JSON, which is built when it is first read. */
+  readonly collection?: Collection | undefined;
 }
 
 export interface KvOperation {
@@ -78,6 +81,8 @@ export interface KvOperation {
    * keep their expiry as long as their value is unchanged.
    */
   readonly partTtlsMs?: ReadonlyMap<string, number | undefined> | undefined;
+  /** Changes members of the key's hash, set, sorted set or list, instead of writing a value. */
+  readonly collection?: CollectionWrite | undefined;
   /** If the condition is not met, no operation of the write is applied, and it rejects with `condition-failed`. */
   readonly condition?: Condition | undefined;
 }
@@ -96,6 +101,8 @@ export interface KvReceipt {
   readonly tokens: readonly string[];
   /** For each operation: the key's new tag, provided that the written value has no siblings. */
   readonly tags: readonly string[];
+  /** For each operation that has `collection`: what its changes found. */
+  readonly collections?: readonly (CollectionResult | undefined)[] | undefined;
   /** The number of nodes known to hold the whole write durably, including this one. */
   readonly copies: number;
 }

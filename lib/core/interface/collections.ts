@@ -1,0 +1,119 @@
+/**
+ * Hashes, sets, sorted sets and lists, as commands read and change them (lib/core/collections/README.md).
+ *
+ * Read: `collectionOf(kv.get(key), policy)` (lib/core/collections/whole.ts). The value's `tag` and `expiresAtMs` are the collection's.
+ * Write: `kv.write([{ key, collection: { type, changes } }])`, with a condition if the changes depend on a read. The receipt reports what
+ * each change found, so a plain HSET or LPUSH needs no read. A delete, a touch and a write of a value work on a collection as on any key.
+ */
+import { ConcordError } from "../errors.ts";
+
+export const COLLECTION_TYPES = ["hash", "set", "zset", "list"] as const;
+
+export type CollectionType = (typeof COLLECTION_TYPES)[number];
+
+export interface Member {
+  /** A field name or an element. In a list: the element's position, which is opaque and sorts in list order. */
+  readonly name: Buffer;
+  /** The value of a field or of a list element; otherwise empty. */
+  readonly value: Buffer;
+  /** 0 unless the member is in a sorted set. */
+  readonly score: number;
+  /** When a field expires, in cluster time; 0 for never. */
+  readonly expiresAtMs: number;
+  /** The JSON text of the value, or of a set's element, if it was written as JSON. */
+  readonly json?: string | undefined;
+}
+
+export interface Bound<T> {
+  readonly at: T;
+  readonly isExclusive?: boolean | undefined;
+}
+
+/** `min` and `max` mean the same in both directions. Equal scores are ordered by name. A list's order is by name. */
+export type MemberRange = (
+  | { readonly by: "name"; readonly min?: Bound<Uint8Array> | undefined; readonly max?: Bound<Uint8Array> | undefined }
+  | { readonly by: "score"; readonly min?: Bound<number> | undefined; readonly max?: Bound<number> | undefined }
+) & { readonly reverse?: boolean | undefined };
+
+/** A view that reads members on demand. Use it before the next `await`: it is no snapshot. */
+export interface Collection {
+  readonly type: CollectionType;
+  readonly count: number;
+  get(name: Uint8Array): Member | undefined;
+  /** Reads as many members as the caller takes. The default is all of them: a sorted set by score, the others by name. */
+  members(range?: MemberRange): Iterable<Member>;
+  /** Takes time in proportion to the result. */
+  countIn(range: MemberRange): number;
+  /**
+   * The members at the indexes `start` to `stop` of the default order, both inclusive. Negative indexes count from the end, as in LRANGE.
+   * With `reverse`, index 0 is the last member. Reads from the nearer end.
+   */
+  slice(start: number, stop: number, reverse?: boolean): Member[];
+  /** The member's index in the default order. */
+  rank(name: Uint8Array): number | undefined;
+  /** Up to `count` distinct members, or exactly `count` if they may repeat. `random` is like Math.random. */
+  random(count: number, mayRepeat: boolean, random: () => number): Member[];
+}
+
+export type MemberChange =
+  /** Adds or overwrites a member, and counts as an addition even if nothing differs. A field loses its TTL unless `ttlMs` says otherwise. */
+  | {
+      readonly kind: "set";
+      readonly name: Uint8Array;
+      readonly value?: Uint8Array | undefined;
+      readonly score?: number | undefined;
+      /** Instead of `value`: valid, minified JSON text. */
+      readonly json?: string | undefined;
+      readonly ttlMs?: number | "keep" | undefined;
+    }
+  | { readonly kind: "remove"; readonly name: Uint8Array }
+  /** Adds to a score, or to a field: a number requires a whole number there, and a decimal is given as text. A missing member counts as 0. */
+  | { readonly kind: "increment"; readonly name: Uint8Array; readonly by: number | string }
+  /** Changes the TTL of a field that exists; undefined means never. */
+  | { readonly kind: "expire"; readonly name: Uint8Array; readonly ttlMs: number | undefined }
+  | { readonly kind: "push"; readonly end: "left" | "right"; readonly value: Uint8Array; readonly json?: string | undefined }
+  /** Adds a list element between two neighbours, given by name. */
+  | { readonly kind: "insert"; readonly left: Uint8Array; readonly right: Uint8Array; readonly value: Uint8Array };
+
+/**
+ * Changes of one collection, applied in order and atomically. The key keeps its TTL, unless the operation has `ttlMs`, or `touch` without
+ * `ttlMs`. A collection that is left empty is deleted. A write can have only one operation on a key whose collection it changes.
+ */
+export interface CollectionWrite {
+  readonly type: CollectionType;
+  readonly changes: readonly MemberChange[];
+  /** First deletes whatever the key holds, with its TTL. */
+  readonly replaces?: boolean | undefined;
+}
+
+/** The most changes in one write. They are applied in one step, during which the node serves nobody else. */
+export const MEMBER_CHANGES_MAX = 250_000;
+
+export interface CollectionResult {
+  /** The number of members afterwards. */
+  readonly count: number;
+  /** For each change: its member before and after. */
+  readonly outcomes: readonly { readonly before: Member | undefined; readonly after: Member | undefined }[];
+}
+
+export type CollectionErrorReason =
+  /** The key holds a value, or a collection of another type. */
+  | "wrong-type"
+  | "not-an-integer"
+  | "not-a-number"
+  /** A field's sum would be over 2^53 - 1. */
+  | "overflow"
+  /** A score would be NaN. */
+  | "nan"
+  /** The key is stored as a whole value, which cannot hold this type or these bytes. The message says why. */
+  | "unsupported";
+
+/** Rejects a write. Nothing of it is applied. */
+export class CollectionError extends ConcordError {
+  readonly reason: CollectionErrorReason;
+
+  constructor(reason: CollectionErrorReason, message: string) {
+    super("invalid", message);
+    this.reason = reason;
+  }
+}
