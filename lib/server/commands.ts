@@ -27,9 +27,17 @@ export function createCommands({ kv, reserve, policies, clock, random, log, ...o
     ...others,
     firstExchange: random.uint32(),
     onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),
+    subscribersOf: (channel) => runner.store.channels.countSubscribers(channel),
     onLost: (peer) => log.write("warn", `${peer} cannot keep up with the messages published on this node; some were dropped`),
   });
   const nowMs = (): number => clock.now().wallMs;
-  const runner = createCommandRunner({ kv, reserve, policies, nowMs, toPeers: (publication) => broadcast.publish(publication) });
+  const runner = createCommandRunner({
+    kv,
+    reserve,
+    policies,
+    nowMs,
+    toPeers: (publication) => broadcast.publish(publication),
+    countAtPeers: (channels) => broadcast.countSubscribers(channels),
+  });
   return { runner, broadcast };
 }

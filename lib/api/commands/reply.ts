@@ -13,11 +13,18 @@ export class Status {
   }
 }
 
+/** A score. RESP2 sends it as a string. */
+export class Double extends Status {
+  constructor(value: number) {
+    super(Number.isFinite(value) ? String(value) : value > 0 ? "inf" : "-inf");
+  }
+}
+
 /** RESP3 encodes each pair as an array. RESP2 uses one flat array. */
 export class Pairs {
-  readonly pairs: readonly (readonly [string, string])[];
+  readonly pairs: readonly (readonly [Reply, Reply])[];
 
-  constructor(pairs: readonly (readonly [string, string])[]) {
+  constructor(pairs: readonly (readonly [Reply, Reply])[]) {
     this.pairs = pairs;
   }
 }
@@ -40,7 +47,7 @@ export class MultiReply {
   }
 }
 
-/** The reply of an aborted EXEC. RESP2 distinguishes it from a missing string. */
+/** The reply of an aborted EXEC, or of a pop that found nothing. RESP2 distinguishes it from a missing string. */
 export const NULL_ARRAY = new Status("null array");
 
 export const OK = new Status("OK");
@@ -60,7 +67,7 @@ export type Reply =
   | Push
   | MultiReply
   | readonly Reply[]
-  | ReadonlyMap<string, Reply>
+  | ReadonlyMap<string | Buffer, Reply>
   | ReadonlySet<Reply>;
 
 export type Protocol = 2 | 3;
@@ -105,6 +112,7 @@ function write(reply: Reply, protocol: Protocol): void {
   // A script can return integers beyond 2^53, which JavaScript would print rounded.
   if (typeof reply === "number") return writeLine(`:${Math.abs(reply) > Number.MAX_SAFE_INTEGER ? BigInt(reply) : reply}`);
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
+  if (reply instanceof Double) return protocol === 3 ? writeLine(`,${reply.text}`) : write(reply.text, protocol);
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
   // A line break in the message would start another reply.
   if (reply instanceof CommandError) return writeLine(`-${reply.message.replace(/[\r\n]+/g, " ")}`);

@@ -8,14 +8,14 @@ import type { Kv } from "../../core/interface/kv.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { createChanges } from "./transactions/changes.ts";
-import { createChannels, type Publication } from "./pubsub/channels.ts";
+import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
 import { checkArity, type Store } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { createCounters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
-import { CommandError, toCommandError, type Reply } from "./reply.ts";
+import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { createValues } from "./values.ts";
 
@@ -28,6 +28,8 @@ export interface RunnerDeps {
   readonly nowMs: () => number;
   /** Forwards a published message to the other nodes. */
   readonly toPeers: (publication: Publication) => void;
+  /** Counts the subscribers of channels on the other nodes. */
+  readonly countAtPeers?: CountSubscribers;
 }
 
 export interface CommandRunner {
@@ -38,9 +40,9 @@ export interface CommandRunner {
   run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
 }
 
-export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: RunnerDeps): CommandRunner {
+export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers, countAtPeers }: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
-  const channels = createChannels(toPeers);
+  const channels = createChannels(toPeers, countAtPeers);
   const store: Store = {
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, channels), scripts: new Scripts(kv), nowMs },
@@ -56,7 +58,8 @@ export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers }: R
       if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
       checkArity(command, args);
       try {
-        return await command.run(store, args.map(bytesOf));
+        const reply = await command.run(store, args.map(bytesOf));
+        return reply === NULL_ARRAY ? null : reply;
       } catch (error) {
         throw toCommandError(error) ?? error;
       }

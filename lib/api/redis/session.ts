@@ -141,7 +141,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     usage: "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT",
     count: [1, MANY],
     keys: NO_KEYS,
-    about: "Describes the subscriptions on this node",
+    about: "Describes the subscriptions on this node; NUMSUB counts those on all nodes",
     run: ({ channels }, [subcommand, ...args]) => runPubsub(channels, optionName(subcommand), args),
   },
   {

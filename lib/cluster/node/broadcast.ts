@@ -14,6 +14,8 @@ export interface BroadcastDeps {
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
   /** Publications from other nodes. The bytes are views into the message, valid only during the call. */
   readonly onPublished: (publications: readonly Publication[]) => void;
+  /** The number of this node's subscribers of a channel. */
+  readonly subscribersOf: (channel: Uint8Array) => number;
   /** The queue for this peer is full. The peer misses publications until it catches up. */
   readonly onLost: (peer: string) => void;
   /** The first exchange number. It differs after a restart, so that a late reply is not matched to a new message. */
@@ -30,6 +32,9 @@ const WAITING_MAX = 100_000;
 /** A message without a reply after this time counts as lost, and the next one is sent. */
 export const LOST_AFTER_MS = 5_000;
 
+/** A peer that has not counted its subscribers after this time is left out of the sum. */
+export const COUNT_TIMEOUT_MS = 2_000;
+
 /** The number of senders tracked to detect duplicate messages. */
 const SENDERS_MAX = 256;
 
@@ -44,6 +49,8 @@ export class Broadcast {
   readonly #deps: BroadcastDeps;
   readonly #queues = new Map<string, PeerQueue>();
   readonly #lastFrom = new Map<string, number>();
+  /** Requests for subscriber counts that have no reply yet, by exchange number. */
+  readonly #counting = new Map<number, (counts: readonly number[]) => void>();
   #exchange: number;
 
   constructor(deps: BroadcastDeps) {
@@ -53,7 +60,7 @@ export class Broadcast {
 
   /** The caller must not modify the bytes afterwards. */
   publish(publication: Publication): void {
-    const peers = this.#deps.members().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
+    const peers = this.#peers();
     for (const address of this.#queues.keys()) if (!peers.some((peer) => peer.address === address)) this.#drop(address);
     const bytes = sizeOf(publication);
     for (const { address } of peers) {
@@ -68,9 +75,17 @@ export class Broadcast {
     }
   }
 
+  /** The subscribers of each channel on all other nodes that are up. Older nodes reply without counts. */
+  async countSubscribers(channels: readonly Uint8Array[]): Promise<number[]> {
+    const replies = await Promise.all(this.#peers().map(({ route }) => this.#countAt(route, channels)));
+    return channels.map((_, i) => replies.reduce((sum, counts) => sum + (counts[i] ?? 0), 0));
+  }
+
   /** Returns the reply. */
   receive(from: string, message: Publish | PublishAck): PublishAck | undefined {
     if (message.kind === "publish") {
+      const subscribers = message.extras?.channels?.map(this.#deps.subscribersOf);
+      if (subscribers !== undefined) return { kind: "publish-ack", exchange: message.exchange, extras: { subscribers } };
       // The HTTP transport retries when a connection closes, so a message can arrive twice.
       if (this.#lastFrom.get(from) !== message.exchange) this.#deps.onPublished(message.publications);
       this.#lastFrom.delete(from);
@@ -78,8 +93,31 @@ export class Broadcast {
       if (this.#lastFrom.size > SENDERS_MAX) this.#lastFrom.delete(this.#lastFrom.keys().next().value!);
       return { kind: "publish-ack", exchange: message.exchange };
     }
+    this.#counting.get(message.exchange)?.(message.extras?.subscribers ?? []);
     for (const [address, queue] of this.#queues) if (queue.inFlight?.exchange === message.exchange) this.#advance(address, queue);
     return undefined;
+  }
+
+  #peers(): ReturnType<BroadcastDeps["members"]> {
+    return this.#deps.members().filter(({ isUp, reads }) => isUp && reads >= MESSAGES.publish.number);
+  }
+
+  #nextExchange(): number {
+    return (this.#exchange = (this.#exchange + 1) >>> 0);
+  }
+
+  #countAt(route: string, channels: readonly Uint8Array[]): Promise<readonly number[]> {
+    const exchange = this.#nextExchange();
+    return new Promise((resolve) => {
+      const finish = (counts: readonly number[]): void => {
+        timer.cancel();
+        this.#counting.delete(exchange);
+        resolve(counts);
+      };
+      const timer = this.#deps.later(() => finish([]), COUNT_TIMEOUT_MS);
+      this.#counting.set(exchange, finish);
+      this.#deps.transport.send(route, { kind: "publish", exchange, publications: [], extras: { channels } });
+    });
   }
 
   #queueFor(address: string): PeerQueue {
@@ -109,7 +147,7 @@ export class Broadcast {
     }
     const publications = queue.waiting.splice(0, count);
     queue.bytes -= bytes;
-    const exchange = (this.#exchange = (this.#exchange + 1) >>> 0);
+    const exchange = this.#nextExchange();
     queue.inFlight = { exchange, timer: this.#deps.later(() => this.#advance(address, queue), LOST_AFTER_MS) };
     this.#deps.transport.send(peer.route, { kind: "publish", exchange, publications });
   }

@@ -34,6 +34,10 @@ export interface Extras {
   readonly receipts?: readonly string[] | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
+  /** In a publish message: the channels whose subscribers the receiver is to count. */
+  readonly channels?: readonly Uint8Array[] | undefined;
+  /** In its acknowledgement: the number of subscribers of each of those channels. */
+  readonly subscribers?: readonly number[] | undefined;
 }
 
 export interface NodeReport {
@@ -45,6 +49,7 @@ export interface NodeReport {
 export const REPORT_BYTES_MAX = 32 * 1024;
 
 export const RECEIPTS_MAX = 256;
+const CHANNELS_MAX = 100_000;
 
 /** The HTTP header that requests a reply with extras when the request frame has none. */
 export const EXTRAS_HEADER = "concord-extras";
@@ -65,6 +70,22 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
+  channels: {
+    number: 112,
+    write(writer, channels) {
+      writer.varint(channels.length);
+      for (const channel of channels) writer.bytes(channel);
+    },
+    read: (reader) => Array.from({ length: reader.varint(CHANNELS_MAX) }, () => reader.bytes(reader.left)),
+  },
+  subscribers: {
+    number: 113,
+    write(writer, counts) {
+      writer.varint(counts.length);
+      for (const count of counts) writer.varint(count);
+    },
+    read: (reader) => Array.from({ length: reader.varint(CHANNELS_MAX) }, () => reader.varint(Number.MAX_SAFE_INTEGER)),
+  },
   receipts: {
     number: 49,
     write(writer, marks) {

@@ -24,6 +24,7 @@ function open() {
       return { cancel: () => timers.delete(run) };
     },
     onPublished: (publications) => heard.push(...publications.map(({ message }) => Buffer.from(message).toString())),
+    subscribersOf: (channel) => channel.length,
     onLost: (peer) => lost.push(peer),
     firstExchange: 0xffff_fffe,
   });

@@ -20,6 +20,8 @@ export interface Publication {
   readonly message: Uint8Array;
 }
 
+export type CountSubscribers = (channels: readonly Uint8Array[]) => Promise<readonly number[]>;
+
 export interface Channels {
   /** Delivers locally and forwards to the other nodes. Returns the number of local subscribers. */
   publish(publication: Publication): number;
@@ -33,7 +35,9 @@ export interface Channels {
   onChange(changed: () => void): void;
   /** The channels that have subscribers. */
   channels(): readonly string[];
-  countSubscribers(channel: string): number;
+  countSubscribers(channel: Uint8Array): number;
+  /** The subscribers of each channel on all nodes that are up. */
+  readonly countEverywhere: CountSubscribers;
   patterns(): number;
   /** Whether any subscription could match a channel name with this prefix. */
   hasSubscribersFor(prefix: string): boolean;
@@ -59,13 +63,15 @@ interface Pattern {
 }
 
 /** `toPeers` forwards a published message to the other nodes. */
-export function createChannels(toPeers: (publication: Publication) => void): Channels {
+export function createChannels(toPeers: (publication: Publication) => void, countAtPeers?: CountSubscribers): Channels {
   const channels = new Map<string, Set<Subscriber>>();
   const patterns = new Map<string, Pattern>();
   const changed: (() => void)[] = [];
 
   const subscribersAt = (kind: SubscriptionKind, name: string): Set<Subscriber> | undefined =>
     kind === "channel" ? channels.get(name) : patterns.get(name)?.subscribers;
+
+  const countSubscribers = (channel: Uint8Array): number => channels.get(latin1Of(channel))?.size ?? 0;
 
   const register = (kind: SubscriptionKind, name: string): Set<Subscriber> => {
     const subscribers = new Set<Subscriber>();
@@ -123,7 +129,11 @@ export function createChannels(toPeers: (publication: Publication) => void): Cha
     },
     onChange: (callback) => void changed.push(callback),
     channels: () => [...channels.keys()],
-    countSubscribers: (channel) => channels.get(channel)?.size ?? 0,
+    countSubscribers,
+    async countEverywhere(names) {
+      const elsewhere = names.length === 0 ? [] : await countAtPeers?.(names);
+      return names.map((name, i) => countSubscribers(name) + (elsewhere?.[i] ?? 0));
+    },
     patterns: () => patterns.size,
     countReceivers(channel) {
       const name = latin1Of(channel);

@@ -29,9 +29,9 @@ export function unsubscribe(subscriptions: Subscriptions, kind: SubscriptionKind
   return new MultiReply(args.map((name) => new Push([word, name, subscriptions.remove(kind, name.toString("latin1"))])));
 }
 
-export function runPubsub(channels: Channels, word: string, args: readonly Buffer[]): Reply {
+export function runPubsub(channels: Channels, word: string, args: readonly Buffer[]): Reply | Promise<Reply> {
   if (word === "NUMPAT" && args.length === 0) return channels.patterns();
-  if (word === "NUMSUB") return args.flatMap((name) => [name, channels.countSubscribers(name.toString("latin1"))]);
+  if (word === "NUMSUB") return channels.countEverywhere(args).then((counts) => args.flatMap((name, i) => [name, counts[i]!]));
   if (word !== "CHANNELS" || args.length > 1)
     throw new CommandError(
       `ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`,

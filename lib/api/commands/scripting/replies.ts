@@ -1,5 +1,5 @@
 /** Converts between the replies of commands and the values that are exchanged with a Lua worker. */
-import { Pairs, CommandError, Status, type Reply } from "../reply.ts";
+import { Double, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
 import { ELEMENT_BYTES, MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
 /** The RESP2 form of a reply. Throws CommandError before it copies more than the limit: MGET can name one large value thousands of times. */
@@ -11,6 +11,8 @@ export function toValue(whole: Reply): Value {
     if (reply === null || typeof reply === "number") return reply;
     if (typeof reply === "string") return binary(reply);
     if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("latin1");
+    if (reply === NULL_ARRAY) return null;
+    if (reply instanceof Double) return reply.text;
     if (reply instanceof Status) return { ok: binary(reply.text) };
     if (reply instanceof CommandError) return { err: binary(reply.message) };
     if (reply instanceof Pairs) return reply.pairs.flat().map(convert);
