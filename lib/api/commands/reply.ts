@@ -67,7 +67,7 @@ export type Reply =
   | Push
   | MultiReply
   | readonly Reply[]
-  | ReadonlyMap<string | Buffer, Reply>
+  | ReadonlyMap<string | number | Buffer, Reply>
   | ReadonlySet<Reply>;
 
 export type Protocol = 2 | 3;
