@@ -119,7 +119,11 @@ export class Node {
 
   #receive(from: string, message: Message, reply: Reply | undefined): void {
     if (this.#rejection() !== undefined) return reply?.(undefined);
-    if (message.kind === "publish" || message.kind === "publish-ack") return reply?.(this.#listeners.onPublish?.(from, message));
+    if (message.kind === "publish" || message.kind === "publish-ack") {
+      // An acknowledgement has no `reply`, and must still reach the listener.
+      const answer = this.#listeners.onPublish?.(from, message);
+      return reply?.(answer);
+    }
     const { messages } = this.#listeners;
     const answer = messages?.isOn === true ? observed(messages, from, message, reply) : reply;
     this.#enqueue({ input: { type: "message", from, message }, reply: answer });
