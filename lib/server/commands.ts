@@ -1,5 +1,6 @@
 /** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
 import type { Kv } from "../core/interface/kv.ts";
+import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
 import type { Policies } from "../core/policy/names.ts";
@@ -10,6 +11,7 @@ import { createCommandRunner, type CommandRunner } from "../api/commands/runner.
 export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
   readonly transport: Transport;
   readonly kv: Kv;
+  readonly router: KeyRouter | undefined;
   readonly reserve: Reserve;
   readonly policies: Policies;
   readonly clock: Clock;
@@ -22,7 +24,7 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ kv, reserve, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+export function createCommands({ kv, router, reserve, policies, clock, random, log, ...others }: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     ...others,
     firstExchange: random.uint32(),
@@ -33,6 +35,7 @@ export function createCommands({ kv, reserve, policies, clock, random, log, ...o
   const nowMs = (): number => clock.now().wallMs;
   const runner = createCommandRunner({
     kv,
+    router,
     reserve,
     policies,
     nowMs,

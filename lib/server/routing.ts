@@ -1,9 +1,9 @@
 /** Decides where keys are stored. Agreement and the ring plug in here, and all protocol handlers get the result. */
-import { ConcordError } from "../core/errors.ts";
 import type { Kv, KvOperation, SeparateWrites } from "../core/interface/kv.ts";
 import type { AsyncKv, KeyRouter } from "../core/interface/remote.ts";
 import { localSource } from "../core/routing/local-source.ts";
 import { combineRouters } from "../core/routing/routers.ts";
+import { ElsewhereError } from "../core/routing/spread.ts";
 
 export interface Routing<K> {
   /** Undefined if this node stores every key. */
@@ -25,7 +25,7 @@ export function createRouting<K extends Kv & SeparateWrites>(kv: K, routers: rea
 function onlyLocalKeys<K extends Kv & SeparateWrites>(kv: K, router: KeyRouter): K {
   const isRemote = ({ key }: KvOperation): boolean => router.route(key) !== undefined;
   const local = (key: string): string => {
-    if (router.route(key) !== undefined) throw elsewhere(key);
+    if (router.route(key) !== undefined) throw new ElsewhereError(key);
     return key;
   };
   return {
@@ -37,18 +37,14 @@ function onlyLocalKeys<K extends Kv & SeparateWrites>(kv: K, router: KeyRouter):
     holders: async (key) => kv.holders(local(key)),
     write(operations, options) {
       const remote = operations.find(isRemote);
-      return remote === undefined ? kv.write(operations, options) : Promise.reject(elsewhere(remote.key));
+      return remote === undefined ? kv.write(operations, options) : Promise.reject(new ElsewhereError(remote.key));
     },
     async writeEach(operations) {
       const skipped = operations.map(isRemote);
       if (!skipped.includes(true)) return kv.writeEach(operations);
       const errors = await kv.writeEach(operations.filter((_, at) => !skipped[at]));
       let next = 0;
-      return operations.map(({ key }, at) => (skipped[at] ? elsewhere(key) : errors?.[next++]));
+      return operations.map(({ key }, at) => (skipped[at] ? new ElsewhereError(key) : errors?.[next++]));
     },
   };
-}
-
-function elsewhere(key: string): ConcordError {
-  return new ConcordError("elsewhere", `the key ${JSON.stringify(key)} is not stored on this node`);
 }

@@ -2,6 +2,7 @@
  * The Command type, and helpers that parse arguments. Commands do not depend on connections, so Redis, gRPC and the console can share them.
  */
 import type { KvValue } from "../../core/interface/kv.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Changes } from "./transactions/changes.ts";
 import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
@@ -20,6 +21,10 @@ export type Effect = "read" | "write" | "change";
 
 export interface Store {
   readonly values: Values;
+  /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
+  readonly keyspace: Keyspace;
+  /** Undefined if this node stores every key. */
+  readonly routed: CommandRouting | undefined;
   readonly changes: Changes;
   readonly counters: Counters;
   readonly cursors: Cursors;
@@ -28,6 +33,30 @@ export interface Store {
   readonly scripts: Scripts;
   /** Cluster time. */
   readonly nowMs: () => number;
+}
+
+/** Runs commands where their keys are stored (routing/routed-commands.ts). */
+export interface CommandRouting {
+  /** Whether this node stores all keys of the command. Only then does a write take effect in the order of the calls. */
+  isLocal(command: Command, args: readonly Buffer[]): boolean;
+  /** Like `command.run`. A read of local keys returns without a promise. */
+  run(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
+  runTogether(store: Store, together: Together): Promise<Reply>;
+}
+
+export interface Queued {
+  readonly command: Pick<Command, "name" | "run">;
+  readonly args: readonly Buffer[];
+  readonly keys: readonly Buffer[];
+}
+
+/** The commands of one transaction. */
+export interface Together {
+  readonly queue: readonly Queued[];
+  /** Each watched key's tag at the time of WATCH; undefined for an absent key. A tag changes with every write, even of an equal value. */
+  readonly watched: ReadonlyMap<string, string | undefined>;
+  /** Whether a watched key that was absent has existed since. */
+  readonly wasCreated?: () => boolean;
 }
 
 export interface Command {
@@ -45,6 +74,11 @@ export interface Command {
   readonly readsAllKeys?: boolean;
   /** Throws or rejects with errors that `toCommandError` can convert. */
   run(store: Store, args: readonly Buffer[]): Reply | Promise<Reply>;
+}
+
+/** Runs a client's command, wherever its keys are stored. */
+export function runRouted(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+  return store.routed === undefined ? command.run(store, args) : store.routed.run(store, command, args);
 }
 
 export const MANY = Infinity;

@@ -1,5 +1,6 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
 import type { KvValue } from "../../core/interface/kv.ts";
+import { andThen } from "../../core/routing/keyspace.ts";
 import {
   ALL_KEYS,
   MANY,
@@ -82,7 +83,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     readsAllKeys: true,
     about: "Counts the keys",
-    run: ({ values }) => values.kv.status().keys,
+    run: countKeys,
   },
   {
     name: "RANDOMKEY",
@@ -162,16 +163,15 @@ function flushCommand(name: string): Command {
     effect: "change",
     keys: NO_KEYS,
     readsAllKeys: true,
-    about: "Deletes all keys that this node holds; the deletions replicate",
-    async run({ values: { kv } }, [mode]) {
+    about: "Deletes all keys that this node can see; the deletions replicate",
+    async run({ keyspace }, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
-      let after: string | undefined;
-      do {
-        const { entries, cursor } = kv.list({ limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
-        if (entries.length > 0) await kv.write(entries.map(({ key }) => ({ key, value: undefined })));
-        after = cursor;
-      } while (after !== undefined);
-      return OK;
+      for (const nextPage = keyspace.pager({ limit: PAGE_KEYS }); ;) {
+        const { entries, cursor } = await nextPage();
+        const deletes = entries.map(({ key }) => ({ key, value: undefined }));
+        if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
+        if (cursor === undefined) return OK;
+      }
     },
   };
 }
@@ -217,7 +217,12 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
-function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[]): Reply {
+function countKeys({ values, keyspace }: Store): Reply | Promise<Reply> {
+  if (keyspace.router === undefined) return values.kv.status().keys;
+  return keyspace.count({}, () => new Promise((resolve) => setImmediate(resolve, true))).then(({ count }) => count);
+}
+
+function scan({ values, keyspace, cursors }: Store, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
   let glob: Glob | undefined;
   let limit = 10;
   let kind: string | undefined;
@@ -231,23 +236,26 @@ function scan({ values, cursors }: Store, [cursor, ...options]: readonly Buffer[
   }
   if (limit < 1) throw syntaxError("COUNT must be at least 1");
   const after = cursors.resolve(cursor!.toString("latin1"));
-  const page = values.kv.list({
+  const listed = keyspace.list({
     limit: Math.min(limit, PAGE_KEYS),
     ...(after === undefined ? {} : { after }),
     ...(glob === undefined ? {} : { prefix: glob.prefix }),
   });
-  const wanted = page.entries.filter(({ key, value }) => {
-    return glob?.matches(key) !== false && (kind === undefined || values.kindOf(key, value) === kind);
+  return andThen(listed, (page) => {
+    const wanted = page.entries.filter(({ key, value }) => {
+      return glob?.matches(key) !== false && (kind === undefined || values.kindOf(key, value) === kind);
+    });
+    return [cursors.issue(page.cursor), wanted.map(({ key }) => key)];
   });
-  return [cursors.issue(page.cursor), wanted.map(({ key }) => key)];
 }
 
-async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
+async function allKeys({ keyspace }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
   const glob = parseGlob(pattern!.toString("utf8"));
   const keys: string[] = [];
+  const nextPage = keyspace.pager({ prefix: glob.prefix, limit: PAGE_KEYS });
   let after: string | undefined;
   do {
-    const page = values.kv.list({ prefix: glob.prefix, limit: PAGE_KEYS, ...(after === undefined ? {} : { after }) });
+    const page = await nextPage();
     for (const { key } of page.entries) if (glob.matches(key)) keys.push(key);
     if (keys.length > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
     after = page.cursor;
@@ -257,15 +265,15 @@ async function allKeys({ values }: Store, [pattern]: readonly Buffer[]): Promise
 }
 
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */
-function randomKey({ values: { kv } }: Store): Reply {
-  const first = kv.list({ limit: 1 }).entries[0]?.key;
-  const last = kv.list({ limit: 1, reverse: true }).entries[0]?.key;
+async function randomKey({ keyspace }: Store): Promise<Reply> {
+  const first = (await keyspace.list({ limit: 1 })).entries[0]?.key;
+  const last = (await keyspace.list({ limit: 1, reverse: true })).entries[0]?.key;
   if (first === undefined || last === undefined) return null;
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared++;
   const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
   const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
   const start = shared === first.length ? first : first.slice(0, shared) + place;
-  const { entries } = kv.list({ start, limit: 100 });
+  const { entries } = await keyspace.list({ start, limit: 100 });
   return entries[Math.floor(Math.random() * entries.length)]?.key ?? first;
 }

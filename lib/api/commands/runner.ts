@@ -6,21 +6,26 @@
  */
 import type { Kv } from "../../core/interface/kv.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
+import type { KeyRouter } from "../../core/interface/remote.ts";
+import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { createChanges } from "./transactions/changes.ts";
 import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
-import { checkArity, type Store } from "./command.ts";
+import { checkArity, runRouted, type Store } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { createCounters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
+import { RoutedCommands, runForwarded } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
   readonly kv: Kv;
+  /** Undefined if `kv` has every key. */
+  readonly router?: KeyRouter | undefined;
   /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
   readonly reserve?: Reserve;
   readonly policies: Policies;
@@ -38,17 +43,22 @@ export interface CommandRunner {
   roleFor(name: string): "ro" | "rw" | undefined;
   /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
   run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
+  /** Answers `RemoteKv.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys. */
+  runForwarded(request: Uint8Array): Promise<Uint8Array>;
 }
 
-export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers, countAtPeers }: RunnerDeps): CommandRunner {
+export function createCommandRunner({ kv, router, reserve, policies, nowMs, toPeers, countAtPeers }: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
   const channels = createChannels(toPeers, countAtPeers);
+  const keyspace = new Keyspace(kv, router);
   const store: Store = {
+    ...{ keyspace, routed: router && new RoutedCommands(router) },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
-    ...{ channels, keyEvents: createKeyEvents(values, channels), scripts: new Scripts(kv), nowMs },
+    ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
   };
   return {
     store,
+    runForwarded: (request) => runForwarded(store, request),
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";
@@ -58,7 +68,7 @@ export function createCommandRunner({ kv, reserve, policies, nowMs, toPeers, cou
       if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
       checkArity(command, args);
       try {
-        const reply = await command.run(store, args.map(bytesOf));
+        const reply = await runRouted(store, command, args.map(bytesOf));
         return reply === NULL_ARRAY ? null : reply;
       } catch (error) {
         throw toCommandError(error) ?? error;

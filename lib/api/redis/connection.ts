@@ -7,7 +7,7 @@
 import type { Socket } from "node:net";
 import type { Log } from "../../core/ports.ts";
 import type { Channels, Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
-import { checkArity, type Command, type Store } from "../commands/command.ts";
+import { checkArity, runRouted, type Command, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import type { KeyEvents } from "../commands/pubsub/key-events.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
@@ -132,7 +132,7 @@ export class Connection implements Session, Subscriber {
       this.subscriptions.close();
       this.transaction.unwatch();
     });
-    this.#writeTracker = createWriteTracker(deps.store.values.kv);
+    this.#writeTracker = createWriteTracker(deps.store.values.kv, deps.store.keyspace);
     this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : UNAUTHENTICATED_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
     socket.on("drain", () => this.#work());
@@ -313,12 +313,15 @@ export class Connection implements Session, Subscriber {
       return true;
     }
     const effect = command === undefined ? "read" : effectOf(command, args);
-    const mayPipeline = effect === "write" && !this.#deps.store.changes.isReserving;
+    const { changes, routed } = this.#deps.store;
+    // A write that goes to another node could be overtaken by the next one.
+    const isOrdered = effect === "write" && routed?.isLocal(command!, args) !== false;
+    const mayPipeline = isOrdered && !changes.isReserving;
     if (!mayPipeline && this.#slots.length > 0) return false;
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, args);
       if (!(reply instanceof Promise)) this.#reply(reply);
-      else this.#await(reply, effect !== "write");
+      else this.#await(reply, !isOrdered);
     } catch (error) {
       this.#reply(this.#errorReply(error));
     }
@@ -346,7 +349,7 @@ export class Connection implements Session, Subscriber {
 
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#admit(command, args);
-    return command.run(this.#deps.store, args);
+    return runRouted(this.#deps.store, command, args);
   }
 
   /** Counts a data command, and throws CommandError unless this connection may run it. */

@@ -1,5 +1,6 @@
 /** WAIT: counts the other nodes that hold the writes of one connection. */
 import type { Kv } from "../../core/interface/kv.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import { keysOf, type Command } from "../commands/command.ts";
 import { CommandError } from "../commands/reply.ts";
 
@@ -20,16 +21,19 @@ const POLL_INTERVAL_MS = 50;
 /** Bounds the polling for a client that has disconnected. */
 const WAIT_MS_MAX = 60_000;
 
-export function createWriteTracker(kv: Kv): WriteTracker {
+export function createWriteTracker(kv: Kv, keyspace: Keyspace): WriteTracker {
   const keys = new Set<string>();
 
   const count = async (): Promise<number> => {
     const holders = new Map<string, number>();
+    let fewest = Infinity;
     for (const key of keys) {
-      for (const { address, holds } of await kv.holders(key)) {
-        if (holds === "same") holders.set(address, (holders.get(address) ?? 0) + 1);
-      }
+      const same = (await keyspace.holderOf(key).holders(key)).filter(({ holds }) => holds === "same");
+      for (const { address } of same) holders.set(address, (holders.get(address) ?? 0) + 1);
+      fewest = Math.min(fewest, same.length);
     }
+    // Keys that are stored in different places have different holders.
+    if (keyspace.router !== undefined) return fewest;
     return [...holders.values()].filter((held) => held === keys.size).length;
   };
 

@@ -30,6 +30,8 @@ export interface RemoteReadOptions {
   readonly token?: string | undefined;
   /** Also returns the unmerged values. */
   readonly withSiblings?: boolean | undefined;
+  /** A source may stop once the values reach this many bytes, and then returns only the first values, at least one. */
+  readonly bytesMax?: number | undefined;
 }
 
 export interface RemoteSnapshot {
@@ -105,7 +107,8 @@ export interface KeyRouter {
   route(key: string): RemoteKv | undefined;
   /**
    * The sources that may hold keys with this prefix, for lists and counts. Together with what the local `Kv` lists in the same synchronous
-   * step, they cover each key exactly once. They need not be the objects that `route` returns.
+   * step, they cover each key exactly once. They need not be the objects that `route` returns. An object must never
+   * cover other keys later: return a new one when partitions move.
    */
   sources(prefix: string): readonly RemoteKv[];
   /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */

@@ -1,16 +1,21 @@
 /** A node's own `Kv` behind the asynchronous interface. A holder answers forwarded requests with it. */
-import type { Kv } from "../interface/kv.ts";
+import type { Kv, KvValue } from "../interface/kv.ts";
 import type { AsyncKv } from "../interface/remote.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
 export function localSource(kv: Kv): AsyncKv {
   return {
-    async read(keys, { copies = 1, token, withSiblings } = {}) {
+    async read(keys, { copies = 1, token, withSiblings, bytesMax = Infinity } = {}) {
       const isRefreshed = copies > 1 || token !== undefined;
       const counts = isRefreshed ? await Promise.all(keys.map((key) => kv.refresh(key, { copies, token }))) : [];
+      const values: (KvValue | undefined)[] = [];
+      for (let bytes = 0; values.length < keys.length && bytes < bytesMax;) {
+        values.push(kv.get(keys[values.length]!));
+        if (bytesMax !== Infinity) bytes += values.at(-1)?.value.length ?? 0;
+      }
       return {
-        values: keys.map((key) => kv.get(key)),
-        siblings: withSiblings === true ? keys.map((key) => kv.siblings(key)) : undefined,
+        values,
+        siblings: withSiblings === true ? values.map((_, at) => kv.siblings(keys[at]!)) : undefined,
         copies: counts.length === 0 ? 1 : Math.min(...counts),
       };
     },

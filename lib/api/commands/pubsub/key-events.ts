@@ -6,6 +6,7 @@
  * node notifies its own subscribers, and only watches while it has any.
  */
 import type { KvEvent } from "../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Channels } from "./channels.ts";
 import { CommandError } from "../reply.ts";
 import type { Values } from "../values.ts";
@@ -25,7 +26,7 @@ const SET = { event: "set", flag: "$" };
 const EVENTS = { string: SET, hash: { event: "hset", flag: "h" }, set: { event: "sadd", flag: "s" } } as const;
 const REMOVALS = { delete: { event: "del", flag: "g" }, expire: { event: "expired", flag: "x" } } as const;
 
-export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
+export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Channels): KeyEvents {
   let flags = "";
   let stop: (() => void) | undefined;
 
@@ -40,7 +41,8 @@ export function createKeyEvents(values: Values, channels: Channels): KeyEvents {
 
   const updateWatch = (): void => {
     const isWanted = /[KE]/.test(flags) && channels.hasSubscribersFor("__key");
-    if (isWanted) stop ??= values.kv.watch("", onEvent);
+    // Redis has no event for a gap: its notifications are delivered at most once.
+    if (isWanted) stop ??= keyspace.watch("", { onEvent, onGap: () => undefined });
     else {
       stop?.();
       stop = undefined;

@@ -1,5 +1,6 @@
 /** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
 import { ConcordError } from "../../../core/errors.ts";
+import { isElsewhere } from "../../../core/routing/spread.ts";
 import { checkArity, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
 import { OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
 import { runAtomically, withOwnQueues } from "../transactions/atomic.ts";
@@ -88,7 +89,9 @@ async function evaluate(
   const body = async (draft: Store): Promise<Reply> => {
     // A retry gets back the memory budget of the previous attempt, but not its time.
     budget.bytes = bytes;
-    const value = await thread.run(job, budget, (call) => runCall({ draft, commands, mayWrite, budget }, call));
+    const context: CallContext = { draft, commands, mayWrite, budget };
+    const value = await thread.run(job, budget, (call) => runCall(context, call));
+    if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
     return toReply(value);
   };
@@ -102,10 +105,13 @@ interface CallContext {
   readonly commands: CommandTable;
   readonly mayWrite: boolean;
   readonly budget: Budget;
+  /** The script has used a key that is not in its draft. It runs to its end, because an abort restarts the thread, and is then discarded. */
+  elsewhere?: ConcordError;
 }
 
 /** Runs one `redis.call`. A failed command returns an error value, which the script may handle. */
-async function runCall({ draft, commands, mayWrite, budget }: CallContext, words: readonly string[]): Promise<Value> {
+async function runCall(context: CallContext, words: readonly string[]): Promise<Value> {
+  const { draft, commands, mayWrite, budget } = context;
   const [first, ...args] = words.map((word) => Buffer.from(word, "latin1"));
   const name = optionName(first);
   const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name);
@@ -120,6 +126,7 @@ async function runCall({ draft, commands, mayWrite, budget }: CallContext, words
     checkArity(command, args);
     return toValue(await command.run(draft, args));
   } catch (error) {
+    if (isElsewhere(error)) context.elsewhere ??= error;
     // The draft is full.
     if (error instanceof ConcordError && error.code === "too-large") throw aborted(error.message);
     const commandError = toCommandError(error);

@@ -8,6 +8,8 @@ import { MESSAGE_BYTES_MAX } from "./messages.ts";
 export interface Script {
   readonly sha1: string;
   readonly code: string;
+  /** As the client sent it, for forwarding. */
+  readonly text: Buffer;
   /** What the `#!lua` line declares; undefined without one. */
   readonly writes: boolean | undefined;
 }
@@ -55,7 +57,7 @@ export class Scripts {
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run({ kind: "compile", source }, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new CommandError(code.err);
-    const script = { sha1, code, writes };
+    const script = { sha1, code, text: Buffer.from(bytes), writes };
     if (!this.#cache.has(sha1)) this.#add(script);
     return script;
   }

@@ -2,17 +2,12 @@
  * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction on this node (atomic.ts); other nodes may briefly
  * show a part of it.
  */
-import { keysOf, type Command, type Store } from "../command.ts";
-import { NULL_ARRAY, OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
-import { runAtomically, withOwnQueues } from "./atomic.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
+import { keysOf, type Command, type Queued, type Store } from "../command.ts";
+import { OK, CommandError, Status, type Reply } from "../reply.ts";
+import { runTogether } from "./together.ts";
 import { keyOf } from "../values.ts";
 import { WatchedKeys } from "./watched-keys.ts";
-
-interface Queued {
-  readonly command: Pick<Command, "name" | "run">;
-  readonly args: readonly Buffer[];
-  readonly keys: readonly Buffer[];
-}
 
 const QUEUED = new Status("QUEUED");
 
@@ -58,14 +53,19 @@ export class Transaction {
     return OK;
   }
 
-  watch(keys: readonly Buffer[]): Reply {
+  watch(keys: readonly Buffer[]): Reply | Promise<Reply> {
     if (this.#queue !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-    for (const key of keys) this.#watched.add(keyOf(key));
-    return OK;
+    const [names, watched] = [keys.map(keyOf), this.#watched];
+    return andThen(this.#store.keyspace.reader(names), (reader) => {
+      // The connection may have closed meanwhile.
+      if (watched === this.#watched) for (const name of names) watched.add(name, reader.get(name)?.tag);
+      return OK;
+    });
   }
 
   unwatch(): Reply {
     this.#watched.clear();
+    this.#watched = new WatchedKeys(this.#store.values.kv);
     return OK;
   }
 
@@ -77,11 +77,8 @@ export class Transaction {
     this.#end();
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
-      const keys = [...watched.keys.map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
-      const body = async (draft: Store): Promise<Reply> => (watched.haveChanged(draft.values.kv) ? NULL_ARRAY : runAll(queue, draft));
-      // A read-only token can send a slow script. Writers must not queue behind it.
-      const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
-      return await runAtomically(hasReadOnlyScript ? withOwnQueues(this.#store) : this.#store, body, keys);
+      const together = { queue, watched: watched.tags, wasCreated: () => watched.wasCreated };
+      return await (this.#store.routed?.runTogether(this.#store, together) ?? runTogether(this.#store, together));
     } finally {
       watched.clear();
     }
@@ -92,19 +89,4 @@ export class Transaction {
     this.#isBroken = false;
     this.#watched.clear();
   }
-}
-
-/** As in Redis, a failed command does not stop the others. */
-async function runAll(queue: readonly Queued[], store: Store): Promise<Reply[]> {
-  const replies: Reply[] = [];
-  for (const { command, args } of queue) {
-    try {
-      replies.push(await command.run(store, args));
-    } catch (error) {
-      const commandError = toCommandError(error);
-      if (commandError === undefined) throw error;
-      replies.push(commandError);
-    }
-  }
-  return replies;
 }

@@ -16,24 +16,23 @@ export class WatchedKeys {
     this.#kv = kv;
   }
 
-  get keys(): string[] {
-    return [...this.#tags.keys()];
+  get tags(): ReadonlyMap<string, string | undefined> {
+    return this.#tags;
   }
 
-  add(key: string): void {
+  /** Only known for the keys of this node. */
+  get wasCreated(): boolean {
+    return this.#wasCreated;
+  }
+
+  add(key: string, tag: string | undefined): void {
     if (this.#tags.has(key)) return;
     if (this.#tags.size >= WATCHED_MAX) throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
-    const tag = this.#kv.get(key)?.tag;
     this.#tags.set(key, tag);
     if (tag !== undefined) return;
     this.#unsubscribe ??= this.#kv.watch("", (event) => {
       if (event.kind === "put" && this.#tags.has(event.key) && this.#tags.get(event.key) === undefined) this.#wasCreated = true;
     });
-  }
-
-  /** Reads the keys through the transaction's draft, so that its commit validates them too. */
-  haveChanged(draft: Kv): boolean {
-    return this.#wasCreated || [...this.#tags].some(([key, tag]) => draft.get(key)?.tag !== tag);
   }
 
   clear(): void {

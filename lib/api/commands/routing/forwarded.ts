@@ -1,0 +1,78 @@
+/** The format in which a command, a script or a transaction travels to the node that holds its keys, and in which the reply returns. */
+import { ConcordError } from "../../../core/errors.ts";
+import { CommandError, MultiReply, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
+
+export interface Forwarded {
+  /** Each command with its name first. */
+  readonly commands: readonly (readonly Buffer[])[];
+  /** For a transaction: the watched keys and their tags, undefined for an absent key. Undefined for a single command. */
+  readonly watched: ReadonlyMap<string, string | undefined> | undefined;
+}
+
+export function encodeForwarded({ commands, watched }: Forwarded): Uint8Array {
+  const words = commands.map((command) => command.map((word) => word.toString("base64")));
+  return Buffer.from(JSON.stringify({ commands: words, watched: watched && [...watched] }));
+}
+
+/** Throws `malformed`. */
+export function decodeForwarded(bytes: Uint8Array): Forwarded {
+  return decode(bytes, (json) => {
+    const { commands, watched } = json as { commands: string[][]; watched?: [string, string | null][] };
+    return {
+      commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
+      watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),
+    };
+  });
+}
+
+/** JSON has null, numbers and text. Every other reply is an array that starts with its type. */
+type Packed = null | number | string | readonly [type: string, ...parts: unknown[]];
+
+export function encodeForwardedReply(reply: Reply): Uint8Array {
+  return Buffer.from(JSON.stringify(pack(reply)));
+}
+
+/** Throws `malformed`. */
+export function decodeForwardedReply(bytes: Uint8Array): Reply {
+  return decode(bytes, unpack);
+}
+
+function pack(reply: Reply): Packed {
+  if (reply === null || typeof reply !== "object") return reply;
+  if (reply instanceof Uint8Array) return ["bytes", Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("base64")];
+  if (reply === NULL_ARRAY) return ["null array"];
+  if (reply instanceof Status) return ["status", reply.text];
+  if (reply instanceof CommandError) return ["error", reply.message];
+  if (reply instanceof Pairs) return ["pairs", reply.pairs.map((pair) => pair.map(pack))];
+  if (reply instanceof Push) return ["push", reply.parts.map(pack)];
+  if (reply instanceof MultiReply) return ["several", reply.replies.map(pack)];
+  if (reply instanceof Map) return ["map", [...(reply as ReadonlyMap<string, Reply>)].map((pair) => pair.map(pack))];
+  const parts: Iterable<Reply> = reply;
+  return [reply instanceof Set ? "set" : "array", [...parts].map(pack)];
+}
+
+function unpack(packed: unknown): Reply {
+  if (packed === null || typeof packed === "number" || typeof packed === "string") return packed;
+  const [type, content] = packed as readonly [string, unknown];
+  const parts = (): Reply[] => (content as unknown[]).map(unpack);
+  const pairs = <T>(): T[] => (content as unknown[][]).map((pair) => pair.map(unpack) as T);
+  if (type === "bytes") return Buffer.from(content as string, "base64");
+  if (type === "null array") return NULL_ARRAY;
+  if (type === "status") return content === OK.text ? OK : new Status(content as string);
+  if (type === "error") return new CommandError(content as string);
+  if (type === "pairs") return new Pairs(pairs());
+  if (type === "push") return new Push(parts());
+  if (type === "several") return new MultiReply(parts());
+  if (type === "map") return new Map(pairs<[string, Reply]>());
+  if (type === "set") return new Set(parts());
+  if (type === "array") return parts();
+  throw new Error(`unknown reply type ${type}`);
+}
+
+function decode<T>(bytes: Uint8Array, read: (json: unknown) => T): T {
+  try {
+    return read(JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("utf8")));
+  } catch (cause) {
+    throw new ConcordError("malformed", "a forwarded command or its reply is not in the expected format", { cause });
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Runs commands on keys of a source that cannot run them itself, such as etcd: read a snapshot, run the commands on a draft over it, and
+ * commit with a condition on every key that they read. After a conflict, or a read of a key that was not fetched, they run again.
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { ConcordError } from "../../../core/errors.ts";
+import type { Kv, KvValue } from "../../../core/interface/kv.ts";
+import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
+import { KeyQueue } from "../../../core/key-queue.ts";
+import { ElsewhereError, sourceOfAll } from "../../../core/routing/spread.ts";
+import type { Store } from "../command.ts";
+import { CommandError, type Reply } from "../reply.ts";
+import { runAtomically } from "../transactions/atomic.ts";
+import { commit, createChanges, type Attempt } from "../transactions/changes.ts";
+
+export interface Job {
+  readonly source: RemoteKv;
+  /** The keys that are known beforehand. */
+  readonly keys: readonly string[];
+  readonly isWrite: boolean;
+  readonly body: (draft: Store) => Promise<Reply>;
+}
+
+/** How long a job keeps losing to writers on other nodes before it gives up. */
+const CONFLICTS_MS_MAX = 10_000;
+
+/** The longest pause after a conflict. Pauses are random, so that two nodes do not collide again. */
+const PAUSE_MS_MAX = 20;
+
+export class SnapshotRunner {
+  readonly #router: KeyRouter;
+  /** Writers of one key on this node take turns. Otherwise all but one of them would lose each round. */
+  readonly #queue = new KeyQueue();
+  readonly #outages = new WeakMap<RemoteKv, ConcordError>();
+
+  constructor(router: KeyRouter) {
+    this.#router = router;
+  }
+
+  run(store: Store, job: Job): Promise<Reply> {
+    const snapshot = new Map<string, KvValue | undefined>();
+    const kv = kvOver(store.values.kv, job.source, snapshot);
+    const values = store.values.on(kv);
+    const transact = <T>(_: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T> =>
+      this.#inTurn(job, () => this.#repeat(job, kv, snapshot, () => attempt([])));
+    return runAtomically({ ...store, values, changes: { ...createChanges(values), transact } }, job.body);
+  }
+
+  /** Jobs that were waiting when the source failed fail with it, instead of each waiting for its own timeout. */
+  #inTurn<T>({ source, keys, isWrite }: Job, task: () => Promise<T>): Promise<T> {
+    if (!isWrite) return task();
+    const known = this.#outages.get(source);
+    return this.#queue.run(keys, async () => {
+      const outage = this.#outages.get(source);
+      if (outage !== undefined && outage !== known) throw outage;
+      try {
+        return await task();
+      } catch (error) {
+        if (error instanceof ConcordError && error.code === "unavailable") this.#outages.set(source, error);
+        throw error;
+      }
+    });
+  }
+
+  async #repeat<T>(job: Job, kv: Kv, snapshot: Map<string, KvValue | undefined>, attempt: () => Promise<Attempt<T>>): Promise<T> {
+    const { source } = job;
+    const keys = [...new Set(job.keys)];
+    const untilMs = performance.now() + CONFLICTS_MS_MAX;
+    for (let conflicts = 0; performance.now() < untilMs;) {
+      const keysMax = source.limits?.keys ?? Infinity;
+      if (keys.length > keysMax) throw new ConcordError("too-large", `a command or transaction can use at most ${keysMax} agreed keys`);
+      const { values } = await source.read(keys);
+      keys.forEach((key, at) => snapshot.set(key, values[at]));
+      try {
+        const proposal = await attempt();
+        if (await commit(kv, proposal)) return proposal.result;
+        if (++conflicts > 1) await pause(Math.random() * Math.min(PAUSE_MS_MAX, conflicts * 2));
+      } catch (error) {
+        if (!(error instanceof ElsewhereError) || snapshot.has(error.key)) throw error;
+        keys.push(error.key);
+        sourceOfAll(this.#router, keys);
+      }
+    }
+    throw new CommandError("BUSY other clients keep changing these keys; try again");
+  }
+}
+
+/** A store for commands that write without reading. Their operations go to the source as they are. */
+export function writingTo(store: Store, source: RemoteKv): Store {
+  return { ...store, values: store.values.on(kvOver(store.values.kv, source, new Map())) };
+}
+
+function kvOver(local: Kv, source: RemoteKv, snapshot: ReadonlyMap<string, KvValue | undefined>): Kv {
+  return {
+    ...local,
+    get(key) {
+      if (!snapshot.has(key)) throw new ElsewhereError(key);
+      return snapshot.get(key);
+    },
+    write: (operations, options) => source.write(operations, options),
+  };
+}

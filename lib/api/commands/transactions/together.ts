@@ -1,0 +1,29 @@
+/** Runs the commands of a MULTI as one transaction on this node. */
+import { isElsewhere } from "../../../core/routing/spread.ts";
+import type { Store, Together } from "../command.ts";
+import { NULL_ARRAY, toCommandError, type Reply } from "../reply.ts";
+import { runAtomically, withOwnQueues } from "./atomic.ts";
+
+export function runTogether(store: Store, together: Together): Promise<Reply> {
+  const { queue, watched } = together;
+  const keys = [...[...watched.keys()].map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
+  // A read-only token can send a slow script. Writers must not queue behind it.
+  const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
+  return runAtomically(hasReadOnlyScript ? withOwnQueues(store) : store, (draft) => runQueue(draft, together), keys);
+}
+
+/** Reads the watched keys through the draft, so that its commit validates them too. As in Redis, a failed command does not stop the others. */
+export async function runQueue(draft: Store, { queue, watched, wasCreated }: Together): Promise<Reply> {
+  if (wasCreated?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
+  const replies: Reply[] = [];
+  for (const { command, args } of queue) {
+    try {
+      replies.push(await command.run(draft, args));
+    } catch (error) {
+      const commandError = isElsewhere(error) ? undefined : toCommandError(error);
+      if (commandError === undefined) throw error;
+      replies.push(commandError);
+    }
+  }
+  return replies;
+}
