@@ -22,8 +22,8 @@ export function localSource(kv: Kv): AsyncKv {
     async write(operations, options) {
       const receipt = await kv.write(operations, options);
       if (options?.withValues !== true) return receipt;
-      const { changed, tokens, tags, copies } = receipt;
-      return { changed, tokens, tags, copies, values: operations.map(({ key }) => kv.get(key)) };
+      const { changed, tokens, tags, copies, collections } = receipt;
+      return { changed, tokens, tags, copies, collections, values: operations.map(({ key }) => kv.get(key)) };
     },
     list: async (options) => kv.list(options),
     count: async (options) => kv.count(options),

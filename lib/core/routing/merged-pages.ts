@@ -1,6 +1,6 @@
 /** Merges the sorted pages of several sources into one page. */
 import { keyToBytes } from "../data/layout.ts";
-import type { KvListing, KvRangeOptions } from "../interface/kv.ts";
+import type { KvListing, KvRangeOptions, KvValue } from "../interface/kv.ts";
 
 type Order = Pick<KvRangeOptions, "reverse">;
 
@@ -38,7 +38,7 @@ export function mergePages(pages: readonly KvListing[], options: KvRangeOptions)
       break;
     }
     kept.push(item);
-    bytes += item.bytes.length + (item.entry?.value.value.length ?? 0);
+    bytes += item.bytes.length + sizeOf(item.entry?.value);
   }
 
   const last = cursor;
@@ -50,6 +50,13 @@ export function mergePages(pages: readonly KvListing[], options: KvRangeOptions)
     ...(waiting.length > 0 && { waiting }),
   };
 }
+
+/** An estimate for a collection, whose JSON is built only if the caller reads it. */
+function sizeOf(value: KvValue | undefined): number {
+  return value?.collection === undefined ? (value?.value.length ?? 0) : value.collection.count * MEMBER_BYTES;
+}
+
+const MEMBER_BYTES = 32;
 
 /** Sorted, and without duplicates: several sources have keys in the same folder. */
 function itemsOf(pages: readonly KvListing[], order: Order): Item[] {

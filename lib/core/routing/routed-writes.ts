@@ -91,6 +91,7 @@ function joinReceipts(parts: readonly Part[], withValues: boolean): RemoteReceip
     tokens: join(({ tokens }) => tokens),
     tags: join(({ tags }) => tags),
     copies: Math.min(...parts.map(({ receipt }) => receipt.copies)),
+    collections: join(({ collections = [] }) => collections),
     values: withValues ? join<KvValue | undefined>(({ values = [] }) => values) : undefined,
   };
 }

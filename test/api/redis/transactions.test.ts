@@ -34,7 +34,7 @@ async function run(store: Store, line: string): Promise<Reply> {
 
 function watch(store: Store, key: string): () => Promise<Reply> {
   const transaction = new Transaction(store);
-  transaction.watch(bytesOf(key));
+  void transaction.watch(bytesOf(key));
   transaction.begin();
   transaction.queue(COMMANDS.get("SET")!, bytesOf("out 1"));
   return () => transaction.execute();
