@@ -63,7 +63,7 @@ const durability: readonly Mutant[] = [
   {
     name: "lost entries are not detected, and the context still covers them",
     file: "lib/core/store/store-open.ts",
-    find: "const finding = meta.count > SCRUB_AT_OPEN_MAX ? undefined : new Scrub(store).runToEnd();",
+    find: "const finding = isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;",
     replace: "const finding = undefined;",
   },
 ];

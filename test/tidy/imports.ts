@@ -14,7 +14,7 @@ interface Layer {
   readonly node: boolean | Readonly<Record<string, readonly string[]>>;
 }
 
-const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/replica", "cluster/node"];
+const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/replica", "cluster/ring", "cluster/node"];
 
 /** A layer is a folder or file of lib/, or cmd. A file belongs to the layer with the longest matching name. */
 const layers: Readonly<Record<string, Layer>> = {
@@ -30,7 +30,8 @@ const layers: Readonly<Record<string, Layer>> = {
   "cluster/repair": { from: ["core"], node: false },
   "cluster/membership": { from: ["core"], node: false },
   "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
-  "cluster/node": { from: ["core", "cluster/replica"], node: false },
+  "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"], node: false },
+  "cluster/node": { from: ["core", "cluster/replica", "cluster/ring"], node: false },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth"], node: true },
   storage: { from: ["core"], node: true },
@@ -69,7 +70,7 @@ const layers: Readonly<Record<string, Layer>> = {
     ],
     node: true,
   },
-  sim: { from: ["core", "cluster/replica", "cluster/node", "cluster/config"], typesFrom: PURE, node: false },
+  sim: { from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/config"], typesFrom: PURE, node: false },
   index: {
     from: [...PURE, "cluster/config", "storage", "runtime", "net/transport", "net/listener", "api/http", "client/sdk", "server"],
     node: false,

@@ -8,7 +8,8 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions } from "../../core/interface/kv.ts";
 import { prefixEnd, ENTRY, keyFromBytes, keyToBytes, MARK, entryAt, SEVERAL, severalAt, type EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { Storage, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
+import type { RangeReader } from "../../core/partitions/merged-reader.ts";
+import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { readPastDamage } from "../../core/rows/walk.ts";
 import { show, type ShowOptions } from "./kv-view.ts";
 
@@ -21,7 +22,7 @@ const WAITING_MAX = 100;
 /** Rows in the first step. This many fit in memory even with the largest values. */
 const FIRST_ROWS = 16;
 
-export function listKeys(storage: Storage, showOptions: ShowOptions, options: KvRangeOptions): KvListing {
+export function listKeys(storage: RangeReader, showOptions: ShowOptions, options: KvRangeOptions): KvListing {
   const { bytesMax = Infinity, separator } = options;
   const folderOf = foldersBy(options);
   let range = remainingRange(ENTRY, options);
@@ -67,20 +68,20 @@ export function listKeys(storage: Storage, showOptions: ShowOptions, options: Kv
 /** Keys counted per call. This takes a few milliseconds if the storage implements `count`. */
 const COUNTED_MAX = 20_000;
 
-export function countKeys(storage: Storage, { prefix = "", start }: KvCountOptions): KvCount {
+export function countKeys(storage: RangeReader, { prefix = "", start }: KvCountOptions): KvCount {
   const { from, to } = remainingRange(ENTRY, { prefix, start, limit: COUNTED_MAX });
   if (from >= to) return { count: 0, next: undefined };
   const { count, next } = storage.count?.(from, to, COUNTED_MAX) ?? countByReading(storage, from, to);
   return { count, next: next === undefined ? undefined : keyFromBytes(next.slice(ENTRY.length)) };
 }
 
-function countByReading(storage: Storage, from: StorageKey, to: StorageKey): StorageCount {
+function countByReading(storage: RangeReader, from: StorageKey, to: StorageKey): StorageCount {
   const { rows, more } = storage.range(from, to, LIST_MAX);
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
 /** Keys that the page omits because their value is damaged on disk. Clients must not mistake them for deleted keys. */
-export function damagedKeysIn(storage: Storage, options: KvRangeOptions, to: string | undefined): string[] | undefined {
+export function damagedKeysIn(storage: RangeReader, options: KvRangeOptions, to: string | undefined): string[] | undefined {
   const whole = remainingRange(MARK, options);
   const left = to === undefined ? undefined : remainingRange(MARK, { ...options, after: to });
   const page = left === undefined ? whole : options.reverse === true ? { ...whole, from: left.to } : { ...whole, to: left.from };
@@ -149,7 +150,7 @@ function foldersBy({ prefix = "", separator = "" }: KvRangeOptions): (key: Entry
   };
 }
 
-function read(storage: Storage, { from, to }: KeyRange, limit: number, { reverse = false }: KvRangeOptions): StoragePage {
+function read(storage: RangeReader, { from, to }: KeyRange, limit: number, { reverse = false }: KvRangeOptions): StoragePage {
   if (from >= to) return { rows: [], more: false };
   if (!reverse) return storage.range(from, to, limit);
   if (storage.rangeBack === undefined) throw new ConcordError("invalid", "this node's storage does not support listing in reverse");
@@ -160,7 +161,12 @@ function read(storage: Storage, { from, to }: KeyRange, limit: number, { reverse
  * Lists the keys that hold concurrent values. The store keeps an index row for each, so other keys are not scanned. A key is omitted if its
  * values are equal, or if only one of them has not expired.
  */
-export function listConflicts(storage: Storage, showOptions: ShowOptions, options: KvListOptions): KvListing {
+export function listConflicts(
+  storage: RangeReader,
+  showOptions: ShowOptions,
+  options: KvListOptions,
+  readerOf: (key: EntryKey) => RangeReader = () => storage,
+): KvListing {
   const { prefix = "", after: cursor, bytesMax = Infinity } = options;
   const start = severalAt(keyToBytes(prefix));
   const from = cursor === undefined ? start : [start, `${severalAt(keyToBytes(cursor))}\0`].sort().pop()!;
@@ -170,7 +176,7 @@ export function listConflicts(storage: Storage, showOptions: ShowOptions, option
   let bytesLeft = bytesMax;
   for (let i = 0; i < rows.length; i++) {
     const key = rows[i]!.key.slice(SEVERAL.length);
-    const record = storage.get(entryAt(key));
+    const record = readerOf(key).get(entryAt(key));
     const value = record === undefined ? undefined : show(showOptions, key, decodeSiblings(record));
     if (value !== undefined && value.siblings > 1) entries.push({ key: keyFromBytes(key), value });
     bytesLeft -= record?.length ?? 0;

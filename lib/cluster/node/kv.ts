@@ -13,9 +13,11 @@ import type { Changed, LocalWrite } from "../../core/store/change.ts";
 import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, SeparateWrites } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
 import { decimalOf, PLACES_MAX } from "../../core/policy/decimal.ts";
-import type { PolicyName } from "../../core/policy/names.ts";
+import { Policies, type PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
 import { policyError } from "../../core/policy/policy.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
@@ -23,9 +25,11 @@ import { refuseIfWaiting } from "../../core/store/quarantine.ts";
 import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
 import { checkBytes } from "../../core/json/text.ts";
 import type { MemberView } from "../../core/interface/status.ts";
+import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
+import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
@@ -36,6 +40,8 @@ import type { Member, Operation } from "../replica/replica.ts";
 export interface KvDeps {
   readonly node: Node;
   readonly storage: Storage;
+  /** Set on a partitioned node. */
+  readonly partitions?: PartitionStores | undefined;
   readonly clock: Clock;
   readonly name: string;
   readonly address: string;
@@ -51,6 +57,10 @@ export interface KvDeps {
 
 /** The interface, plus the callbacks that the node must call. */
 export interface NodeKv extends Kv, SeparateWrites {
+  /** Where the keys are stored. On a partitioned node, lists, counts and watches cover the partitions that serve clients here. */
+  readonly stores: KvStores;
+  /** Lists and counts only these partitions. The calls throw `elsewhere` if one of them does not serve clients here. */
+  within(partitions: readonly Partition[]): Pick<Kv, "list" | "count" | "conflicts">;
   onChanges(changes: readonly Changed[]): void;
   onArrivals(keys: readonly EntryKey[]): void;
   onEvent(event: ReplicaEvent): void;
@@ -62,10 +72,9 @@ const WAITING_BYTES_MAX = 128 * 1024 * 1024;
 const BACKLOG_FULL = `${WAITING_BYTES_MAX} bytes of writes are already waiting for the disk or for other nodes; try again`;
 
 export function createKv(deps: KvDeps): NodeKv {
-  const { node, storage, clock, valueBytesMax = ENTRY_BYTES_MAX } = deps;
-  const store = node.replica.store;
-  const { policies } = store;
-  const { digestKey } = store.options;
+  const { node, clock, valueBytesMax = ENTRY_BYTES_MAX } = deps;
+  const stores = deps.partitions === undefined ? singleStore(node.replica.store, deps.storage) : partitionedStores(deps.partitions);
+  const { digestKey, policies = new Policies() } = stores.options;
   const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
   const operatorRepairs = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));
   let waitingBytes = 0;
@@ -74,6 +83,8 @@ export function createKv(deps: KvDeps): NodeKv {
   let lastAnswered: SentTotal | undefined;
 
   const read = (key: EntryKey): Siblings => {
+    const store = stores.storeOf(key);
+    const storage = stores.readerOf(key);
     const record = rejectIfDamaged(node, () => storage.get(entryAt(key)));
     if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);
     return record === undefined ? NO_SIBLINGS : decodeSiblings(record);
@@ -82,7 +93,24 @@ export function createKv(deps: KvDeps): NodeKv {
   const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs });
   const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0 };
 
+  const within = (partitions?: readonly Partition[]): ReturnType<NodeKv["within"]> => ({
+    list: (options) =>
+      rejectIfDamaged(node, () => {
+        const storage = stores.merged(partitions);
+        const listing = listKeys(storage, showing(), options);
+        const isQuarantineUsed = stores.serving(partitions).some(({ quarantine }) => quarantine.isUsed);
+        return isQuarantineUsed ? { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor) } : listing;
+      }),
+    count: (options) => rejectIfDamaged(node, () => countKeys(stores.merged(partitions), options)),
+    conflicts: (options) =>
+      rejectIfDamaged(node, () => listConflicts(stores.merged(partitions), showing(), options, (key) => stores.readerOf(key))),
+  });
+
   return {
+    stores,
+    within,
+    ...within(),
+
     get(key) {
       const bytes = checkKey(key);
       const siblings = read(bytes);
@@ -107,19 +135,9 @@ export function createKv(deps: KvDeps): NodeKv {
 
     writeEach: (operations) => writeEach(write, operations),
 
-    list: (options) =>
-      rejectIfDamaged(node, () => {
-        const listing = listKeys(storage, showing(), options);
-        return store.quarantine.isUsed ? { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor) } : listing;
-      }),
-
-    count: (options) => rejectIfDamaged(node, () => countKeys(storage, options)),
-
-    conflicts: (options) => rejectIfDamaged(node, () => listConflicts(storage, showing(), options)),
-
     why(key) {
       const bytes = checkKey(key);
-      return explain({ showing: showing(), key: bytes, siblings: read(bytes), gone: store.recentRemovals.of(bytes) });
+      return explain({ showing: showing(), key: bytes, siblings: read(bytes), gone: stores.storeOf(bytes).recentRemovals.of(bytes) });
     },
 
     async holders(key) {
@@ -138,11 +156,7 @@ export function createKv(deps: KvDeps): NodeKv {
     status: (): NodeStatus => ({
       name: deps.name,
       address: deps.address,
-      keys: store.durable.keyCount,
-      count: store.durable.count,
-      hash: storeHash(store.durable.root, store.durable.count),
-      incarnations: store.context.incarnationCount,
-      exceptions: store.context.exceptionCount,
+      ...sizesOf(stores),
       peers: node.replica.membership.members().map((member) => viewMember(member, clock.now().monotonicMs, deps.sideOf?.(member.address))),
       ...repairsNow(node.replica, clock.now()),
       sketchReady: node.replica.sketchReady,
@@ -160,7 +174,7 @@ export function createKv(deps: KvDeps): NodeKv {
     compare: (peer) => operatorRepairs.compare(peer),
     scrub: () => node.scrub("asked"),
 
-    hash: () => storeHash(store.durable.root, store.durable.count),
+    hash: () => hashOf(stores.totals()),
 
     onChanges(changes) {
       if (watchers.size > 0) for (const change of changes) notifyChange(change);
@@ -169,7 +183,8 @@ export function createKv(deps: KvDeps): NodeKv {
     onArrivals(keys) {
       if (watchers.size === 0) return;
       for (const key of keys) {
-        const record = valueAt(storage, entryAt(key));
+        if (!stores.isHere(key)) continue;
+        const record = valueAt(stores.readerOf(key), entryAt(key));
         if (record !== "damaged") notifyChange({ key, before: NO_SIBLINGS, after: siblingsIn(record) });
       }
     },
@@ -203,7 +218,7 @@ export function createKv(deps: KvDeps): NodeKv {
   }
 
   function notifyChange({ key, before, after }: Changed): void {
-    if (after.length === 0 && before.length === 0) return;
+    if ((after.length === 0 && before.length === 0) || !stores.isHere(key)) return;
     const nowMs = clock.now().wallMs;
     const value = show({ digestKey, policies, nowMs }, key, after);
     // A value that arrived already expired and replaced nothing was never visible.
@@ -241,6 +256,23 @@ export function createKv(deps: KvDeps): NodeKv {
     const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
     return { key, write: { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, expiries, writtenMs }, condition };
   }
+}
+
+/** On a partitioned node, the numbers cover the partitions that serve clients here, and the context is that of the largest. */
+function sizesOf(stores: KvStores): Pick<NodeStatus, "keys" | "count" | "hash" | "incarnations" | "exceptions"> {
+  const totals = stores.totals();
+  const contexts = stores.serving().map(({ context }) => context);
+  return {
+    keys: totals.keyCount,
+    count: totals.count,
+    hash: hashOf(totals),
+    incarnations: Math.max(0, ...contexts.map(({ incarnationCount }) => incarnationCount)),
+    exceptions: Math.max(0, ...contexts.map(({ exceptionCount }) => exceptionCount)),
+  };
+}
+
+function hashOf({ root, count }: Totals): string {
+  return storeHash(root, count);
 }
 
 /** Sends each operation as its own request, one batch at a time so that a long list cannot overflow the inbox. */

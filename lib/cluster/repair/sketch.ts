@@ -197,7 +197,14 @@ export interface SketchTables {
 /** Updates are buffered and applied in batches of this size (1 ms). Applied one by one, each cell would be a CPU cache miss. */
 const BUFFERED_DOTS = 4_096;
 
-export function createSketchTables({ key }: { readonly key: SketchKey }): SketchTables {
+/** `cellsMax`: the size of the large table, at least the first of TABLE_CELLS. */
+export function createSketchTables({
+  key,
+  cellsMax = SKETCH_CELLS_MAX,
+}: {
+  readonly key: SketchKey;
+  readonly cellsMax?: number;
+}): SketchTables {
   const mapping = new SketchMapping(key);
   const buffered = new Int32Array(3 * BUFFERED_DOTS);
   let end = 0;
@@ -206,7 +213,7 @@ export function createSketchTables({ key }: { readonly key: SketchKey }): Sketch
   /** Dropped when the buffer fills between two reads, because folding it again is then cheaper than updating it. */
   let small: Sketch | undefined;
   const flushBuffer = (): Sketch => {
-    large ??= createSketch({ key, cells: SKETCH_CELLS_MAX });
+    large ??= createSketch({ key, cells: cellsMax });
     for (let at = 0; at < end; at += 3) {
       const low = buffered[at]!;
       const high = buffered[at + 1]!;

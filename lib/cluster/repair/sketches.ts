@@ -8,6 +8,7 @@ import { wordsOf } from "../../core/data/chaskey.ts";
 import { dotKey, dotOfKey, incarnationLow32 } from "../../core/data/dot.ts";
 import { prefixEnd, dotAtEnd, INDEX } from "../../core/data/layout.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { shareOf } from "../../core/store/budget.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createSketch, createSketchTables, TABLE_CELLS, type Sketch, type SketchKey, type SketchTables } from "./sketch.ts";
 
@@ -23,6 +24,8 @@ const AT_ONCE_MAX = 20_000;
 export class Sketches {
   readonly key: SketchKey;
   readonly #store: Store;
+  /** The largest sketch that is kept up to date. A partition keeps less, and builds a larger one from its index when a repair needs it. */
+  readonly #cellsMax: number;
   #tables: SketchTables;
   /** The scan position: all index rows before it are in the sketch. Undefined when the scan is complete. */
   #next: string | undefined = INDEX;
@@ -31,10 +34,11 @@ export class Sketches {
   #isHeld = false;
   readonly #stopListening: () => void;
 
-  constructor(store: Store, atOnceMax = AT_ONCE_MAX) {
+  constructor(store: Store, atOnceMax = shareOf(store.options.budget, AT_ONCE_MAX)) {
     this.key = wordsOf(store.options.digestKey);
     this.#store = store;
-    this.#tables = createSketchTables({ key: this.key });
+    this.#cellsMax = shareOf(store.options.budget, TABLE_CELLS[1], TABLE_CELLS[0]);
+    this.#tables = createSketchTables({ key: this.key, cellsMax: this.#cellsMax });
     this.#stopListening = store.listen((dot, live) => {
       if (this.#isHeld) return;
       if (this.#next !== undefined && INDEX + dotKey(dot.incarnation, dot.counter) >= this.#next) return;
@@ -106,7 +110,9 @@ export class Sketches {
   #reconcileWith(fresh: Sketches): boolean {
     // The tables are already being rebuilt.
     if (!this.isReady) return true;
-    const agree = TABLE_CELLS.every((cells) => Buffer.compare(this.take(cells).encode(), fresh.take(cells).encode()) === 0);
+    const agree = [TABLE_CELLS[0], this.#cellsMax].every(
+      (cells) => Buffer.compare(this.take(cells).encode(), fresh.take(cells).encode()) === 0,
+    );
     if (!agree) this.#tables = fresh.#tables;
     return agree;
   }
@@ -133,7 +139,7 @@ export class Sketches {
 
   /** A snapshot of the sketch. Requires `isReady`. */
   take(cells: number): Sketch {
-    return this.#tables.take(cells);
+    return cells <= this.#cellsMax ? this.#tables.take(cells) : this.#buildFromIndex(cells);
   }
 }
 

@@ -10,7 +10,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ScrubCounts, ScrubReason, ScrubReport, ScrubView } from "../../core/interface/status.ts";
-import { SCRUB_AT_OPEN_MAX } from "../../core/store/store-open.ts";
+import { isScrubbedAtOpen } from "../../core/store/store-open.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { SketchCheck, Sketches } from "../repair/sketches.ts";
 
@@ -45,7 +45,7 @@ export class Scrubber {
   constructor(store: Store, sketches: Sketches, now: Now) {
     this.#store = store;
     this.#sketches = sketches;
-    if (store.count > SCRUB_AT_OPEN_MAX) this.#begin("open", now);
+    if (!isScrubbedAtOpen(store)) this.#begin("open", now);
   }
 
   /** The number of the scrub that serves a request: the running one, or the next one if none or only the startup scrub is running. */

@@ -3,6 +3,7 @@ import type { Partition } from "../data/placement.ts";
 import { ConcordError } from "../errors.ts";
 import type { Storage } from "../ports.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { StoreBudget } from "../store/budget.ts";
 import { openStore } from "../store/store-open.ts";
 import type { StoreOptions } from "../store/store.ts";
 import {
@@ -11,6 +12,7 @@ import {
   decodePartitionCount,
   encodeCopy,
   encodePartitionCount,
+  NOTE,
   PARTITION_COUNT,
   ROWS_END,
   TABLE,
@@ -28,8 +30,9 @@ export interface OpenedPartitions {
   readonly healed: ReadonlyMap<Partition, string>;
 }
 
-/** `options` apply to each store. Throws like `openStore`, and `invalid` if the storage has another number of partitions. */
-export async function openPartitions(storage: Storage, options: StoreOptions, partitions: number): Promise<OpenedPartitions> {
+/** Throws like `openStore`, and `invalid` if the storage has another number of partitions. */
+export async function openPartitions(storage: Storage, given: StoreOptions, partitions: number): Promise<OpenedPartitions> {
+  const options = { ...given, budget: new StoreBudget(partitions, given.recentDeletionsMax) };
   const stored = storedPartitionCount(storage);
   if (stored === undefined) await storage.write([{ key: PARTITION_COUNT, value: encodePartitionCount(partitions) }]);
   else if (stored !== partitions)
@@ -47,8 +50,8 @@ export async function openPartitions(storage: Storage, options: StoreOptions, pa
     if (opened?.healed !== undefined) healed.set(partition, opened.healed);
   }
   // A damaged table is received again from the peers.
-  const table = valueAt(storage, TABLE);
-  return { stores: new PartitionStores(storage, options, partitions, table === "damaged" ? undefined : table, copies), rebuilt, healed };
+  const [table, note] = [TABLE, NOTE].map((key) => valueAt(storage, key)).map((row) => (row === "damaged" ? undefined : row));
+  return { stores: new PartitionStores(storage, options, { partitions, table, note, copies }), rebuilt, healed };
 }
 
 /** Undefined if the storage is not partitioned, or if the row is damaged. */

@@ -3,6 +3,7 @@
  *
  *   P <partition> <row>    a row of that partition's store
  *   Rc <partition>         the state of this node's copy of the partition
+ *   Rn                     a note of the ring's state machine
  *   Rp                     the number of partitions
  *   Rt                     the layout table (lib/cluster/ring/table.ts)
  *   Rv                     the progress of an unfinished conversion (conversion.ts)
@@ -16,6 +17,7 @@ import type { StorageKey } from "../ports.ts";
 export const PARTITIONED = "P";
 export const PREFIX_BYTES = 2;
 export const PARTITION_COUNT: StorageKey = "Rp";
+export const NOTE: StorageKey = "Rn";
 export const TABLE: StorageKey = "Rt";
 export const CONVERSION: StorageKey = "Rv";
 

@@ -10,13 +10,25 @@ import { META, type EntryKey } from "../data/layout.ts";
 import type { Partition } from "../data/placement.ts";
 import type { Totals } from "../data/tally.ts";
 import { assert } from "../errors.ts";
-import type { Storage, StorageBatch, StorageKey } from "../ports.ts";
+import type { Storage, StorageBatch, StorageKey, StorageReader } from "../ports.ts";
+import { hasDiskSpace, type Bounded } from "../rows/disk-space.ts";
 import { RowPack } from "../rows/row-pack.ts";
 import { readPastDamage } from "../rows/walk.ts";
 import { Store, type StoreOptions } from "../store/store.ts";
-import { copyAt, encodeCopy, prefixOf, ROWS_END, TABLE, type CopyRecord, type CopyState } from "./partition-rows.ts";
+import {
+  copyAt,
+  encodeCopy,
+  encodePartitionCount,
+  NOTE,
+  PARTITION_COUNT,
+  prefixOf,
+  ROWS_END,
+  TABLE,
+  type CopyRecord,
+  type CopyState,
+} from "./partition-rows.ts";
 import { addPrefixed, PrefixedStorage } from "./prefixed-storage.ts";
-import { allPartitions, partitionOf } from "./slots.ts";
+import { allPartitions, partitionOf, PARTITIONS_MAX } from "./slots.ts";
 
 export type { CopyState } from "./partition-rows.ts";
 
@@ -27,6 +39,14 @@ const DROP_SLICE_ROWS = 512;
 export interface OpenedCopy extends CopyRecord {
   readonly partition: Partition;
   readonly store: Store | undefined;
+}
+
+/** What the storage held at startup. */
+export interface Found {
+  readonly partitions: number;
+  readonly table: Uint8Array | undefined;
+  readonly note: Uint8Array | undefined;
+  readonly copies: readonly OpenedCopy[];
 }
 
 interface Copy {
@@ -40,14 +60,18 @@ interface Copy {
 }
 
 export class PartitionStores {
-  /** The number of partitions in the cluster. */
-  readonly partitions: number;
   readonly options: StoreOptions;
   /** The storage that all stores share. */
   readonly storage: Storage;
+  /** The durable rows of all partitions, for checking the free space. */
+  readonly reader: StorageReader & Bounded;
   readonly #views: readonly PrefixedStorage[];
   readonly #copies: (Copy | undefined)[];
+  #partitions: number;
   #table: Uint8Array | undefined;
+  #note: Uint8Array | undefined;
+  /** The copies whose stores have pending changes. */
+  #changed: Copy[] = [];
   /** Pending changes that belong to no store. */
   #rows = new Map<StorageKey, Uint8Array | undefined>();
   /** What to do once the pending batch, or the batch in flight, is durable. */
@@ -56,15 +80,33 @@ export class PartitionStores {
   #writtenStores: Store[] = [];
 
   /** Use openPartitions (open-partitions.ts). */
-  constructor(storage: Storage, options: StoreOptions, partitions: number, table: Uint8Array | undefined, copies: readonly OpenedCopy[]) {
-    this.partitions = partitions;
+  constructor(storage: Storage, options: StoreOptions, { partitions, table, note, copies }: Found) {
     this.options = options;
     this.storage = storage;
+    this.reader = {
+      get: (key) => storage.get(key),
+      range: (from, to, limit) => storage.range(from, to, limit),
+      hasSpace: (valueBytes) => hasDiskSpace(storage, this.#pendingBytes + valueBytes),
+    };
+    this.#partitions = partitions;
     this.#table = table;
-    this.#views = allPartitions(partitions).map((partition) => new PrefixedStorage(storage, partition));
-    this.#copies = this.#views.map(() => undefined);
-    for (const { partition, store, ...record } of copies)
-      this.#copies[partition] = { partition, store, record, durable: record, dropFrom: "" };
+    this.#note = note;
+    this.#views = allPartitions(PARTITIONS_MAX).map((partition) => new PrefixedStorage(storage, partition));
+    this.#copies = allPartitions(partitions).map(() => undefined);
+    for (const { partition, store, ...record } of copies) this.#add({ partition, store, record, durable: record, dropFrom: "" });
+  }
+
+  /** The number of partitions in the cluster. */
+  get partitions(): number {
+    return this.#partitions;
+  }
+
+  /** Adopts the number of partitions of the cluster that this node joins. It must not have any copy yet. */
+  repartition(partitions: number): void {
+    assert(this.held().length === 0, "the number of partitions changes only on a node without copies");
+    this.#partitions = partitions;
+    this.#copies.splice(0, Infinity, ...allPartitions(partitions).map(() => undefined));
+    this.#rows.set(PARTITION_COUNT, encodePartitionCount(partitions));
   }
 
   partitionOf(key: EntryKey): Partition {
@@ -102,6 +144,11 @@ export class PartitionStores {
     return this.#copies.flatMap((copy) => copy?.partition ?? []);
   }
 
+  /** The partitions for which `isServing` is true, in ascending order. */
+  serving(): Partition[] {
+    return this.held().filter((partition) => this.isServing(partition));
+  }
+
   /** The encoded layout table, including a pending change. */
   get table(): Uint8Array | undefined {
     return this.#table;
@@ -112,12 +159,22 @@ export class PartitionStores {
     this.#rows.set(TABLE, encoded);
   }
 
+  /** Bytes that the caller keeps across restarts, including a pending change. Undefined if they were damaged. */
+  get note(): Uint8Array | undefined {
+    return this.#note;
+  }
+
+  setNote(note: Uint8Array | undefined): void {
+    this.#note = note;
+    this.#rows.set(NOTE, note);
+  }
+
   /** Creates an empty copy. The partition must have none, not even one that is `dropping`. */
   create(partition: Partition, state: "filling" | "ready" = "filling"): Store {
     assert(this.#copies[partition] === undefined, "a copy is created only where there is none");
     const store = new Store(this.storageOf(partition), this.options, undefined, new Context());
     const copy: Copy = { partition, store, record: { state, detail: "" }, durable: undefined, dropFrom: "" };
-    this.#copies[partition] = copy;
+    this.#add(copy);
     this.#record(copy, copy.record);
     return store;
   }
@@ -165,8 +222,14 @@ export class PartitionStores {
   /** The number of rows in the next batch. */
   get pendingRows(): number {
     let rows = this.#rows.size;
-    for (const copy of this.#copies) rows += copy?.store?.pendingRows ?? 0;
+    for (const { store } of this.#changed) rows += store?.pendingRows ?? 0;
     return rows;
+  }
+
+  get #pendingBytes(): number {
+    let bytes = 0;
+    for (const { store } of this.#changed) bytes += store?.pendingBytes ?? 0;
+    return bytes;
   }
 
   /** The sum of the durable totals of these partitions; by default, of all open copies. */
@@ -186,11 +249,12 @@ export class PartitionStores {
   takeChanges(): StorageBatch {
     if (this.pendingRows === 0) return [];
     const pack = new RowPack();
-    for (const copy of this.#copies) {
-      if (copy?.store === undefined || copy.store.pendingRows === 0) continue;
-      addPrefixed(pack, copy.partition, copy.store.takeChanges());
-      this.#writtenStores.push(copy.store);
+    for (const { partition, store } of this.#changed) {
+      if (store === undefined) continue;
+      addPrefixed(pack, partition, store.takeChanges());
+      this.#writtenStores.push(store);
     }
+    this.#changed = [];
     for (const [key, value] of this.#rows) pack.add(key, value);
     if (this.#rows.size > 0) this.#rows = new Map();
     this.#afterWritten = this.#afterPending;
@@ -204,6 +268,13 @@ export class PartitionStores {
     for (const task of this.#afterWritten) task();
     this.#writtenStores = [];
     this.#afterWritten = [];
+  }
+
+  #add(copy: Copy): void {
+    this.#copies[copy.partition] = copy;
+    if (copy.store === undefined) return;
+    copy.store.onFirstChange = () => void this.#changed.push(copy);
+    if (copy.store.pendingRows > 0) this.#changed.push(copy);
   }
 
   #record(copy: Copy, record: CopyRecord): void {

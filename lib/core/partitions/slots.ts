@@ -6,6 +6,7 @@
  */
 import type { EntryKey } from "../data/layout.ts";
 import type { Partition } from "../data/placement.ts";
+import { userKeyOf } from "../data/reserved-keys.ts";
 
 export const SLOTS = 16_384;
 export const PARTITIONS_DEFAULT = 64;
@@ -23,9 +24,9 @@ export function slotOf(key: EntryKey): number {
   return (close > open + 1 ? crc16(key, open + 1, close) : crc16(key, 0, key.length)) & (SLOTS - 1);
 }
 
-/** The partition of an entry. `partitions`: their number. */
+/** The partition of an entry. The members of a collection are in their key's partition. `partitions`: their number. */
 export function partitionOf(key: EntryKey, partitions: number): Partition {
-  return partitionOfSlot(slotOf(key), partitions);
+  return partitionOfSlot(slotOf(userKeyOf(key)), partitions);
 }
 
 export function partitionOfSlot(slot: number, partitions: number): Partition {

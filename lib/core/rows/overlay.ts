@@ -17,20 +17,27 @@ import { RowTable } from "./row-table.ts";
 
 export class Overlay implements StorageReader {
   readonly #below: StorageReader;
-  #pending = new Layer();
+  #pending: Layer;
   /** The changes that are being written. */
-  #writing = new Layer();
+  #writing: Layer;
   /** All changed keys, sorted lazily, and the keys added since the last sort. */
   #sorted: StorageKey[] | undefined;
   #added: StorageKey[] = [];
 
-  constructor(below: StorageReader) {
+  /** `keptBytes`: a layer that has grown beyond this size is not reused. */
+  constructor(below: StorageReader, keptBytes = KEPT_BYTES) {
     this.#below = below;
+    this.#pending = new Layer(keptBytes);
+    this.#writing = new Layer(keptBytes);
   }
 
   /** The number of rows in the next batch so far. */
   get pendingRows(): number {
     return this.#pending.size;
+  }
+
+  get pendingBytes(): number {
+    return this.#pending.bytes;
   }
 
   /** Whether this many bytes fit on disk in addition to the pending changes. */
@@ -118,8 +125,7 @@ export class Overlay implements StorageReader {
 /** Values of at least this size are not copied into the table. Each multiple of it counts as one extra row. */
 const LARGE_BYTES = 8_192;
 
-/** A table that has grown beyond this size is not reused. */
-const KEPT_BYTES = 2 * 1024 * 1024;
+export const KEPT_BYTES = 2 * 1024 * 1024;
 
 /** One layer of changes. */
 class Layer {
@@ -130,6 +136,11 @@ class Layer {
   #largeRows = 0;
   /** The size of all keys and values. */
   bytes = 0;
+  readonly #keptBytes: number;
+
+  constructor(keptBytes: number) {
+    this.#keptBytes = keptBytes;
+  }
 
   /** The number of rows. A large value counts as several. */
   get size(): number {
@@ -180,7 +191,7 @@ class Layer {
   }
 
   clear(): void {
-    if (this.#table.rows.end > KEPT_BYTES) this.#table = new RowTable();
+    if (this.#table.rows.end > this.#keptBytes) this.#table = new RowTable();
     else this.#table.clear();
     if (this.#largeRows > 0) this.#large.clear();
     this.#largeRows = this.bytes = 0;

@@ -1,5 +1,6 @@
 /** The live values of a store: their records, indexes and totals. All three are updated together, and only by this class. */
 import type { Arrival } from "./arrival.ts";
+import { shareOf, type StoreBudget } from "./budget.ts";
 import type { DotListener, SiblingListener } from "./change.ts";
 import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
 import type { Hash128 } from "../data/digest.ts";
@@ -7,14 +8,14 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
 import { entryAt, severalAt, type EntryKey } from "../data/layout.ts";
-import { NewKeys } from "./new-keys.ts";
+import { FILTER_WORDS, NewKeys } from "./new-keys.ts";
 import type { EncodedValue, StoredValue } from "./fast-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
 
 export class LiveSet {
-  readonly recentRemovals = new RecentRemovals(RECENT_REMOVALS_MAX);
+  readonly recentRemovals: RecentRemovals;
   readonly due: DueSiblings;
   readonly #overlay: Overlay;
   readonly #tally: Tally;
@@ -26,12 +27,13 @@ export class LiveSet {
   #dotListeners: readonly DotListener[] = [];
   #siblingListeners: readonly SiblingListener[] = [];
 
-  constructor(overlay: Overlay, tally: Tally, ownName: string, isEmpty: boolean) {
+  constructor(overlay: Overlay, tally: Tally, ownName: string, isEmpty: boolean, budget?: StoreBudget) {
+    this.recentRemovals = new RecentRemovals(RECENT_REMOVALS_MAX, budget?.removals);
     this.due = new DueSiblings(overlay);
     this.#overlay = overlay;
     this.#tally = tally;
     this.#ownName = ownName;
-    this.#newKeys = isEmpty ? new NewKeys() : undefined;
+    this.#newKeys = isEmpty ? new NewKeys(FILTER_WORDS.map((words) => shareOf(budget, words, FILTER_WORDS[0]))) : undefined;
   }
 
   /** The stored record of a key; undefined if it holds nothing. */

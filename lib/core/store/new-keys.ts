@@ -13,7 +13,7 @@ import type { EntryKey } from "../data/layout.ts";
 const BLOCK_WORDS = 8;
 
 /** The sizes of the filters, in words of 4 bytes. Each key takes one word. */
-const WORDS = [2 ** 11, 2 ** 20, 2 ** 22] as const;
+export const FILTER_WORDS = [2 ** 11, 2 ** 20, 2 ** 22] as const;
 
 type Filter = Uint32Array;
 
@@ -24,7 +24,7 @@ export class NewKeys {
   #capacity = 0;
 
   /** `words`: the sizes of the filters, each a power of two. */
-  constructor(words: readonly number[] = WORDS) {
+  constructor(words: readonly number[] = FILTER_WORDS) {
     this.#words = words;
     this.#grow(words[0]);
   }

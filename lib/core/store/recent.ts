@@ -6,7 +6,7 @@
 import type { Context } from "../data/context.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { Ring } from "../data/ring-buffer.ts";
+import { Ring, type RecentList, type RingPool } from "../data/ring-buffer.ts";
 
 /** About 2 MB of keys. */
 export const RECENT_DELETIONS_MAX = 16_384;
@@ -20,15 +20,15 @@ export interface RecentDeletion {
 }
 
 export class RecentDeletions {
-  readonly #deletions: Ring<RecentDeletion>;
+  readonly #deletions: RecentList<RecentDeletion>;
   readonly #seen: Context;
   #forgotten: Context;
   /** The deletions by incarnation, sorted by counter. Built lazily. */
   #ordered: Map<Incarnation, RecentDeletion[]> | undefined;
 
-  /** `seen` is the store's context. Any deletions that it already contains are treated as forgotten. */
-  constructor(max: number, seen: Context) {
-    this.#deletions = new Ring(max);
+  /** `seen` is the store's context. Any deletions that it already contains are treated as forgotten. `pool` replaces `max`. */
+  constructor(max: number, seen: Context, pool?: RingPool<RecentDeletion>) {
+    this.#deletions = pool?.list((gone) => this.#evict(gone)) ?? new Ring(max);
     this.#seen = seen;
     this.#forgotten = seen.clone();
   }
@@ -45,7 +45,11 @@ export class RecentDeletions {
   add(dot: Dot, key: EntryKey): void {
     const gone = this.#deletions.add({ dot, key });
     this.#ordered = undefined;
-    if (gone === undefined) return;
+    if (gone !== undefined) this.#evict(gone);
+  }
+
+  #evict(gone: RecentDeletion): void {
+    this.#ordered = undefined;
     this.#forgotten.add(gone.dot);
     if (this.#forgotten.exceptionCount > FORGOTTEN_EXCEPTIONS_MAX) this.#forgotten = this.#seen.clone();
   }

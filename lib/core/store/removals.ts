@@ -11,7 +11,7 @@ import { firstDotIn, firstHeadIn, valueAfter } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { Ring } from "../data/ring-buffer.ts";
+import { Ring, RingPool, type RecentList } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
 import type { StoredValue } from "./fast-write.ts";
 
@@ -38,16 +38,28 @@ export interface Removal {
   readonly written: Written | undefined;
 }
 
-export class RecentRemovals {
-  readonly #max: number;
-  /** A number is the offset of a slot in `#packed`. */
-  #removals: Ring<Removal | number>;
-  readonly #packed: PackedRemovals;
+/** The memory for the removals of several stores. */
+export class RemovalPool {
+  readonly lists: RingPool<Removal | number>;
+  readonly packed: PackedRemovals;
 
   constructor(max: number) {
-    this.#max = max;
-    this.#removals = new Ring(max);
-    this.#packed = new PackedRemovals(max);
+    this.lists = new RingPool(max);
+    this.packed = new PackedRemovals(max);
+  }
+}
+
+export class RecentRemovals {
+  readonly #newList: () => RecentList<Removal | number>;
+  /** A number is the offset of a slot in `#packed`. */
+  #removals: RecentList<Removal | number>;
+  readonly #packed: PackedRemovals;
+
+  /** `pool` replaces `max`. */
+  constructor(max: number, pool?: RemovalPool) {
+    this.#newList = () => pool?.lists.list() ?? new Ring(max);
+    this.#removals = this.#newList();
+    this.#packed = pool?.packed ?? new PackedRemovals(max);
   }
 
   get size(): number {
@@ -69,7 +81,7 @@ export class RecentRemovals {
   forget(lost: readonly Dot[]): void {
     if (lost.length === 0) return;
     const removals = Array.from(this.#removals, (item) => this.#unpack(item));
-    this.#removals = new Ring(this.#max);
+    this.#removals = this.#newList();
     for (const { dot, key, by, written } of removals)
       this.#removals.add({ dot, key, written, by: by.filter((write) => !includesDot(lost, write)) });
   }

@@ -7,6 +7,7 @@
  *
  * A small store is checked completely before use. A large one is opened immediately and scrubbed in the background (scrub.ts).
  */
+import { shareOf } from "./budget.ts";
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
@@ -42,6 +43,10 @@ import { readPastDamage, valueAt } from "../rows/walk.ts";
 
 /** A store with up to this many values is scrubbed while it is opened, which takes about 100 ms. */
 export const SCRUB_AT_OPEN_MAX = 20_000;
+
+export function isScrubbedAtOpen({ count, options }: Store): boolean {
+  return count <= shareOf(options.budget, SCRUB_AT_OPEN_MAX);
+}
 
 /** Changes per batch during a rebuild: a few MB. */
 const REBUILD_BATCH = 10_000;
@@ -83,7 +88,7 @@ async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
     const store = new Store(storage, options, meta, loadContext(storage));
     // Version 0.1.0 did not count removed dots, so initialise the count from the context.
     if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
-    const finding = meta.count > SCRUB_AT_OPEN_MAX ? undefined : new Scrub(store).runToEnd();
+    const finding = isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);
     const unaccounted = store.tally.unaccounted(store.context);

@@ -9,6 +9,7 @@
  * be larger than memory.
  */
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
+import { shareOf, type StoreBudget } from "./budget.ts";
 import { digestAfter, firstDotIn, lastingTypeAt, NO_RECORD, siblingsIn } from "../data/codec.ts";
 import { withOriginals, TouchState, resolveTouches, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
@@ -30,7 +31,7 @@ import { contextAt, entryAt, indexAt, keyOfRow, META, type EntryKey } from "../d
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
-import { Overlay } from "../rows/overlay.ts";
+import { KEPT_BYTES, Overlay } from "../rows/overlay.ts";
 import { RecentDeletions } from "./recent.ts";
 import type { RecentRemovals } from "./removals.ts";
 import type { StorageBatch, StorageReader, Random } from "../ports.ts";
@@ -53,6 +54,8 @@ export class Store {
   readonly touches: TouchState;
   readonly removals = new RemovalGuard();
   readonly rotations = new RotationGuard();
+  /** Called when `takeChanges` begins to have something to return. */
+  onFirstChange: (() => void) | undefined;
   readonly #overlay: Overlay;
   readonly #live: LiveSet;
   readonly #stamps: Stamps;
@@ -70,18 +73,18 @@ export class Store {
   constructor(storage: StorageReader, options: StoreOptions, meta: Meta | undefined, context: Context) {
     this.options = options;
     this.policies = options.policies ?? new Policies();
-    this.#overlay = new Overlay(storage);
+    this.#overlay = new Overlay(storage, shareOf(options.budget, KEPT_BYTES));
     this.context = context;
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
     this.#fastRecords = new FastRecordEncoder(options.name);
     this.tally = new Tally(options.digestKey, meta);
     this.durable = this.#written = this.tally.totals();
-    this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context);
+    this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context, options.budget?.deletions);
     this.#stamps = new Stamps(meta?.stamp);
-    this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined);
+    this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined, options.budget);
     this.recentRemovals = this.#live.recentRemovals;
-    this.touches = new TouchState(this.#overlay);
+    this.touches = new TouchState(this.#overlay, options.budget);
   }
 
   /** This node's current incarnation (lib/core/data/dot.ts); undefined before its first write. */
@@ -110,6 +113,11 @@ export class Store {
   /** Number of rows in the next batch, including the metadata record if anything has changed. */
   get pendingRows(): number {
     return this.#overlay.pendingRows + (this.#changed ? 1 : 0);
+  }
+
+  /** The size of the keys and values in the next batch. */
+  get pendingBytes(): number {
+    return this.#overlay.pendingBytes;
   }
 
   get count(): number {
@@ -322,6 +330,7 @@ export class Store {
   }
 
   #touch(): void {
+    if (!this.#changed) this.onFirstChange?.();
     this.#changed = true;
     this.#contextHash = undefined;
   }
@@ -344,4 +353,6 @@ export interface StoreOptions {
   readonly recentDeletionsMax: number;
   /** The merge policies. By default, a key with several values shows the latest. */
   readonly policies?: Policies | undefined;
+  /** Set if this store is one of many on its node. */
+  readonly budget?: StoreBudget | undefined;
 }

@@ -14,6 +14,7 @@
  * These changes are ordinary writes and deletes, so all nodes converge, including those of version 0.1.0. If the key holds a newer value,
  * only the node that made the newer write or the delete resolves the conflict; otherwise every node would add its own copy.
  */
+import { shareOf, type StoreBudget } from "./budget.ts";
 import type { Change, LocalWrite, MergeOutcome } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
@@ -39,8 +40,9 @@ export class TouchState {
   /** Changes that resolved touches and have not been pushed to peers yet. */
   readonly unsent: Change[] = [];
 
-  constructor(overlay: Overlay) {
-    this.earlyDeletions = new EarlyDeletions(overlay);
+  constructor(overlay: Overlay, budget?: StoreBudget) {
+    // Four times its share, because deletions are spread unevenly and an evicted one is forgotten.
+    this.earlyDeletions = new EarlyDeletions(overlay, Math.min(EARLY_DELETIONS_MAX, shareOf(budget, 4 * EARLY_DELETIONS_MAX)));
   }
 }
 
