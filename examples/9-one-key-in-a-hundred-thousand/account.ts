@@ -18,6 +18,8 @@ export type Part = "headers" | "pings" | "questions" | "answers" | "entries";
 
 const PART_OF: Readonly<Record<Message["kind"], Exclude<Part, "headers" | "entries">>> = {
   ping: "pings",
+  bundle: "questions",
+  "bundle-answer": "answers",
   pong: "pings",
   push: "questions",
   "push-ack": "answers",

@@ -56,6 +56,8 @@ export const LEAVE_FAILURE_MESSAGES: Readonly<Record<Exclude<LeaveResult, "left"
   "members-too-old":
     "this node stays: no member that is up can confirm that it holds the data, which needs version 0.3.0. Upgrade one of them and leave again",
   "all-leaving": "this node stays: all other members that could hold its data are leaving too. Start another member and leave again",
+  "holder-down":
+    "this node stays: a member that would take over some of its partitions is down. Start that member, or `concord forget` it, and leave again",
   timeout: `this node stays: no member has confirmed within ${LEAVE_TIMEOUT_MS / 1_000} s that it holds the data. Check the repairs in \`concord status\` of the others and leave again; what they have copied is kept`,
 };
 

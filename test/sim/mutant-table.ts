@@ -43,14 +43,14 @@ const durability: readonly Mutant[] = [
     name: "a batch without changes overtakes the batch in flight",
     file: "lib/cluster/node/node.ts",
     find: "return this.#inFlight === undefined && !this.#open.isEmpty;",
-    replace: "return (this.#inFlight === undefined || this.replica.store.pendingRows === 0) && !this.#open.isEmpty;",
+    replace: "return (this.#inFlight === undefined || this.replica.placement.data.pendingRows === 0) && !this.#open.isEmpty;",
   },
   {
     name: "the node continues after a failed batch",
     file: "lib/cluster/node/node.ts",
     find: "(error: unknown) => this.#fail(error),",
     replace: `() => {
-        this.replica.store.markDurable();
+        this.replica.placement.data.markDurable();
         onDurable(batch);
       },`,
   },

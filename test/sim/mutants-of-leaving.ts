@@ -3,7 +3,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 const LEAVE = "lib/cluster/replica/leave.ts";
 const HANDOFF = "lib/cluster/repair/handoff.ts";
-const REPLICA = "lib/cluster/replica/replica.ts";
 
 export const LEAVING_MUTANTS: readonly Mutant[] = [
   {
@@ -48,16 +47,16 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   {
     name: "leaving: a client writes after the freeze",
     from: 3,
-    file: REPLICA,
-    find: "this.#leave.isFrozen ? rejectWhileLeaving(input.ticket) : this.#onWrite(",
-    replace: "this.#onWrite(",
+    file: "lib/cluster/replica/full-copy.ts",
+    find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : write(",
+    replace: "write(",
     faults: ["leave"],
   },
   {
     name: "leaving: a push is accepted after the freeze",
     from: 3,
-    file: REPLICA,
-    find: 'if (this.#leave.isFrozen) return [{ type: "reply"',
+    file: "lib/cluster/replica/copy.ts",
+    find: 'if (this.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',
     faults: ["leave"],
   },

@@ -48,8 +48,8 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "one peer is treated as storing no data",
-    file: "lib/core/data/placement.ts",
-    find: "holdersOf: (_partition, peers) => peers,",
-    replace: "holdersOf: (_partition, peers) => peers.slice(1),",
+    file: "lib/cluster/membership/pinger.ts",
+    find: "if (!this.isCompared(ping)) return false;",
+    replace: "if (!this.isCompared(ping) || member === this.#membership.members()[0]) return false;",
   },
 ];

@@ -5,7 +5,17 @@ import { Context } from "../../lib/core/data/context.ts";
 import { compareDots, COUNTER_MAX, type Dot } from "../../lib/core/data/dot.ts";
 import type { Sibling, Siblings } from "../../lib/core/data/entry.ts";
 import type { Extras } from "../../lib/core/wire/extras.ts";
-import type { Message, RepairAnswer, RepairRequest, SketchFound, Summary, WireEntry } from "../../lib/core/wire/message.ts";
+import type {
+  BundlePart,
+  CopyMessage,
+  Message,
+  RepairAnswer,
+  RepairRequest,
+  SketchFound,
+  Summary,
+  WireEntry,
+} from "../../lib/core/wire/message.ts";
+import type { RingReport } from "../../lib/core/wire/ring-report.ts";
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
 import { STAMP_MS_MAX } from "../../lib/core/data/time.ts";
 import { TRUST } from "../../lib/core/time/time-votes.ts";
@@ -106,17 +116,35 @@ const answer: fc.Arbitrary<RepairAnswer> = fc
   )
   .map((parts) => Object.assign({}, ...parts) as RepairAnswer);
 
+const push = record({ kind: fc.constant("push" as const), exchange, entries, context: anyContext });
+const pushAck = record({ kind: fc.constant("push-ack" as const), exchange, accepted: fc.boolean() });
+const readRequest = record({
+  kind: fc.constant("read-request" as const),
+  exchange,
+  key: fc.integer({ min: 1, max: 20 }).chain(chars),
+  held: fc.array(anyDot, { maxLength: 3 }),
+});
+const readAnswer = record({ kind: fc.constant("read-answer" as const), exchange, entry });
+
+/** `shared`: the message of which a bundle may hold several. */
+function bundle<Kind extends string>(kind: Kind, shared: fc.Arbitrary<CopyMessage | undefined>, alone: fc.Arbitrary<CopyMessage>) {
+  const part = (message: fc.Arbitrary<CopyMessage | undefined>): fc.Arbitrary<BundlePart> =>
+    fc
+      .tuple(record({ partition: fc.nat({ max: 255 }), message }), optional(record({ isComplete: fc.constant(true) })))
+      .map(([head, more]) => ({ ...head, ...more }));
+  const withMark = fc.tuple(alone, chars(8)).map(([message, mark]): CopyMessage => ({ ...message, extras: { mark } }));
+  const parts = fc.oneof(fc.array(part(shared), { maxLength: 3 }), fc.tuple(part(fc.oneof(alone, withMark))));
+  return record({ kind: fc.constant(kind), exchange, origin: chars(8), partitions: fc.constant(256), parts });
+}
+
 const plainMessage: fc.Arbitrary<Message> = fc.oneof(
   record({ kind: fc.constantFrom("ping" as const, "pong" as const), exchange, name, address: name, instance: chars(8), summary }),
-  record({ kind: fc.constant("push" as const), exchange, entries, context: anyContext }),
-  record({ kind: fc.constant("push-ack" as const), exchange, accepted: fc.boolean() }),
-  record({
-    kind: fc.constant("read-request" as const),
-    exchange,
-    key: fc.integer({ min: 1, max: 20 }).chain(chars),
-    held: fc.array(anyDot, { maxLength: 3 }),
-  }),
-  record({ kind: fc.constant("read-answer" as const), exchange, entry }),
+  push,
+  pushAck,
+  readRequest,
+  readAnswer,
+  bundle("bundle", push, fc.oneof(request, readRequest)),
+  bundle("bundle-answer", fc.option(pushAck, { nil: undefined }), fc.oneof(answer, readAnswer)),
   record({
     kind: fc.constant("publish" as const),
     exchange,
@@ -134,8 +162,22 @@ const time: fc.Arbitrary<TimeReport> = record({
   trust: fc.constantFrom(...Object.values(TRUST)),
 });
 
+const state = fc.constantFrom("filling" as const, "ready" as const, "closed" as const, "dropping" as const);
+const copy = record({ partition: fc.nat({ max: 255 }), state, isFrozen: flag, tag: chars(8), root: chars(16), count: ms, keyCount: ms });
+const positive = fc.integer({ min: 1, max: 255 });
+
+const ring: fc.Arbitrary<RingReport> = record({
+  number: ms,
+  partitions: fc.constant(256),
+  layout: fc.option(record({ version: positive, hash: chars(8), origin: chars(8), copies: positive, revision: ms }), { nil: undefined }),
+  copies: fc
+    .uniqueArray(copy, { maxLength: 3, selector: ({ partition }) => partition })
+    .map((all) => all.sort((a, b) => a.partition - b.partition)),
+  receipts: fc.array(chars(8), { maxLength: 2 }),
+});
+
 export const anyExtras: fc.Arbitrary<Extras> = optional(
-  record({ id: chars(8), hasJustMet: fc.boolean(), reads: fc.nat({ max: 255 }), time }),
+  record({ id: chars(8), hasJustMet: fc.boolean(), reads: fc.nat({ max: 255 }), time, ring }),
 );
 
 export const anyMessage: fc.Arbitrary<Message> = fc

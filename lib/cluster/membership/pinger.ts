@@ -9,7 +9,6 @@
  */
 import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
-import { everywhere, WHOLE, type Placement } from "../../core/data/placement.ts";
 import { HALF_A_TICK_MS, isDueAtTick } from "../../core/data/ticks.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Member } from "./member.ts";
@@ -69,7 +68,7 @@ export class Pinger {
   readonly #options: PingerOptions;
   readonly #membership: Membership;
   readonly #nextExchange: () => number;
-  readonly #placement: Placement;
+  readonly #isPartitioned: boolean;
   readonly #gossip: GossipView | undefined;
   readonly #unknownNodes = new UnknownNodes();
   #reportedAllUp = false;
@@ -79,14 +78,14 @@ export class Pinger {
     options: PingerOptions,
     membership: Membership,
     nextExchange: () => number,
-    placement = everywhere,
     gossip?: GossipView,
+    isPartitioned = false,
   ) {
     this.#self = self;
     this.#options = options;
     this.#membership = membership;
     this.#nextExchange = nextExchange;
-    this.#placement = placement;
+    this.#isPartitioned = isPartitioned;
     this.#gossip = gossip;
   }
 
@@ -341,9 +340,14 @@ export class Pinger {
     };
   }
 
-  /** Returns true if this node should repair from the peer. A peer that holds other keys is not compared. */
+  /** Partitioned nodes hold different keys, so they compare their copies instead (lib/cluster/ring/). */
+  isCompared({ extras }: Ping): boolean {
+    return !this.#isPartitioned && extras?.ring === undefined;
+  }
+
+  /** Returns true if this node should repair from the peer. */
   #compare(member: Member, ping: Ping, mine: Summary, outputs: Output[], now: Now): boolean {
-    if (!this.#placement.holdersOf(WHOLE, this.#membership.members()).includes(member)) return false;
+    if (!this.isCompared(ping)) return false;
     const wasInSync = member.isInSync;
     member.summary = ping.summary;
     member.comparedMs ??= now.monotonicMs;

@@ -16,7 +16,7 @@ import type { ReplicaEvent, WriteResult } from "../../core/interface/output.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
-import type { Message, Publish, PublishAck } from "../../core/wire/message.ts";
+import { pushedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
@@ -82,7 +82,7 @@ export class Node {
     this.#deps = deps;
     this.#listeners = listeners;
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
-    this.#space = new SpaceCheck(deps.replica.store.reader, deps.storage, (queued) => this.#enqueue(queued));
+    this.#space = new SpaceCheck(deps.replica.placement.reader, deps.storage, (queued) => this.#enqueue(queued));
   }
 
   /** Why the node accepts no more requests; undefined while it does. */
@@ -114,7 +114,8 @@ export class Node {
   /** A message from a peer. */
   receive(from: string, message: Message, reply?: Reply): void {
     const submit = (): void => this.#receive(from, message, reply);
-    if (message.kind !== "push" || this.reservations.delay(message.entries, submit) === undefined) submit();
+    const entries = pushedEntries(message);
+    if (entries === undefined || this.reservations.delay(entries, submit) === undefined) submit();
   }
 
   #receive(from: string, message: Message, reply: Reply | undefined): void {
@@ -155,7 +156,9 @@ export class Node {
   }
 
   /** An operator's command. The result is reported as an event. */
-  operate(input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" | "report" }>): void {
+  operate(
+    input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" | "report" | "set-copies" | "declare-lost" }>,
+  ): void {
     this.#notify(input);
   }
 
@@ -225,7 +228,7 @@ export class Node {
   }
 
   get #canCollect(): boolean {
-    return this.#inbox.length > 0 && (this.#open.isEmpty || !this.#open.isFull(this.replica.store.pendingRows));
+    return this.#inbox.length > 0 && (this.#open.isEmpty || !this.#open.isFull(this.replica.placement.data.pendingRows));
   }
 
   get #canPersist(): boolean {
@@ -274,14 +277,14 @@ export class Node {
     try {
       for (const output of this.replica.endBatch(this.#deps.clock.now()))
         if (output.type !== "continue" && output.type !== "again") batch.outputs.push([output, undefined]);
-      changes = this.replica.store.takeChanges();
+      changes = this.replica.placement.data.takeChanges();
     } catch (error) {
       return this.#fail(error);
     }
     if (changes.length === 0) return onDurable(batch);
     this.#deps.storage.write(changes).then(
       () => {
-        this.replica.store.markDurable();
+        this.replica.placement.data.markDurable();
         onDurable(batch);
       },
       (error: unknown) => this.#fail(error),

@@ -46,5 +46,8 @@ export class WriteBatch {
 /** Whether the replica may need milliseconds for this input. The driver yields to the event loop after each such input. */
 export function isSlow(input: Input): boolean {
   if (input.type === "continue" || input.type === "tick" || input.type === "scrub-slice") return true;
-  return input.type === "message" && rowOf(input.message.kind).isLong === true;
+  if (input.type !== "message") return false;
+  const { message } = input;
+  const kind = "parts" in message ? message.parts[0]?.message?.kind : message.kind;
+  return kind !== undefined && rowOf(kind).isLong === true;
 }

@@ -25,6 +25,8 @@ export interface PullerOptions extends PullOptions {
   readonly answerTimeoutMs: number;
   /** The longest random delay before a repair. */
   readonly jitterMs: number;
+  /** Returns false while it is another copy's turn to repair. */
+  readonly mayStart?: () => boolean;
 }
 
 /** The repair is aborted after this many attempts for one page. */
@@ -205,7 +207,7 @@ export class Puller {
   onTick(now: Now): Output[] {
     const session = this.#session;
     if (this.#isPaused) return this.#cancelScheduled(now);
-    if (session === undefined) return this.#startDue(now);
+    if (session === undefined) return this.#options.mayStart?.() === false ? [] : this.#startDue(now);
     if (!session.isAwaited || session.pull.isBusy || now.monotonicMs - session.lastProgressMs < this.#options.answerTimeoutMs) return [];
     if (session.attempts >= ATTEMPTS_MAX) return this.#end("interrupted", now);
     this.#pageSize.onTimeout();

@@ -9,7 +9,6 @@ import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { PushAck } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
-import { everywhere, type Placement } from "../../core/data/placement.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import { PushQueue, recordsOf, type RecordOf } from "./push.ts";
@@ -47,7 +46,6 @@ const NO_LANES: readonly PushQueue[] = [];
 export class Pusher {
   readonly #store: Store;
   readonly #peers: PushPeers;
-  readonly #placement: Placement;
   readonly #options: PusherOptions;
   readonly #nextExchange: () => number;
   readonly #queues = new Map<string, PushQueue>();
@@ -62,10 +60,9 @@ export class Pusher {
   /** When the node will wake this replica for the next batch. In the past if no wake-up is pending. */
   #wakeMs = -Infinity;
 
-  constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number, placement = everywhere) {
+  constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number) {
     this.#store = store;
     this.#peers = peers;
-    this.#placement = placement;
     this.#options = options;
     this.#nextExchange = nextExchange;
     store.listen(({ incarnation }) => this.#noteRecent(incarnation));
@@ -90,15 +87,14 @@ export class Pusher {
 
   /** Queues a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[] = []): Output[] {
-    const holders = this.#placement.holdersOf(this.#placement.partitionOf(key), this.#peers.members());
-    for (const { address, isUp } of holders) if (isUp) this.#addFor(address, key, gone, ticket, outputs);
+    for (const { address, isUp } of this.#peers.members()) if (isUp) this.#addFor(address, key, gone, ticket, outputs);
     return outputs;
   }
 
   /** Forwards a change received from one peer to the others. */
   forward(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    const holders = this.#placement.holdersOf(this.#placement.partitionOf(key), this.#peers.members());
-    for (const { address, isUp } of holders) if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
+    for (const { address, isUp } of this.#peers.members())
+      if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
   }
 
   /** Read repair: queues the key for one peer. Skips a peer that has left, because its queue would never be drained. */
@@ -121,8 +117,8 @@ export class Pusher {
     return undefined;
   }
 
-  /** Returns the batches that are due, and a `wake` output for the next ones. */
-  flush(now: Now): Output[] {
+  /** Returns the batches that are due, and a `wake` output for the next ones. `mayPush` can hold back the batches for a peer. */
+  flush(now: Now, mayPush?: (peer: string) => boolean): Output[] {
     const outputs: Output[] = [];
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
     const recordOf = memoised(recordsOf(this.#store));
@@ -130,7 +126,7 @@ export class Pusher {
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
     for (const { address, isUp, takesDeltas } of members) {
-      for (const queue of isUp ? this.#lanesOf(address) : NO_LANES) {
+      for (const queue of isUp && mayPush?.(address) !== false ? this.#lanesOf(address) : NO_LANES) {
         const dueMs = queue.dueMs(this.#options.pushEveryMs) ?? Infinity;
         if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
         const push =

@@ -58,6 +58,13 @@ export type Input =
   | { readonly type: "leave"; readonly timeoutMs?: number; readonly withoutProof?: boolean }
   /** Sets the text that this node's pings carry (node-reports.ts), and sends it to the members that lack it. */
   | { readonly type: "report"; readonly text: string }
+  /** An operator changes the number of copies of a ring. */
+  | { readonly type: "set-copies"; readonly copies: number }
+  /**
+   * An operator declares that no complete copy of these partitions will return. This node's `filling` copies of them become `ready` as
+   * they are, unless a member that is up has a complete copy. The result is a `declared-lost` event.
+   */
+  | { readonly type: "declare-lost"; readonly partitions: readonly number[] }
   | { readonly type: "tick" }
   /** Starts a scrub of all stored data. */
   | { readonly type: "scrub"; readonly reason: ScrubReason }

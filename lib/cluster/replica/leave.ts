@@ -64,12 +64,10 @@ export class Leave {
     return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.members(), now) : this.#stay(obstacle);
   }
 
-  /** To be called after the ping or pong has been handled, so that its sender is known. */
-  onPing({ instance, extras }: Ping, now: Now): Output[] {
-    const { freeze, membership, peers, puller } = this.#deps;
-    const member = membership.findNode({ id: "", instance });
+  onPing({ extras }: Ping, member: Member, now: Now): Output[] {
+    const { freeze, peers, puller } = this.#deps;
     // A first ping has no extras, whichever version sends it (net/transport/frame-request.ts).
-    if (member?.isUp !== true || extras === undefined) return [];
+    if (extras === undefined) return [];
     const { mark, receipts } = extras;
     if (receipts === undefined) this.#marks.delete(member);
     else this.#marks.set(member, mark);

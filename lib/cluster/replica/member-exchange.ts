@@ -48,6 +48,8 @@ interface Deps {
   readonly random: Random;
   /** Nothing has ever been written here. */
   readonly isNew: () => boolean;
+  /** In a ring, any node may need any other, so all ping each other, and none is forgotten for being absent. */
+  readonly isPartitioned: boolean;
 }
 
 interface PeerReport {
@@ -82,6 +84,7 @@ export class MemberExchange implements GossipView {
   /** Cached for the member list with this hash. */
   #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
   readonly #refusals: RefusedNodes;
+  readonly #otherLayouts = new WeakMap<Member, string | undefined>();
   readonly #joins: boolean;
   /** When the node reports that it is alone. Undefined once a peer has answered. */
   #aloneAtMs: number | undefined;
@@ -111,7 +114,12 @@ export class MemberExchange implements GossipView {
     // A folder under a new name and without peers may be a copy, so it must not contact the original's members. If it is a real member,
     // they will contact it.
     const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
-    this.#memberList = new MemberList(() => deps.self, joins, mayBeCopy ? [] : (remembered?.members ?? []), now.wallMs);
+    this.#memberList = new MemberList(
+      () => deps.self,
+      joins || deps.isPartitioned,
+      mayBeCopy ? [] : (remembered?.members ?? []),
+      now.wallMs,
+    );
     this.#restoreMembers(now);
   }
 
@@ -138,6 +146,33 @@ export class MemberExchange implements GossipView {
     const id = extras?.id ?? "";
     // A copied folder has the id of its original, which may be a member.
     return this.#refusals.isForeign(id) && this.#deps.membership.findNode({ id, instance: "" })?.isUp !== true;
+  }
+
+  /** The members that are up but divide the keys differently, so that this node exchanges no data with them. */
+  get otherLayouts(): readonly { readonly peer: string; readonly why: string }[] {
+    return this.#deps.membership.members().flatMap((member) => {
+      const why = this.#otherLayouts.get(member);
+      return member.isUp && why !== undefined ? { peer: member.address, why } : [];
+    });
+  }
+
+  /** `why`: how the member's layout differs; undefined if it does not. A first ping has no extras, so it shows nothing. */
+  noteLayout(member: Member, { kind, extras }: Ping, why: string | undefined): Output[] {
+    if ((kind === "ping" && extras === undefined) || this.#otherLayouts.get(member) === why) return [];
+    this.#otherLayouts.set(member, why);
+    if (why === undefined) return [];
+    member.summary = undefined;
+    return [eventOf({ kind: "peer-other-layout", peer: member.address, why })];
+  }
+
+  /** Equal on nodes that know the same members. */
+  get hash(): string {
+    return this.#memberList.hash;
+  }
+
+  /** A configured peer has never answered, or this node expects others and has met none. */
+  get isWaiting(): boolean {
+    return this.#isWaiting;
   }
 
   get rows(): readonly GossipMember[] {
@@ -305,6 +340,7 @@ export class MemberExchange implements GossipView {
 
   /** Undefined in a full mesh, where every member is a neighbour. */
   get #currentNeighbours(): Neighbours | undefined {
+    if (this.#deps.isPartitioned) return undefined;
     const { hash, ids } = this.#memberList;
     if (this.#neighbours?.hash !== hash) this.#neighbours = { hash, are: neighboursOf(this.#deps.self.id, ids, this.#gossipPeers) };
     return this.#neighbours.are;

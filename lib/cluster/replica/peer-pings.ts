@@ -5,46 +5,50 @@
  * This module also translates addresses. A peer may have several, but the rest of the replica knows it by one name. Incoming messages are
  * mapped from address to name, and outgoing ones from name to address.
  */
-import { sameSummary, type Message, type Ping } from "../../core/wire/message.ts";
+import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
-import type { Placement } from "../../core/data/placement.ts";
 import type { Now } from "../../core/ports.ts";
-import type { Store } from "../../core/store/store.ts";
 import type { Member } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Pinger, type PingResult, type PingerOptions, type DiscoveredNode } from "../membership/pinger.ts";
-import type { Comparer } from "../repair/comparer.ts";
-import type { Puller } from "../repair/puller.ts";
-import type { Pusher } from "../repair/pusher.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
 import { NodeReports } from "./node-reports.ts";
-import type { Reads } from "./reads.ts";
+
+/** How pings concern the node's data. */
+export interface DataListener {
+  summary(): Summary;
+  /** The member's summary has differed for long enough. `isFirst`: it has just come up. */
+  onDiffers(member: Member, summary: Summary, isFirst: boolean, now: Now): void;
+  /** Starts a repair if one is due. */
+  startRepair(now: Now): Output[];
+  onInSync(peer: string): void;
+  onPeerDown(peer: string, now: Now): Output[];
+  /** A request could not be delivered, although the peer may have another address. */
+  onPeerFailed(peer: string, now: Now): Output[];
+  onProgress(exchange: number, now: Now): void;
+}
 
 export interface PeerPingsDeps {
-  readonly store: Store;
   readonly self: Identity;
   readonly membership: Membership;
   readonly members: MemberExchange;
-  readonly puller: Puller;
-  readonly comparer: Comparer;
-  readonly pusher: Pusher;
-  readonly reads: Reads;
+  readonly data: () => DataListener;
   readonly options: PingerOptions;
   readonly nextExchange: () => number;
-  readonly placement: Placement;
+  readonly isPartitioned: boolean;
 }
 
 export class PeerPings {
   readonly reports = new NodeReports();
   readonly #deps: PeerPingsDeps;
   readonly #pinger: Pinger;
-  readonly #summary = () => this.#deps.store.summary();
+  readonly #summary = () => this.#deps.data().summary();
 
   constructor(deps: PeerPingsDeps) {
     this.#deps = deps;
-    this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.placement, deps.members);
+    this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.members, deps.isPartitioned);
   }
 
   /** The name of the message's sender. Nodes of version 0.1.0 only send their address, which may differ from the one known here. */
@@ -109,7 +113,7 @@ export class PeerPings {
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     if (gossip.isForeign !== undefined || members.isLeaving(ping)) return [...before, this.#pinger.answer(ping, mine)];
     this.reports.receive(ping);
-    const isFirst = ping.extras?.hasJustMet === true && !sameSummary(ping.summary, mine);
+    const isFirst = ping.extras?.hasJustMet === true && this.#pinger.isCompared(ping) && !sameSummary(ping.summary, mine);
     const member = isFirst ? this.#deps.membership.findNode({ id: "", instance: ping.instance }) : undefined;
     // Otherwise the difference would be attributed to a write in flight, and the repair would wait for the next ping.
     if (member !== undefined) member.differed = Math.max(1, member.differed);
@@ -151,41 +155,38 @@ export class PeerPings {
   onUnreachable(to: string, why: string, now: Now): Output[] {
     const name = this.#deps.membership.find(to)?.address ?? to;
     const outputs = this.#pinger.onUnreachable(to, why, this.#summary, now);
-    return this.#withConsequences([...this.#deps.reads.onPeerFailed(name), ...outputs], now);
+    return this.#withConsequences([...this.#deps.data().onPeerFailed(name, now), ...outputs], now);
   }
 
   /** A slow message is not lost, and a peer that sends part of a response is up. */
   onProgress({ to, exchange, isReceiving }: Extract<Input, { readonly type: "moving" }>, now: Now): Output[] {
-    const { membership, puller, comparer, pusher } = this.#deps;
-    for (const each of [puller, comparer, pusher]) each.onProgress(exchange, now);
+    const { membership, data } = this.#deps;
+    data().onProgress(exchange, now);
     if (isReceiving) membership.find(to)?.detector.onProgress(now.monotonicMs);
     return [];
   }
 
-  /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
   #onPingResult({ outputs, pullFrom, isFirst = false }: PingResult, { summary }: Ping, now: Now): Output[] {
-    const { puller } = this.#deps;
-    if (pullFrom !== undefined) puller.schedule(pullFrom.address, isFirst && !pullFrom.wasMet, now, summary);
+    const data = this.#deps.data();
+    if (pullFrom !== undefined) data.onDiffers(pullFrom, summary, isFirst, now);
     const all = this.#withConsequences(outputs, now);
-    return pullFrom !== undefined && isFirst ? [...all, ...puller.onTick(now)] : all;
+    return pullFrom !== undefined && isFirst ? [...all, ...data.startRepair(now)] : all;
   }
 
   #withConsequences(outputs: Output[], now: Now): Output[] {
-    const { puller, comparer, pusher, reads, membership, members } = this.#deps;
+    const { data, membership, members } = this.#deps;
     const more: Output[] = [];
     for (const output of outputs) {
       if (output.type !== "event") continue;
       const { event } = output;
-      if (event.kind === "in-sync") puller.onEqual(event.peer);
+      if (event.kind === "in-sync") data().onInSync(event.peer);
       const up = event.kind === "peer-up" ? membership.find(event.peer) : undefined;
       if (up !== undefined) more.push(...members.onUp(up));
       const down = event.kind === "peer-down" ? membership.find(event.peer) : undefined;
       if (event.kind === "peer-down" && down !== undefined) members.onDown(down, event.why, now);
       // A peer that turned out to be a duplicate of another is treated as down.
       if (event.kind !== "peer-down" && event.kind !== "peer-merged" && event.kind !== "peer-gone") continue;
-      more.push(...puller.onPeerDown(event.peer, now), ...comparer.onPeerDown(event.peer, now));
-      pusher.onPeerDown(event.peer);
-      more.push(...reads.onPeerFailed(event.peer));
+      more.push(...data().onPeerDown(event.peer, now));
     }
     return [...outputs, ...more];
   }

@@ -14,12 +14,10 @@ import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { ReadAnswer, ReadRequest } from "../../core/wire/message.ts";
 import type { Output, Held } from "../../core/interface/output.ts";
-import type { Placement } from "../../core/data/placement.ts";
 import type { Now } from "../../core/ports.ts";
 import { heldDots } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Member } from "../membership/member.ts";
-import type { Membership } from "../membership/membership.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
@@ -31,6 +29,15 @@ export interface ReadsOptions {
   readonly copiesTimeoutMs: number;
   /** How many reads may wait at once; the same limit holds for writes. */
   readonly waitingWritesMax: number;
+}
+
+export interface ReadPeers {
+  /** The peers that are up and can answer reads. */
+  readable(): readonly Member[];
+  /** The largest possible quorum, including this node. */
+  nodeCount(): number;
+  /** That number with its reason, to be followed by the word "nodes". */
+  describeNodes(): string;
 }
 
 /** Timeout of a query for the holders of a key. */
@@ -56,29 +63,20 @@ export interface ReadStep {
 
 export class Reads {
   readonly #store: Store;
-  readonly #membership: Membership;
+  readonly #peers: ReadPeers;
   readonly #pusher: Pusher;
   readonly #options: ReadsOptions;
-  readonly #placement: Placement;
   readonly #nextExchange: () => number;
   readonly #waiting = new Map<number, WaitingRead>();
   /** Maps each exchange number to the ticket of its read. */
   readonly #tickets = new Map<number, number>();
   readonly #holderQueries: HolderQueries;
 
-  constructor(
-    store: Store,
-    membership: Membership,
-    pusher: Pusher,
-    options: ReadsOptions,
-    nextExchange: () => number,
-    placement: Placement,
-  ) {
+  constructor(store: Store, peers: ReadPeers, pusher: Pusher, options: ReadsOptions, nextExchange: () => number) {
     this.#store = store;
-    this.#membership = membership;
+    this.#peers = peers;
     this.#pusher = pusher;
     this.#options = options;
-    this.#placement = placement;
     this.#nextExchange = nextExchange;
     this.#holderQueries = new HolderQueries(nextExchange);
   }
@@ -98,11 +96,10 @@ export class Reads {
   }
 
   #read(input: ReadInput, now: Now): Output[] {
-    const nodes = 1 + this.#holdersOf(input.key).length;
-    if (input.copies > nodes)
-      return [this.#errorReply(input, "invalid", `the read needs ${input.copies} nodes, but this node knows of ${nodes}`)];
+    if (input.copies > this.#peers.nodeCount())
+      return [this.#errorReply(input, "invalid", `the read needs ${input.copies} nodes, but ${this.#peers.describeNodes()}`)];
     if (this.#isFull) return [this.#errorReply(input, "overloaded", "too many reads are waiting for other nodes")];
-    const others = this.#readable(input.key);
+    const others = this.#readable();
     const read = {
       ...input,
       seen: heldDots(input.seen),
@@ -121,21 +118,16 @@ export class Reads {
 
   #queryHolders(input: HoldersInput, now: Now): Output[] {
     if (this.#isFull) return [this.#errorReply(input, "overloaded", "too many reads are waiting for other nodes")];
-    return this.#holderQueries.begin(input, dotsOf(this.#store.read(input.key)), this.#readable(input.key), now.monotonicMs + HOLDERS_MS);
+    return this.#holderQueries.begin(input, dotsOf(this.#store.read(input.key)), this.#readable(), now.monotonicMs + HOLDERS_MS);
   }
 
   get #isFull(): boolean {
     return this.waitingCount >= this.#options.waitingWritesMax;
   }
 
-  #holdersOf(key: EntryKey): readonly Member[] {
-    return this.#placement.holdersOf(this.#placement.partitionOf(key), this.#membership.members());
-  }
-
-  /** The peers that can be queried, the nearest last. Excludes peers that only support the base protocol. */
-  #readable(key: EntryKey): string[] {
-    return this.#holdersOf(key)
-      .filter((member) => member.isUp && member.summary !== undefined)
+  /** The peers that can be queried, the nearest last. */
+  #readable(): string[] {
+    return [...this.#peers.readable()]
       .sort((a, b) => (b.roundTripMs ?? Infinity) - (a.roundTripMs ?? Infinity))
       .map(({ address }) => address);
   }

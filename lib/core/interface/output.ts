@@ -97,7 +97,7 @@ export interface StalledRepair {
 }
 
 /** How an attempt to leave the cluster ended. With any result but `left` the node remains a member. */
-export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-leaving" | "timeout";
+export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-leaving" | "holder-down" | "timeout";
 
 export type ReplicaEvent =
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
@@ -109,6 +109,16 @@ export type ReplicaEvent =
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }
   /** The peer belongs to another cluster, so no data is exchanged with it. */
   | { readonly kind: "peer-foreign"; readonly peer: string; readonly why: string }
+  /** The peer is a member, but divides the keys differently, so no data is exchanged with it. */
+  | { readonly kind: "peer-other-layout"; readonly peer: string; readonly why: string }
+  /** This node uses a new layout table. `isOwn` is true if this node made the edit. */
+  | { readonly kind: "ring-table"; readonly version: number; readonly nodes: number; readonly copies: number; readonly isOwn: boolean }
+  /** A copy on this node has a new state. */
+  | { readonly kind: "ring-copy"; readonly partition: number; readonly state: "filling" | "ready" | "closed" | "dropping" }
+  /** The copies or the liveness of members have changed, so requests may need another route. */
+  | { readonly kind: "ring-routes" }
+  /** The partitions whose copies became `ready` because an operator declared them lost. */
+  | { readonly kind: "declared-lost"; readonly partitions: readonly number[] }
   /** Peers are configured, but none has replied since this node started. */
   | { readonly kind: "alone"; readonly unreached: readonly UnreachedPeer[] }
   /** The peer is no longer a member of the cluster. */
@@ -117,7 +127,7 @@ export type ReplicaEvent =
   | { readonly kind: "members-changed" }
   /** This node has frozen its data, and waits for a receipt. */
   | { readonly kind: "leave-started" }
-  /** `holder`: the member that sent the receipt. */
+  /** `holder`: the member that sent the receipt; missing in a ring, where many do. */
   | { readonly kind: "leave-ended"; readonly result: LeaveResult; readonly holder?: string }
   | { readonly kind: "all-peers-up" }
   | { readonly kind: "in-sync"; readonly peer: string }

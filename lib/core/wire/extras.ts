@@ -10,6 +10,7 @@
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
+import { readRingReport, writeRingReport, type RingReport } from "./ring-report.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -34,6 +35,8 @@ export interface Extras {
   readonly receipts?: readonly string[] | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
+  /** In a ping of a partitioned node: its layout table and its copies. */
+  readonly ring?: RingReport | undefined;
   /** In a publish message: the channels whose subscribers the receiver is to count. */
   readonly channels?: readonly Uint8Array[] | undefined;
   /** In its acknowledgement: the number of subscribers of each of those channels. */
@@ -94,6 +97,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
     },
     read: (reader) => Array.from({ length: reader.varint(RECEIPTS_MAX) }, () => reader.fixedChars(8)),
   },
+  ring: { number: 64, write: writeRingReport, read: readRingReport },
   report: {
     number: 80,
     write(writer, { version, text }) {

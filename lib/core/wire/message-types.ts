@@ -9,6 +9,7 @@ import type { Dot } from "../data/dot.ts";
 import { assert } from "../errors.ts";
 import type { Extras } from "./extras.ts";
 import type { EntryKey } from "../data/layout.ts";
+import type { Partition } from "../data/placement.ts";
 import type { RelativeContext } from "../data/relative-context.ts";
 
 /** Any message may have extension fields. They are omitted for 0.1.0 nodes. */
@@ -150,6 +151,31 @@ export interface PublishAck extends WithExtras {
   readonly kind: "publish-ack";
   readonly exchange: number;
 }
+
+/** The messages that concern one copy of the data. In a ring they travel in bundles. */
+export type CopyMessage = Push | PushAck | RepairRequest | RepairAnswer | ReadRequest | ReadAnswer;
+
+export interface BundlePart {
+  readonly partition: Partition;
+  /** Missing in a reply if the sender cannot answer for this partition. */
+  readonly message: CopyMessage | undefined;
+  /** In a reply: the sender's copy was complete, and not still being filled. */
+  readonly isComplete?: boolean;
+}
+
+/** Messages of several partitions for one peer. Only pushes share a bundle; any other request travels alone. */
+interface BundleOf<Kind> extends WithExtras {
+  readonly kind: Kind;
+  readonly exchange: number;
+  /** The origin of the sender's ring (ring-report.ts). */
+  readonly origin: string;
+  /** The sender's number of partitions. */
+  readonly partitions: number;
+  readonly parts: readonly BundlePart[];
+}
+
+export type Bundle = BundleOf<"bundle">;
+export type BundleAnswer = BundleOf<"bundle-answer">;
 
 /** The summary of a response that must have one: the last page, or a page with `found`. */
 export function summaryOf({ summary }: RepairAnswer): Summary {

@@ -1,7 +1,7 @@
 /**
  * The table of all messages between nodes: their purpose, sender and encoding.
  *
- * There are five request-reply pairs. Any node may send any request to any other:
+ * There are six request-reply pairs. Any node may send any request to any other:
  *
  *   request           reply            purpose
  *   ping              pong             identify the peer, and compare summaries
@@ -9,16 +9,21 @@
  *   repair-request    repair-answer    fetch what the initiator has not seen (anti-entropy)
  *   read-request      read-answer      fetch one key
  *   publish           publish-ack      forward pub/sub messages to the peer's subscribers
+ *   bundle            bundle-answer    in a ring: pushes, repairs and reads, each with its partition
  *
  * Messages may be lost, duplicated, delayed or reordered. This is safe because merging is commutative and idempotent.
  *
- * A new message needs a type (message-types.ts), a row in this table, and a handler in lib/cluster/replica/replica.ts. The compiler reports
+ * A new message needs a type (message-types.ts), a row in this table, and a handler in lib/cluster/replica/. The compiler reports
  * a missing handler.
  */
 import { NAME_BYTES_MAX, readContext, writeContext, type ByteReader, type ByteWriter } from "../data/codec.ts";
+import { readBundle, writeBundle } from "./frame-bundle.ts";
 import { readDots, readEntry, readFlag, readKey, readSummary, writeDots, writeEntry, writeSummary } from "./frame-parts.ts";
 import { readRepairAnswer, readRepairRequest, writeRepairAnswer, writeRepairRequest } from "./frame-repair.ts";
 import type {
+  Bundle,
+  BundleAnswer,
+  CopyMessage,
   Ping,
   Publication,
   Publish,
@@ -45,7 +50,7 @@ export type {
   RepairAnswer,
   RepairRequest,
 } from "./message-types.ts";
-export type { SketchFound, Summary, WireEntry } from "./message-types.ts";
+export type { Bundle, BundleAnswer, BundlePart, CopyMessage, SketchFound, Summary, WireEntry } from "./message-types.ts";
 
 /** Incremented when the meaning of a message changes. A node rejects an unknown version with an error. */
 export const PROTOCOL_VERSION = 2;
@@ -128,10 +133,21 @@ export const MESSAGES = {
     write: () => undefined,
     read: (_, exchange) => ({ kind: "publish-ack", exchange }),
   }),
+  /** Between the nodes of a ring. The partition is not an extension, because an older node would skip it and see the whole store. */
+  bundle: row<Bundle>({
+    ...{ number: 10, answer: "bundle-answer" },
+    write: (writer, bundle): void => writeBundle(writer, bundle, copyRowOf),
+    read: (reader, exchange): Bundle => ({ kind: "bundle", exchange, ...readBundle(reader, COPY_REQUESTS, copyRowOf) }),
+  }),
+  "bundle-answer": row<BundleAnswer>({
+    number: 11,
+    write: (writer, bundle): void => writeBundle(writer, bundle, copyRowOf),
+    read: (reader, exchange): BundleAnswer => ({ kind: "bundle-answer", exchange, ...readBundle(reader, COPY_REPLIES, copyRowOf) }),
+  }),
 };
 
 /** The highest message number that this node reads, advertised in pings. 0.1.0 treats numbers above 7 as malformed. */
-export const NEWEST_MESSAGE = 9;
+export const NEWEST_MESSAGE = 11;
 
 export type MessageName = keyof typeof MESSAGES;
 
@@ -142,6 +158,20 @@ export type Message = MessageOf<MessageName>;
 /** The table row of any message. */
 export function rowOf(name: MessageName): Row<Message> {
   return MESSAGES[name];
+}
+
+const COPY_REQUESTS = ["push", "repair-request", "read-request"] as const;
+const COPY_REPLIES = ["push-ack", "repair-answer", "read-answer"] as const;
+
+function copyRowOf(name: CopyMessage["kind"]): Row<CopyMessage> {
+  return MESSAGES[name];
+}
+
+/** The entries of a push, or of a bundle of pushes. Undefined for any other message. */
+export function pushedEntries(message: Message): readonly WireEntry[] | undefined {
+  if (message.kind === "push") return message.entries;
+  if (message.kind !== "bundle" || message.parts[0]?.message?.kind !== "push") return undefined;
+  return message.parts.flatMap((part) => (part.message?.kind === "push" ? part.message.entries : []));
 }
 
 /** Strips the extras, for a 0.1.0 node. */

@@ -189,7 +189,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   };
 
   const deliverOrReport = async (to: string, message: Message): Promise<void> => {
-    const pushes = message.kind === "push" ? 1 : 0;
+    const pushes = (message.kind === "bundle" ? message.parts[0]?.message : message)?.kind === "push" ? 1 : 0;
     pushesUnderWay += pushes;
     try {
       await deliver(to, message);

@@ -20,17 +20,27 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "peer-down":
     case "peer-learned":
     case "peer-foreign":
+    case "peer-other-layout":
     case "peer-gone":
     case "peer-merged":
     case "alone":
       return lineOfMember(event);
     case "members-changed":
+    case "ring-routes":
       return undefined;
+    case "ring-table":
+      return info(`Layout table ${event.version}: ${counted(event.nodes, "node", "nodes")}, ${counted(event.copies, "copy", "copies")}`);
+    case "ring-copy":
+      return debug(`partition ${event.partition} is ${event.state}`);
+    case "declared-lost":
+      return event.partitions.length === 0
+        ? undefined
+        : warn(`Declared lost, and served as they are: partitions ${event.partitions.join(", ")}`);
     case "leave-started":
       return info("Leaving the cluster: writes are refused while another member takes over the data");
     case "leave-ended":
       return event.result === "left"
-        ? info(`Left the cluster: ${event.holder} holds the data`)
+        ? info(`Left the cluster: ${event.holder === undefined ? "the other members hold" : `${event.holder} holds`} the data`)
         : warn(LEAVE_FAILURE_MESSAGES[event.result]);
     case "all-peers-up":
       return info("All peers are up");
@@ -130,6 +140,8 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return info(`Peer ${event.peer} pinged this node and was added to the peer list`);
     case "peer-foreign":
       return warn(refusedText(event));
+    case "peer-other-layout":
+      return warn(`This node exchanges no data with ${event.peer}: ${event.why}`);
     case "peer-gone":
       if (event.how === "replaced") return debug(`Peer ${event.peer} was replaced by another node at the same address`);
       return info(

@@ -30,6 +30,13 @@ export function summarizeMessage(message: Message): object {
       return { publications: message.publications.length };
     case "publish-ack":
       return {};
+    case "bundle":
+    case "bundle-answer":
+      return {
+        parts: message.parts
+          .slice(0, NAMES_MAX)
+          .map(({ partition, message: part }) => ({ partition, ...(part && { kind: part.kind, ...summarizeMessage(part) }) })),
+      };
   }
 }
 

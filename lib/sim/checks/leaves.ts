@@ -52,7 +52,7 @@ export class Leaves {
     const step = replica.step.bind(replica);
     replica.step = (input, now) => {
       const outputs = step(input, now);
-      const mark = replica.frozenMark;
+      const mark = replica.copy.freeze.mark;
       if (mark === undefined) this.#byNode.delete(node);
       else this.#checkFrozen(node, mark, replica.store.context);
       if (mark !== undefined && outputs.some((output) => "message" in output && receiptsIn(output.message).length > 0))

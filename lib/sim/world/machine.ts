@@ -368,7 +368,7 @@ export class Machine implements Receiver {
 
   /** Checks that the incrementally updated sketch matches the entries. */
   checkSketch(): void {
-    if (this.#running?.node.replica.isSketchSound === false)
+    if (this.#running?.node.replica.copy.isSketchSound === false)
       this.#world.fail("sketch-wrong", `the sketch of ${this.name} does not match its entries`);
   }
 

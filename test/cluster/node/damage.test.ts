@@ -149,6 +149,6 @@ test("a large store with a damaged index serves requests, and builds its sketch 
   again.node.tick();
   await flushMicrotasks();
   t.true(again.kv.status().sketchReady);
-  t.true(again.node.replica.isSketchSound);
+  t.true(again.node.replica.copy.isSketchSound);
   t.deepEqual(again.failures, []);
 });

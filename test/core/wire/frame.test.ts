@@ -15,7 +15,7 @@ import { holds } from "../../support/property.ts";
 
 const KINDS: readonly Message["kind"][] = [
   ...(["ping", "pong", "push", "push-ack", "repair-request", "repair-answer"] as const),
-  ...(["read-request", "read-answer", "publish", "publish-ack"] as const),
+  ...(["read-request", "read-answer", "publish", "publish-ack", "bundle", "bundle-answer"] as const),
 ];
 
 function problemOf(frame: Uint8Array): string {
@@ -33,7 +33,7 @@ test("every kind of message: round trip", (t) => {
       assert.ok(decoded.ok, decoded.ok ? "" : decoded.problem);
       assert.deepEqual(plain(decoded.message), plain(message));
     }),
-    { numRuns: 300 },
+    { numRuns: 500 },
   );
   t.deepEqual([...met].sort(), [...KINDS].sort());
 });

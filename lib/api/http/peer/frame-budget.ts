@@ -55,6 +55,8 @@ function weightOf(message: Message): number {
       return weightOfContext(message.context) + message.entries.reduce((sum, { gone }) => sum + ENTRY_BYTES + gone.length * DOT_BYTES, 0);
     case "repair-request":
       return weightOfContext(message.seen) + weightOfContext(message.wanted) + message.cells * CELL_BYTES;
+    case "bundle":
+      return message.parts.reduce((sum, part) => sum + (part.message === undefined ? 0 : weightOf(part.message)), 0);
     default:
       return 0;
   }

@@ -1,0 +1,181 @@
+/** This node's copy of one partition: its store, and the pushes, reads, repairs, expiry and scrubs that work on that store. */
+import type { Output } from "../../core/interface/output.ts";
+import type { Now, Random } from "../../core/ports.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { RemovalLimits } from "../../core/store/guards.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { CopyMessage, Push } from "../../core/wire/message.ts";
+import type { Member } from "../membership/member.ts";
+import type { Membership } from "../membership/membership.ts";
+import { Comparer } from "../repair/comparer.ts";
+import { Freeze } from "../repair/handoff.ts";
+import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
+import { Pusher, type PusherOptions, type PushPeers } from "../repair/pusher.ts";
+import { Sketches } from "../repair/sketches.ts";
+import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
+import { isDamageFound } from "./operations.ts";
+import { MergeReports, OwnDotsCheck, receivePush } from "./peer-entries.ts";
+import { Reads, type ReadPeers } from "./reads.ts";
+import { RepairMessages, type AnswerOptions } from "./repair-messages.ts";
+import { Scrubber } from "./scrubber.ts";
+import type { TimeExchange } from "./time-exchange.ts";
+
+export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {}
+
+export interface CopyDeps {
+  readonly membership: Membership;
+  readonly time: TimeExchange;
+  readonly options: CopyOptions & { readonly pingEveryMs: number };
+  readonly random: Random;
+  readonly nextExchange: () => number;
+}
+
+/** The other nodes that hold the partition. */
+export interface CopyPeers extends PushPeers, ReadPeers {
+  /** The peers from which lost writes can be fetched again. */
+  sources(): readonly Member[];
+  /** Writes reach only some peers directly, so each receiver forwards what was new to it. */
+  readonly isSparse: boolean;
+}
+
+export class Copy {
+  readonly store: Store;
+  readonly peers: CopyPeers;
+  readonly freeze: Freeze;
+  readonly sketches: Sketches;
+  readonly scrubber: Scrubber;
+  readonly puller: Puller;
+  readonly pusher: Pusher;
+  readonly comparer: Comparer;
+  readonly reads: Reads;
+  readonly #time: TimeExchange;
+  readonly #sketchBuilder: SketchBuilder;
+  readonly #sweeper: Sweeper;
+  readonly #ownDots: OwnDotsCheck;
+  readonly #repairs: RepairMessages;
+  readonly #reports = new MergeReports();
+
+  constructor(store: Store, peers: CopyPeers, { membership, time, options, random, nextExchange }: CopyDeps, now: Now) {
+    this.store = store;
+    this.peers = peers;
+    this.#time = time;
+    store.removals.limit(options);
+    this.sketches = new Sketches(store);
+    this.#sketchBuilder = new SketchBuilder(this.sketches);
+    this.scrubber = new Scrubber(store, this.sketches, now);
+    this.puller = new Puller(store, options, random, nextExchange, this.sketches);
+    this.comparer = new Comparer(store, this.sketches, options, nextExchange);
+    this.#ownDots = new OwnDotsCheck(store);
+    this.pusher = new Pusher(store, peers, options, nextExchange);
+    this.#sweeper = new Sweeper(store, this.pusher, options);
+    this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
+    this.freeze = new Freeze(random);
+    const { sketches, puller, comparer, freeze } = this;
+    const [ownDots, reports] = [this.#ownDots, this.#reports];
+    this.#repairs = new RepairMessages({ store, membership, sketches, puller, comparer, ownDots, freeze, reports, options });
+  }
+
+  /** The data is being handed off (repair/handoff.ts), so nothing may be added to it. */
+  get isFrozen(): boolean {
+    return this.freeze.mark !== undefined;
+  }
+
+  get hasBackgroundWork(): boolean {
+    return this.#sketchBuilder.isWanted || (this.#sweeper.isWanted && !this.isFrozen);
+  }
+
+  /** For invariant checks: whether the sketch matches the stored entries. */
+  get isSketchSound(): boolean {
+    return !this.sketches.isReady || this.sketches.isSound;
+  }
+
+  /** All work on the store runs inside this. `sender`: the peer whose message causes the work, if any. */
+  run(sender: string | undefined, now: Now, work: () => Output[]): Output[] {
+    this.store.removals.setTime(now.monotonicMs);
+    this.store.rotations.setTime(now.monotonicMs);
+    const peer = sender ?? this.puller.activePeer ?? "";
+    return this.#ownDots.withRotationEvents(peer, this.catchDamage(now, work));
+  }
+
+  /** A damaged record aborts only the work that read it. It then triggers a scrub, which quarantines the record. */
+  catchDamage(now: Now, work: () => Output[]): Output[] {
+    let outputs: Output[];
+    try {
+      outputs = work();
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+      outputs = [damageFound(error)];
+    }
+    if (!outputs.some(isDamageFound)) return outputs;
+    return [...outputs, ...this.puller.abandon(now), ...this.scrubber.begin("damage", now)];
+  }
+
+  onMessage(message: CopyMessage, from: string, now: Now): Output[] {
+    switch (message.kind) {
+      case "push":
+        return this.#onPush(from, message, now);
+      case "push-ack":
+        return this.pusher.onAck(from, message, now);
+      case "repair-request":
+        return this.#repairs.onRequest(from, message, now);
+      case "repair-answer":
+        return this.#repairs.onAnswer(from, message, now);
+      case "read-request":
+        return this.reads.answer(message);
+      case "read-answer": {
+        const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen);
+        return [...this.#reports.describe(from, merged), ...outputs];
+      }
+    }
+  }
+
+  /** Cancels all work that waits for the peer. */
+  onPeerDown(peer: string, now: Now): Output[] {
+    const outputs = [...this.puller.onPeerDown(peer, now), ...this.comparer.onPeerDown(peer, now)];
+    this.pusher.onPeerDown(peer);
+    return [...outputs, ...this.reads.onPeerFailed(peer)];
+  }
+
+  /** A slow message is not lost. */
+  onProgress(exchange: number, now: Now): void {
+    for (const each of [this.puller, this.comparer, this.pusher]) each.onProgress(exchange, now);
+  }
+
+  /** Runs one slice of background work. The tasks alternate. */
+  onContinue(now: Now): Output[] {
+    const { activePeer } = this.puller;
+    const isRepairing = activePeer !== undefined;
+    const sweep = () => this.#sweeper.step(this.#time.forRemoving(now), isRepairing || this.#sketchBuilder.isWanted);
+    const swept = this.comparer.step(now) ?? (this.isFrozen ? undefined : sweep());
+    const other = swept ?? this.#sketchBuilder.step(isRepairing);
+    return other ?? this.#repairs.afterPull(activePeer ?? "", this.puller.onContinue(now), now);
+  }
+
+  /** The timeouts of pushes, repairs and comparisons. */
+  onTick(now: Now): Output[] {
+    this.#sketchBuilder.onTick();
+    return [...this.pusher.onTick(now), ...this.puller.onTick(now), ...this.puller.stalls.onTick(now), ...this.comparer.onTick(now)];
+  }
+
+  scrubSlice(now: Now): Output[] {
+    return this.scrubber.step(now, () => {
+      const outputs = this.#repairs.abandon(now);
+      for (const { address, isUp } of this.peers.sources()) if (isUp) this.puller.schedule(address, true, now);
+      return [...outputs, ...this.puller.onTick(now)];
+    });
+  }
+
+  /** Removes expired values, if a sweep is due. */
+  sweep(now: Now): Output[] {
+    return !this.isFrozen && this.#time.mayRemove(now) ? this.#sweeper.onTick(this.#time.forRemoving(now)) : [];
+  }
+
+  #onPush(from: string, push: Push, now: Now): Output[] {
+    if (this.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
+    const outputs = receivePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
+    if (!this.peers.isSparse) return outputs;
+    const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
+    for (const { key, gone } of push.entries) if (news.has(key)) this.pusher.forward(from, key, gone, outputs);
+    return outputs;
+  }
+}

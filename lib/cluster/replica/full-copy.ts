@@ -1,0 +1,180 @@
+/** The placement without `--copies`: there is one partition, and every node holds it. Its messages travel without a bundle. */
+import { ConcordError } from "../../core/errors.ts";
+import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
+import type { Now, StorageReader } from "../../core/ports.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Ping, Summary } from "../../core/wire/message.ts";
+import type { Member } from "../membership/member.ts";
+import { Copy, type CopyPeers } from "./copy.ts";
+import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
+import { rejectClient } from "./operations.ts";
+import type { DataInput, DataMessage, Load, NodeParts, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
+import { write } from "./write.ts";
+
+export function fullCopyOf(store: Store): PlacementPlan {
+  return {
+    isPartitioned: false,
+    isNew: () => store.context.isEmpty,
+    rotateIncarnation: () => store.rotateIncarnation(),
+    create: (node, now) => new FullCopy(store, node, now),
+  };
+}
+
+export class FullCopy implements Placement {
+  readonly copy: Copy;
+  readonly data: Store;
+  readonly reader: StorageReader;
+  readonly scrubber: ScrubStatus;
+  readonly #node: NodeParts;
+  readonly #leave: Leave;
+
+  constructor(store: Store, node: NodeParts, now: Now) {
+    const { membership, members, pings } = node;
+    this.copy = new Copy(store, allMembers(node), node, now);
+    this.data = store;
+    this.reader = store.reader;
+    this.scrubber = this.copy.scrubber;
+    this.#node = node;
+    this.#leave = new Leave({ freeze: this.copy.freeze, membership, members, peers: pings, puller: this.copy.puller });
+  }
+
+  get load(): Load {
+    const { pusher, reads, puller } = this.copy;
+    const { queuedKeys: pushKeys, waitingWrites } = pusher;
+    return { pushKeys, waitingWrites, waitingReads: reads.waitingCount, wantedPulls: puller.scheduledCount };
+  }
+
+  get repairingWith(): string | undefined {
+    return this.copy.puller.activePeer;
+  }
+
+  get repairsEnded(): number {
+    return this.copy.puller.endedCount;
+  }
+
+  get sketchReady(): boolean {
+    return this.copy.sketches.isReady;
+  }
+
+  get hasBackgroundWork(): boolean {
+    return this.copy.hasBackgroundWork;
+  }
+
+  repairing(now: Now): RepairProgress | undefined {
+    return this.copy.puller.progress(now);
+  }
+
+  stalledRepairs(now: Now): readonly StalledRepair[] {
+    return this.copy.puller.stalls.list(now);
+  }
+
+  summary(): Summary {
+    return this.data.summary();
+  }
+
+  step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[] {
+    return this.copy.run(sender, now, dispatch);
+  }
+
+  onInput(input: DataInput, now: Now): Output[] {
+    const { copy } = this;
+    switch (input.type) {
+      case "write":
+        return copy.isFrozen ? rejectWhileLeaving(input.ticket) : write(copy, input, now);
+      case "read":
+        return copy.isFrozen ? rejectWhileLeaving(input.ticket) : copy.reads.begin(input, now);
+      case "holders":
+        return copy.reads.begin(input, now);
+      case "repair":
+        copy.puller.scheduleNow(input.peer, now, input.acceptsRemovals);
+        return copy.puller.onTick(now);
+      case "compare":
+        return copy.comparer.start(input.peer, input.ticket, now);
+      case "forget":
+        return this.#node.pings.forget(input.id, input.address, now);
+      case "leave":
+        return input.withoutProof === true ? this.#node.pings.leave(now) : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, now);
+      case "continue": {
+        const outputs = copy.onContinue(now);
+        return [...outputs, ...this.#leave.announceReceipt(outputs, now)];
+      }
+      case "scrub":
+        return copy.scrubber.begin(input.reason, now);
+      case "scrub-slice":
+        return copy.scrubSlice(now);
+      case "set-copies":
+      case "declare-lost":
+      case "wake":
+        return [];
+    }
+  }
+
+  onMessage(message: DataMessage, from: string, now: Now): Output[] {
+    return message.kind === "bundle" || message.kind === "bundle-answer" ? [] : this.copy.onMessage(message, from, now);
+  }
+
+  onPing(ping: Ping, member: Member, now: Now): Output[] {
+    const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
+    return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
+  }
+
+  onTick(now: Now): Output[] {
+    const { copy } = this;
+    const outputs = [...this.#leave.onTick(now), ...copy.onTick(now), ...copy.scrubSlice(now), ...copy.scrubber.onTick()];
+    // The pings of this tick must be sent even if one of these finds a damaged record.
+    for (const work of [() => copy.reads.onTick(now), () => copy.sweep(now)]) outputs.push(...copy.catchDamage(now, work));
+    return outputs;
+  }
+
+  withExtras(outputs: Output[]): Output[] {
+    return this.#leave.withHandoff(outputs);
+  }
+
+  endBatch(now: Now): Output[] {
+    return this.copy.catchDamage(now, () => this.copy.pusher.flush(now));
+  }
+
+  /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
+  onDiffers(member: Member, summary: Summary, isFirst: boolean, now: Now): void {
+    this.copy.puller.schedule(member.address, isFirst && !member.wasMet, now, summary);
+  }
+
+  startRepair(now: Now): Output[] {
+    return this.copy.puller.onTick(now);
+  }
+
+  onInSync(peer: string): void {
+    this.copy.puller.onEqual(peer);
+  }
+
+  onPeerDown(peer: string, now: Now): Output[] {
+    return this.copy.onPeerDown(peer, now);
+  }
+
+  onPeerFailed(peer: string): Output[] {
+    return this.copy.reads.onPeerFailed(peer);
+  }
+
+  onProgress(exchange: number, now: Now): void {
+    this.copy.onProgress(exchange, now);
+  }
+}
+
+function allMembers({ membership, members }: NodeParts): CopyPeers {
+  const nodeCount = () => 1 + membership.members().length;
+  return {
+    members: () => members.members(),
+    sources: () => membership.members(),
+    // A peer without a summary only supports the base protocol.
+    readable: () => membership.members().filter(({ isUp, summary }) => isUp && summary !== undefined),
+    nodeCount,
+    describeNodes: () => `this node knows of ${nodeCount()}`,
+    get isSparse() {
+      return members.isSparse;
+    },
+  };
+}
+
+function rejectWhileLeaving(ticket: number): Output[] {
+  return rejectClient(ticket, new ConcordError("stopping", "this node is leaving the cluster; use another node"));
+}

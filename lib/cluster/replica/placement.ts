@@ -1,0 +1,91 @@
+/**
+ * Placement: which keys this node holds, and which peers hold them too. The replica keeps what exists once per node (identity, members,
+ * time and pings), and leaves everything about data to its placement.
+ *
+ * There are two placements. In a full copy (full-copy.ts) all nodes hold one partition with all keys. In a ring (lib/cluster/ring/) each
+ * of many partitions is held by a few nodes. Both use one `Copy` (copy.ts) per partition.
+ */
+import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
+import type { ScrubView } from "../../core/interface/status.ts";
+import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
+import type { Message, Ping, Summary } from "../../core/wire/message.ts";
+import type { Member } from "../membership/member.ts";
+import type { CopyDeps } from "./copy.ts";
+import type { Identity } from "./identity.ts";
+import type { Input } from "./input.ts";
+import type { MemberExchange } from "./member-exchange.ts";
+import type { DataListener, PeerPings } from "./peer-pings.ts";
+
+/** The parts of the replica that all copies share. */
+export interface NodeParts extends CopyDeps {
+  readonly self: Identity;
+  readonly members: MemberExchange;
+  readonly pings: PeerPings;
+}
+
+/** A node's data before the replica exists. */
+export interface PlacementPlan {
+  /** A partitioned node pings all members, and is never forgotten for being absent. */
+  readonly isPartitioned: boolean;
+  /** Nothing has ever been written here. */
+  isNew(): boolean;
+  rotateIncarnation(): void;
+  create(node: NodeParts, now: Now): Placement;
+}
+
+/** The changes of all copies, which commit as one batch. */
+export interface PendingData {
+  readonly pendingRows: number;
+  takeChanges(): StorageBatch;
+  markDurable(): void;
+}
+
+export interface ScrubStatus {
+  readonly slices: number;
+  readonly isRunning: boolean;
+  readonly nextNumber: number;
+  view(): ScrubView;
+}
+
+/** The current sizes of the bounded queues. */
+export interface Load {
+  readonly pushKeys: number;
+  readonly waitingWrites: number;
+  readonly waitingReads: number;
+  readonly wantedPulls: number;
+}
+
+type NodeInputType = "message" | "sighted" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick";
+
+export type DataInput = Exclude<Input, { readonly type: NodeInputType }>;
+
+export type DataMessage = Exclude<Message, { readonly kind: "ping" | "pong" | "publish" | "publish-ack" }>;
+
+export interface Placement extends DataListener {
+  readonly data: PendingData;
+  /** Knows the free disk space, less the pending changes. */
+  readonly reader: StorageReader;
+  readonly scrubber: ScrubStatus;
+  readonly load: Load;
+  /** The peer of the running repair, if any. */
+  readonly repairingWith: string | undefined;
+  /** The number of repairs that have ended, which is also the number of the last receipt. */
+  readonly repairsEnded: number;
+  readonly sketchReady: boolean;
+  repairing(now: Now): RepairProgress | undefined;
+  stalledRepairs(now: Now): readonly StalledRepair[];
+  summary(): Summary;
+  /** Runs one step of the replica. `sender`: the peer, if the input is a message. */
+  step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
+  /** Whether background work needs another `continue`. */
+  readonly hasBackgroundWork: boolean;
+  onInput(input: DataInput, now: Now): Output[];
+  onMessage(message: DataMessage, from: string, now: Now): Output[];
+  /** Called after the ping or pong has been handled, if its sender is a member that is up. */
+  onPing(ping: Ping, member: Member, now: Now): Output[];
+  onTick(now: Now): Output[];
+  /** Adds this placement's fields to outgoing pings and pongs. */
+  withExtras(outputs: Output[]): Output[];
+  /** Pushes the writes of a batch. */
+  endBatch(now: Now): Output[];
+}

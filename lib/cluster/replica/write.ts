@@ -1,0 +1,50 @@
+/** A client's write to one copy: validates it, applies it, queues it for the peers, and replies or waits for the quorum. */
+import { ConcordError } from "../../core/errors.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { Now } from "../../core/ports.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { Copy } from "./copy.ts";
+import type { Input } from "./input.ts";
+import { applyOperation, applySingleOperation, checkOperations, rejectClient, type Applied } from "./operations.ts";
+
+export type WriteInput = Extract<Input, { readonly type: "write" }>;
+
+/** The current values of the write's keys. Undefined for a single operation, which is validated when it is applied. */
+export type Validated = Exclude<ReturnType<typeof checkOperations>, ConcordError> | undefined;
+
+export function write(copy: Copy, input: WriteInput, now: Now): Output[] {
+  const { ticket, operations } = input;
+  const validated = checkQuorum(copy, input) ?? (operations.length === 1 ? undefined : checkOperations(copy.store, operations, now.wallMs));
+  return validated instanceof ConcordError ? rejectClient(ticket, validated) : applyWrite(copy, input, validated, now);
+}
+
+/** Returns an error if the write needs more copies than there are nodes for its keys. */
+export function checkQuorum({ peers }: Copy, { operations, copies }: WriteInput): ConcordError | undefined {
+  if (copies <= 1 || operations.length === 0 || copies <= peers.nodeCount()) return undefined;
+  return new ConcordError("invalid", `${copies} copies were requested, but ${peers.describeNodes()} nodes`);
+}
+
+export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated: Validated, now: Now): Output[] {
+  const { ticket, operations, copies, local = false } = input;
+  const dots: (Applied["dots"] | undefined)[] = [];
+  const changes: Applied[] = [];
+  const outputs: Output[] = [];
+  try {
+    for (const operation of operations) {
+      const applied =
+        validated === undefined
+          ? applySingleOperation(store, operation, now.wallMs)
+          : applyOperation(store, operation, now.wallMs, validated[dots.length]);
+      if (applied instanceof ConcordError) return rejectClient(ticket, applied);
+      dots.push(applied?.dots);
+      if (applied === undefined) continue;
+      if (!local) pusher.add(applied.key, applied.gone, copies > 1 ? ticket : undefined, outputs);
+      if (changes.push(applied) === 1) outputs.push({ type: "changed", changes });
+    }
+  } catch (error) {
+    if (!(error instanceof DamagedRecordError)) throw error;
+    return [...outputs, ...rejectClient(ticket, error, dots.length)];
+  }
+  const reply = pusher.replyOrWait(ticket, dots, copies, now);
+  return reply === undefined ? outputs : [...outputs, reply];
+}
