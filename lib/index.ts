@@ -18,6 +18,8 @@ export type {
   RepairUnderWay,
 } from "./core/interface/kv.ts";
 export type { RepairReceipt } from "./core/interface/output.ts";
+export type { KeyWatcher, RemoteReadOptions, RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "./core/interface/remote.ts";
+export type { ClusterKv } from "./core/routing/cluster-kv.ts";
 export type { Log, LogLevel } from "./core/ports.ts";
 export type { MemberView } from "./core/interface/status.ts";
 export { createNode } from "./server/embedded.ts";

@@ -5,6 +5,7 @@
 import type { PeerInbox } from "../api/http/peer/peer.ts";
 import type { MergePairs } from "../api/http/store/store.ts";
 import type { Kv } from "../core/interface/kv.ts";
+import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Clock, Log } from "../core/ports.ts";
 import type { MemberView } from "../core/interface/status.ts";
 import type { Transport } from "../core/wire/transport.ts";
@@ -24,6 +25,7 @@ export interface LinksDeps extends HttpTransportOptions {
   /** Getters, because the node and the kv are built after the transport. Both exist before the first message. */
   readonly node: () => Node;
   readonly kv: () => Kv;
+  readonly keyspace: () => Keyspace;
   /** Undefined if no broker is configured. */
   readonly broker: BrokerLink | undefined;
 }
@@ -49,7 +51,7 @@ export interface Links {
   close(): Promise<void>;
 }
 
-export function createLinks({ replica, clock, log, node, kv, broker, ...options }: LinksDeps): Links {
+export function createLinks({ replica, clock, log, node, kv, keyspace, broker, ...options }: LinksDeps): Links {
   const http = createHttpTransport(options);
   const later = (afterMs: number, run: () => void): void => void setTimeout(run, afterMs).unref();
   const receive: Node["receive"] = (from, message, reply) => node().receive(from, message, reply);
@@ -64,7 +66,7 @@ export function createLinks({ replica, clock, log, node, kv, broker, ...options 
     later,
   });
   const open = () => {
-    const memory = createBaseMemory(kv());
+    const memory = createBaseMemory(keyspace());
     const request: (typeof http)["request"] = (to, peerRequest) => http.request(to, peerRequest);
     const answered = (from: string): void => node().answeredBase(from);
     return { memory, basePeers: createBasePeers({ kv: kv(), memory, log, request, answered, receive, unreachable }) };

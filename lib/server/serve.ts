@@ -17,6 +17,7 @@ import { ConcordError } from "../core/errors.ts";
 import type { Kv, SeparateWrites } from "../core/interface/kv.ts";
 import type { ReplicaEvent } from "../core/interface/output.ts";
 import type { Log, Random, Storage } from "../core/ports.ts";
+import type { ClusterKv } from "../core/routing/cluster-kv.ts";
 import { Policies } from "../core/policy/names.ts";
 import { openBrokerAccess, type BrokerAccess } from "../net/mqtt/link.ts";
 import type { Changed } from "../core/store/change.ts";
@@ -76,7 +77,10 @@ export interface RunningNode {
   /** The base URL for clients on this machine. */
   readonly url: string;
   readonly port: number;
+  /** The keys that this node stores. Reads are synchronous, and throw `elsewhere` for an agreed key or a key on another node of the ring. */
   readonly kv: Kv;
+  /** Every key of the cluster, wherever it is stored. */
+  readonly keys: ClusterKv;
   /** Runs a Redis command line such as `HSET user:7 name Ann`. Resolves with the reply, formatted as redis-cli prints it. */
   command(line: string): Promise<string>;
   /** Resolves when the first round with the peers has finished. The node serves clients from then on. */
@@ -241,6 +245,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     url: server.url,
     port: server.port,
     kv: core.clientsKv,
+    keys: core.routing.keys,
     command: (line) => runCommandLine(core.commands.runner, line),
     ready: round.gate.opened,
     failed: core.failed,
@@ -261,7 +266,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const replica = new Replica(store, replicaOptions, parts.random, clock.now(), time.time);
   const { timeoutMs, pingEveryMs } = replicaOptions;
   const observer = createObserver({ replica, clock, kv: () => kv });
-  const shared = { replica, clock, log, node: () => node, kv: () => clientsKv };
+  const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => routing.keyspace };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.isDiscoveryDone !== false);

@@ -22,26 +22,23 @@ function formatValue(value: StoredValue): string {
   return isText(value) ? jsonOf(value) : sizeOf(value);
 }
 
-export function localBackend({ kv, name, command }: Pick<RunningNode, "kv" | "name" | "command">): Backend {
+export function localBackend({ kv, keys, name, command }: Pick<RunningNode, "kv" | "keys" | "name" | "command">): Backend {
   return {
-    get(key) {
-      const value = kv.get(key);
-      if (value === undefined) return Promise.resolve(undefined);
-      const versions = kv
-        .why(key)
-        .writes.filter(({ isExpired }) => !isExpired)
-        .map(({ value: { dot, writer } }) => versionOf(dot, writer));
-      return Promise.resolve({ text: formatValue({ contentType: value.contentType, bytes: value.value }), versions });
+    async get(key) {
+      const { shown: value, writes } = await keys.why(key);
+      if (value === undefined) return undefined;
+      const versions = writes.filter(({ isExpired }) => !isExpired).map(({ value: { dot, writer } }) => versionOf(dot, writer));
+      return { text: formatValue({ contentType: value.contentType, bytes: value.value }), versions };
     },
     async put(key, text) {
-      await kv.write([{ key, value: Buffer.from(text, "utf8") }]);
+      await keys.write([{ key, value: Buffer.from(text, "utf8") }]);
     },
     async delete(key) {
-      return (await kv.write([{ key, value: undefined }])).changed[0] === true;
+      return (await keys.write([{ key, value: undefined }])).changed[0] === true;
     },
     nodes: () => Promise.resolve(nodesOf(name, kv.status().peers)),
     run: command,
-    keys: (prefix, limit) => Promise.resolve(kv.list({ prefix, limit }).entries.map(({ key }) => key)),
+    keys: async (prefix, limit) => (await keys.list({ prefix, limit })).entries.map(({ key }) => key),
   };
 }
 

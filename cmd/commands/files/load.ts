@@ -138,7 +138,15 @@ export function createLoader(options: LoadOptions): Loader {
 }
 
 /** Errors that a restart or another node may cure. */
-const TRANSIENT: ReadonlySet<ClientErrorCode> = new Set(["unreachable", "timeout", "overloaded", "stopping", "behind", "damaged"]);
+const TRANSIENT: ReadonlySet<ClientErrorCode> = new Set([
+  "unreachable",
+  "timeout",
+  "overloaded",
+  "stopping",
+  "behind",
+  "damaged",
+  "unavailable",
+]);
 
 function createPost(
   { client, hasFailover, dryRun, onWait }: LoadOptions,

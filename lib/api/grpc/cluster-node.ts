@@ -1,17 +1,18 @@
 /** The `clusterpb.ClusterNode` service: a heartbeat, and the shared command table through unary or streaming calls. */
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import type { Store } from "../commands/command.ts";
+import { runRouted, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { Pairs, CommandError, toCommandError, MultiReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
 import { runAtomically } from "../commands/transactions/atomic.ts";
+import { keyOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";
 import { untilAborted } from "./until-aborted.ts";
 
 /** Transient errors. They become UNAVAILABLE, so that the client retries or tries another node. */
-const TRANSIENT = /^(LOADING|BUSY|MISCONF) /;
+const TRANSIENT = /^(LOADING|BUSY|MISCONF|CLUSTERDOWN|TRYAGAIN) /;
 
 export function createClusterNode({ kv, commands, stopping }: GrpcDeps): ServiceImpl<typeof ClusterNode> {
   const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<CommandResult> => {
@@ -23,6 +24,7 @@ export function createClusterNode({ kv, commands, stopping }: GrpcDeps): Service
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (TRANSIENT.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
+      if (error.message.startsWith("UNKNOWN ")) throw new ConnectError(error.message, Code.Unknown);
       return { errorMessage: error.message };
     }
   };
@@ -61,6 +63,12 @@ function runCommand(commands: CommandRunner, command: string, args: Args): Promi
   return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!]);
 }
 
+/** The same as a script, which can be sent to where the key is stored. */
+const DELETE_HASH = Buffer.from(
+  "local n = redis.pcall('HLEN', KEYS[1]) if type(n) == 'number' then redis.call('DEL', KEYS[1]) end return n",
+);
+const ONE = Buffer.from("1");
+
 /** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */
 async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
   const body = async (draft: Store): Promise<Reply> => {
@@ -69,6 +77,7 @@ async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
     return count;
   };
   try {
+    if (store.keyspace.route(keyOf(key)) !== undefined) return await runRouted(store, COMMANDS.get("EVAL")!, [DELETE_HASH, ONE, key]);
     return await runAtomically(store, body, [key]);
   } catch (error) {
     throw toCommandError(error) ?? error;

@@ -19,6 +19,7 @@ const CLIENT_ERRORS: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "
 const NAMES_CACHE_MS = 1_000;
 
 export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands">): ServiceImpl<typeof KvStore> {
+  const { keyspace } = commands.store;
   let names: readonly string[] = [];
   let namesUntilMs = -Infinity;
   const nodeNames = (): readonly string[] => {
@@ -41,7 +42,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
       values.get(CALLER).authorize("write");
       if (data.length > 0 && value !== "") return { errorMessage: "set either value or data, not both" };
       try {
-        await kv.write([{ key, ...contentFor(key, value, data) }]);
+        await keyspace.write([{ key, ...contentFor(key, value, data) }]);
         return { success: true };
       } catch (error) {
         if (error instanceof ConcordError && CLIENT_ERRORS.has(error.code)) return { errorMessage: error.message };
@@ -49,11 +50,12 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
       }
     },
 
-    get({ key }, { values }) {
-      const resolved = kv.get(key);
+    async get({ key }, { values }) {
+      const reader = await keyspace.reader([key], { withSiblings: true });
+      const resolved = reader.get(key);
       if (resolved === undefined) return { errorMessage: "key not found" };
       // A merged value has seen all of its siblings, so it is a single version.
-      const stored = resolved.rule === "latest" || resolved.rule === "siblings" ? kv.siblings(key) : [resolved];
+      const stored = resolved.rule === "latest" || resolved.rule === "siblings" ? reader.siblings(key) : [resolved];
       const clocks = clocksOf(stored, nodeNames());
       return {
         versions: stored.map((version, i) => {

@@ -5,6 +5,8 @@
 import type { Context, Handler as HonoHandler, Hono, MiddlewareHandler } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
 import type { Kv, SeparateWrites } from "../../core/interface/kv.ts";
+import type { KeyRouter } from "../../core/interface/remote.ts";
+import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import type { Log } from "../../core/ports.ts";
 import { isRejection, type Meter } from "../../net/listener/meter.ts";
@@ -35,6 +37,8 @@ export interface AppDeps {
   /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
   readonly kv: Kv & SeparateWrites;
+  /** Undefined if `kv` has every key. */
+  readonly router?: KeyRouter | undefined;
   readonly policies: Policies;
   readonly inbox: PeerInbox;
   readonly takePairs: MergePairs;
@@ -121,9 +125,10 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const { kv, policies, inbox, takePairs, log, health, maintenance, about, valueBytesMax, stopping, access, events, cluster, members } =
     deps;
   const bodies = createBodies(valueBytesMax);
+  const keyspace = new Keyspace(kv, deps.router);
   const handlers: Handlers = {
-    store: createStoreRoutes(kv, takePairs, bodies),
-    key: createKeyRoutes(kv, bodies),
+    store: createStoreRoutes(keyspace, () => kv.hash(), takePairs, bodies),
+    key: createKeyRoutes(keyspace, bodies),
     peer: createPeerRoute(inbox, bodies),
     operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),
@@ -134,7 +139,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const load = async (): Promise<Operations> => {
     const { createOperations } = await import("./v1/operations.ts");
     const document = { routes: ROUTES, version: String(about()["version"]), needsToken: access?.needsToken === true };
-    return (operations = createOperations({ kv, policies, bodies, stopping, events, cluster, members }, document));
+    return (operations = createOperations({ keyspace, policies, bodies, stopping, events, cluster, members }, document));
   };
   const loadOnce = (): Promise<Operations> =>
     (loading ??= load().catch((error: unknown) => {

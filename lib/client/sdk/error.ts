@@ -31,6 +31,9 @@ export type ClientErrorCode =
   | "storage-failed"
   | "too-few-copies"
   | "behind"
+  | "cross-slot"
+  | "unavailable"
+  | "unknown-outcome"
   | "disk-full";
 
 export interface ClientErrorDetails {
@@ -86,7 +89,7 @@ const PROBLEM_KINDS: ReadonlySet<string> = new Set<ClientErrorCode>([
     "url-too-long",
   ] as const),
   ...(["encoded", "internal", "damaged", "peer-failed", "overloaded", "stopping", "storage-failed"] as const),
-  ...(["too-few-copies", "behind", "disk-full"] as const),
+  ...(["too-few-copies", "behind", "disk-full", "cross-slot", "unavailable", "unknown-outcome"] as const),
 ]);
 
 const CODE_BY_STATUS: Readonly<Record<number, ClientErrorCode>> = { 401: "no-token", 403: "not-allowed" };

@@ -4,7 +4,7 @@
  *
  * A read is retried on every node. A write is retried only if it certainly was not applied: no connection was established, or the node
  * rejected it up front. Otherwise it could be applied twice and overwrite another client's write in between. The exception is a delete with
- * a token, which is idempotent.
+ * a token, which is idempotent. A write that a node has answered with `unknown-outcome` is never retried.
  */
 import { ClientError, type ClientErrorDetails } from "./error.ts";
 import { exchange, parseJsonReply, openStream, type NodeRequest, type Reply, type Stream, type Transport } from "./exchange.ts";
@@ -41,7 +41,7 @@ const RETURN_AFTER_MS = 10_000;
 /** Failures that may not occur on another node. */
 const NODE_SPECIFIC: ReadonlySet<string> = new Set([
   ...["unreachable", "timeout", "not-a-node", "internal", "damaged", "peer-failed"],
-  ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused"],
+  ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused", "unavailable"],
   // New access tokens are rolled out one node at a time.
   "no-token",
 ]);
@@ -152,7 +152,8 @@ function asNotApplied(error: ClientError): ClientError {
 
 /** Sets `mayBeStored` on the final error. */
 function withOutcome(error: ClientError, attempt: Attempt): ClientError {
-  const mayBeStored = attempt.kind !== "read" && NODE_SPECIFIC.has(error.code) && !wasNotApplied(error, attempt);
+  const isUncertain = NODE_SPECIFIC.has(error.code) || error.code === "unknown-outcome";
+  const mayBeStored = attempt.kind !== "read" && isUncertain && !wasNotApplied(error, attempt);
   return new ClientError(error.code, error.message, { ...detailsOf(error), mayBeStored });
 }
 
@@ -161,7 +162,7 @@ function detailsOf({ status, hint, field, node, token, cause }: ClientError): Cl
 }
 
 function wasNotApplied(error: ClientError, { waitsForCopies = false }: Attempt): boolean {
-  if (error instanceof NotAppliedError) return true;
+  if (error instanceof NotAppliedError || error.code === "unavailable") return true;
   if (error.code === "unreachable") return !error.mayBeStored;
   return REJECTED_UP_FRONT.has(error.code) && !waitsForCopies;
 }

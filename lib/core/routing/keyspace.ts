@@ -3,7 +3,7 @@
  *
  * Reads of local keys return at once, without a promise. On a node that stores every key, each method only calls the node's `Kv`.
  */
-import type { Kv, KvCountOptions, KvEvent, KvListing, KvListOptions, KvOperation, KvValue, SeparateWrites } from "../interface/kv.ts";
+import type { Kv, KvCountOptions, KvListing, KvListOptions, KvOperation, KvValue, SeparateWrites } from "../interface/kv.ts";
 import type { AsyncKv, KeyRouter, KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions, RemoteReceipt } from "../interface/remote.ts";
 import { localSource } from "./local-source.ts";
 import { countAll, createPager, listAll, type BetweenSteps, type Pager, type Total } from "./routed-lists.ts";
@@ -88,11 +88,7 @@ export class Keyspace implements SeparateWrites {
 
   /** Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void {
-    const { router } = this;
-    const onLocalEvent = (event: KvEvent): void => {
-      if (router?.route(event.key)?.kind !== "agreed") watcher.onEvent(event);
-    };
-    const stops = [this.#kv.watch(prefix, onLocalEvent), router?.watch(prefix, watcher)];
+    const stops = [this.#kv.watch(prefix, (event) => watcher.onEvent(event)), this.router?.watch(prefix, watcher)];
     return () => stops.forEach((stop) => stop?.());
   }
 }

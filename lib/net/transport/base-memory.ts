@@ -13,7 +13,9 @@
  */
 import { hash } from "node:crypto";
 import type { Pair } from "../../core/json/json.ts";
-import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
+import type { KeyReader } from "../../core/routing/routed-reads.ts";
 
 /** The keys remembered per peer, about 10 MB. */
 const KEYS_MAX = 50_000;
@@ -28,14 +30,14 @@ export interface BaseMemory {
   merge(pairs: readonly Pair[]): Promise<void>;
 }
 
-export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): BaseMemory {
+export function createBaseMemory(keyspace: Keyspace): BaseMemory {
   /** For each peer and key, the digest of the last value sent. */
   const sent = new Map<string, Map<string, string>>();
   /** For each key, the token of the sibling created by the last pair received. */
   const receivedTokens = new Map<string, string>();
 
   /** Returns undefined if the pair should be ignored. */
-  const operationOf = ({ key, valueText }: Pair): KvOperation | undefined => {
+  const operationOf = (kv: KeyReader, { key, valueText }: Pair): KvOperation | undefined => {
     const value = Buffer.from(valueText, "utf8");
     const held = kv.siblings(key);
     const equals = (sibling: KvValue): boolean => sibling.contentType === "" && value.equals(sibling.value);
@@ -53,9 +55,12 @@ export function createBaseMemory(kv: Pick<Kv, "get" | "siblings" | "write">): Ba
   };
 
   const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {
-    const operations = pairs.map(operationOf).filter((operation) => operation !== undefined);
+    const keys = pairs.map(({ key }) => key);
+    const reading = keyspace.reader(keys, { withSiblings: true });
+    const reader = reading instanceof Promise ? await reading : reading;
+    const operations = pairs.map((pair) => operationOf(reader, pair)).filter((operation) => operation !== undefined);
     if (operations.length === 0) return;
-    const { tokens } = await kv.write(operations, { local: true });
+    const { tokens } = await keyspace.write(operations, { local: true });
     operations.forEach(({ key }, i) => remember(receivedTokens, key, tokens[i] as string));
   };
 

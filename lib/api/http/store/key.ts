@@ -2,16 +2,17 @@
  * The /key routes, for programs written for a consensus-based store: POST creates a key that must not exist, GET reads it, DELETE removes
  * it. Errors are `{"message":…}` instead of `{"error":…}`.
  *
- * The node that receives a POST checks that the key is new in the same step that writes it. Two nodes may both accept the same key at once.
+ * The node that receives a POST checks that the key is new in the same step that writes it. Two nodes may both accept the same key at once,
+ * unless the key is agreed.
  */
 import { ConcordError } from "../../../core/errors.ts";
-import type { Kv } from "../../../core/interface/kv.ts";
+import { andThen, type Keyspace } from "../../../core/routing/keyspace.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import { json, HttpError } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
-import { markSubmitted } from "../../../net/listener/pipelining.ts";
+import { submitWrite } from "../exchange/keys.ts";
 import { checkKey, valueField } from "../exchange/value.ts";
 
 export interface KeyRoutes {
@@ -20,7 +21,7 @@ export interface KeyRoutes {
   readonly remove: Handler;
 }
 
-export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
+export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies): KeyRoutes {
   return {
     async create({ incoming, outgoing }) {
       const pair = pairIn(await bodies.text(incoming));
@@ -29,7 +30,7 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
       checkKey(key);
       try {
         const operation = { key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
-        await markSubmitted(outgoing, kv.write([operation]));
+        await submitWrite(keyspace, outgoing, [operation]);
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
@@ -39,14 +40,15 @@ export function createKeyRoutes(kv: Kv, bodies: Bodies): KeyRoutes {
 
     read({ key }) {
       checkKey(key, 414);
-      const value = kv.get(key);
-      if (value === undefined) throw missing(key);
-      return json(`{${JSON.stringify(key)}${valueField(value).slice('"value"'.length)}}`);
+      return andThen(keyspace.get(key), (value) => {
+        if (value === undefined) throw missing(key);
+        return json(`{${JSON.stringify(key)}${valueField(value).slice('"value"'.length)}}`);
+      });
     },
 
     async remove({ key, outgoing }) {
       checkKey(key, 414);
-      const { changed } = await markSubmitted(outgoing, kv.write([{ key, value: undefined }]));
+      const { changed } = await submitWrite(keyspace, outgoing, [{ key, value: undefined }]);
       if (changed[0] !== true) throw missing(key);
       return json('{"message":"key deleted successfully"}');
     },

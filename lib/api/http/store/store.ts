@@ -7,12 +7,14 @@
 import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
-import type { Kv, KvListing, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
-import { httpResponse, json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
+import type { KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
+import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
+import { json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
-import { markSubmitted, type Pipelined } from "../../../net/listener/pipelining.ts";
+import { streamPages, submitWrite, type Chunk } from "../exchange/keys.ts";
+import type { Pipelined } from "../../../net/listener/pipelining.ts";
 import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
@@ -34,9 +36,6 @@ const BATCH_PAIRS_MAX = 1_000;
 /** Rows per read from the store. They fit in memory even with values of the maximum size. */
 const PAGE_ROWS = 100;
 
-/** Characters to collect before writing to the socket. */
-const CHUNK_CHARS = 64 * 1024;
-
 /** The query parameters that each request uses. */
 const PAIR_QUERY: ReadonlySet<string> = new Set(["w", "ttl", "token"]);
 const LIST_QUERY: ReadonlySet<string> = new Set(["w", "ttl"]);
@@ -52,15 +51,12 @@ const TEXT_MAX = 16 * 1024;
 const VALUE_BEGIN = Buffer.from('{"value":');
 const VALUE_END = Buffer.from("}");
 
-export function createStoreRoutes(kv: Kv, takePairs: MergePairs, bodies: Bodies): StoreRoutes {
-  const respondWithKey = (key: string): HttpResponse => {
-    const value = kv.get(key);
-    return value === undefined ? NOT_FOUND : valueResponse(value);
-  };
+export function createStoreRoutes(keyspace: Keyspace, hash: () => string, takePairs: MergePairs, bodies: Bodies): StoreRoutes {
+  const respondWithKey = (key: string): MaybePromise<HttpResponse> => andThen(keyspace.get(key), valueResponse);
 
   const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<HttpResponse> => {
     const operation = { key, value: undefined, token: query.get("token") };
-    const { changed, copies, tokens } = await markSubmitted(outgoing, kv.write([operation], writeOptions(query)));
+    const { changed, copies, tokens } = await submitWrite(keyspace, outgoing, [operation], writeOptions(query));
     if (changed[0] !== true) return NOT_FOUND;
     const more = ignoredField(NOTHING, query, DELETE_QUERY);
     return json(`{"key":${JSON.stringify(key)},"deleted":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
@@ -77,11 +73,11 @@ export function createStoreRoutes(kv: Kv, takePairs: MergePairs, bodies: Bodies)
       const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
       const { operations, isList, ignored } = operationsIn(await bodies.text(incoming), bodies.valueBytesMax, ttlMs);
       if (isList) {
-        const copies = await writePairs(kv, operations, options, outgoing);
+        const copies = await writePairs(keyspace, operations, options, outgoing);
         return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
       }
       const [operation] = operations as [KvOperation];
-      const { copies, tokens } = await markSubmitted(outgoing, kv.write([withToken(operation, query.get("token"))], options));
+      const { copies, tokens } = await submitWrite(keyspace, outgoing, [withToken(operation, query.get("token"))], options);
       const more = ignoredField(ignored, query, PAIR_QUERY);
       return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
     },
@@ -102,22 +98,28 @@ export function createStoreRoutes(kv: Kv, takePairs: MergePairs, bodies: Bodies)
     },
 
     // GET /store
-    readAll: () => httpResponse(streamAll(kv), { "content-type": "application/json" }),
+    readAll: () => streamPages("application/json", pagesOfPairs(keyspace)),
 
     // GET /store/hash
-    hash: () => json(`{"hash":"${kv.hash()}"}`),
+    hash: () => json(`{"hash":"${hash()}"}`),
 
     // POST /replicate
     async replicate({ incoming }) {
       const { pairs } = pairsIn(await bodies.text(incoming), bodies.valueBytesMax);
-      await takePairs(pairs);
-      return json('{"message":"Key-value pair replicated successfully"}');
+      // A peer sends its old copies again and again, which would undo agreed writes.
+      const ignored = new Set<string>();
+      const isTaken = ({ key }: Pair): boolean => keyspace.route(key)?.kind !== "agreed";
+      for (const pair of pairs) if (!isTaken(pair)) ignore(ignored, pair.key);
+      await takePairs(pairs.filter(isTaken));
+      const more = ignored.size === 0 ? "" : `,"ignored":${JSON.stringify([...ignored])}`;
+      return json(`{"message":"Key-value pair replicated successfully"${more}}`);
     },
   };
 }
 
 /** `{"value":…}`. */
-function valueResponse(value: KvValue): HttpResponse {
+function valueResponse(value: KvValue | undefined): HttpResponse {
+  if (value === undefined) return NOT_FOUND;
   if (value.contentType === "" && value.value.length >= TEXT_MAX) return json(Buffer.concat([VALUE_BEGIN, value.value, VALUE_END]));
   return json(`{${valueField(value)}}`);
 }
@@ -128,21 +130,21 @@ function withToken({ key, value, contentType = "", validated = false, ttlMs }: K
 }
 
 /** Returns how many nodes hold all of them. */
-async function writePairs(kv: Kv, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
+async function writePairs(keyspace: Keyspace, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
   let copies = Infinity;
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
-    const written = writeSome(kv, all.slice(from, from + BATCH_PAIRS_MAX), options, from);
+    const some = all.slice(from, from + BATCH_PAIRS_MAX);
     const isLast = from + BATCH_PAIRS_MAX >= all.length;
-    const receipt = await (isLast ? markSubmitted(outgoing, written) : written);
+    const receipt = await withPosition(submitWrite(keyspace, isLast ? outgoing : {}, some, { ...options, isLoose: true }), some, from);
     copies = Math.min(copies, receipt.copies);
   }
   return copies === Infinity ? 1 : copies;
 }
 
 /** A list is not atomic, so an error must tell the client which pair failed and how many were stored. */
-async function writeSome(kv: Kv, some: readonly KvOperation[], options: KvWriteOptions, before: number): Promise<KvReceipt> {
+async function withPosition(written: Promise<KvReceipt>, some: readonly KvOperation[], before: number): Promise<KvReceipt> {
   try {
-    return await kv.write(some, options);
+    return await written;
   } catch (error) {
     if (!(error instanceof ConcordError) || (before === 0 && error.operation === undefined)) throw error;
     const { code, message, operation: at } = error;
@@ -176,25 +178,20 @@ function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
   return { copies: Number(w) };
 }
 
-/** Streams the store as one array. Each pull reads a few pages, so memory use does not depend on the store's size. */
-function streamAll(kv: Kv): ReadableStream<Uint8Array> {
-  let cursor: string | undefined;
+/** The whole store as one array. */
+function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Chunk> {
+  const nextPage = keyspace.pager({ limit: PAGE_ROWS });
   let separator = "[";
-  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
-    let text = "";
-    do {
-      const page: KvListing = kv.list({ limit: PAGE_ROWS, ...(cursor === undefined ? {} : { after: cursor }) });
-      for (const { key, value } of page.entries) {
+  return () =>
+    andThen(nextPage(), ({ entries, cursor }) => {
+      let text = "";
+      for (const { key, value } of entries) {
         text += `${separator}{"key":${JSON.stringify(key)},${valueField(value)}${ttlField(value)}}`;
         separator = ",\n";
       }
-      cursor = page.cursor;
-    } while (cursor !== undefined && text.length < CHUNK_CHARS);
-    if (cursor === undefined) text += separator === "[" ? "[]\n" : "]\n";
-    controller.enqueue(Buffer.from(text, "utf8"));
-    if (cursor === undefined) controller.close();
-  };
-  return new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 1 });
+      if (cursor === undefined) text += separator === "[" ? "[]\n" : "]\n";
+      return { text, isLast: cursor === undefined };
+    });
 }
 
 /** The remaining TTL, in the format that POST /store accepts. */

@@ -9,7 +9,7 @@ import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KvOperation } from "../../../core/interface/kv.ts";
 import { json } from "../exchange/http-response.ts";
-import { markSubmitted } from "../../../net/listener/pipelining.ts";
+import { submitWrite } from "../exchange/keys.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
@@ -71,21 +71,22 @@ const batchReceipt = v.object({
   ),
 });
 
-export function createBatch({ kv, bodies }: OperationDeps): Operation {
+export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Several writes at once",
     description:
       "The batch is atomic on this node, for durability and for reads. Conditions are checked against the state " +
-      `before the batch; if one fails, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB.`,
+      `before the batch; if one fails, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB. ` +
+      "Agreed keys cannot share a batch with other keys. On a ring, a batch with conditions needs keys with the same {tag}, and any other batch is split among nodes.",
     query: { w: v.optional(schemas.w, "1") },
     headers: {},
     body: { "application/json": batch },
     responses: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
-    errorStatuses: [400, 412, 413, 503, 507],
+    errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/batch -d '{"operations":[{"op":"put","key":"a","value":1},{"op":"delete","key":"b"}]}'`,
     async handle({ query, incoming, outgoing }) {
       const operations = operationsIn(await bodies.text(incoming));
-      const receipt = await markSubmitted(outgoing, kv.write(operations, { copies: query.w })).catch((error: unknown) => {
+      const receipt = await submitWrite(keyspace, outgoing, operations, { copies: query.w }).catch((error: unknown) => {
         throw apiErrorOf(error, (at) => `operations[${at}]`) ?? error;
       });
       const { tags, tokens } = receipt;

@@ -17,7 +17,7 @@ const page = v.object({
   cursor: v.optional(v.pipe(v.string(), v.description("Requests the next page; absent on the last one."))),
 });
 
-export function createConflicts({ kv }: OperationDeps): Operation {
+export function createConflicts({ keyspace }: OperationDeps): Operation {
   return createOperation({
     summary: "Lists the keys that hold several values",
     description:
@@ -30,11 +30,11 @@ export function createConflicts({ kv }: OperationDeps): Operation {
     },
     headers: {},
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
-    errorStatuses: [400],
+    errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/conflicts",
-    handle({ query: { prefix, limit, cursor: given } }) {
+    async handle({ query: { prefix, limit, cursor: given } }) {
       const after = given === undefined ? {} : { after: decodeCursor(given, prefix) };
-      const listing = kv.conflicts({ prefix, limit, bytesMax: PAGE_BYTES, ...after });
+      const listing = await keyspace.conflicts({ prefix, limit, bytesMax: PAGE_BYTES, ...after });
       const conflicts = listing.entries.map(({ key, value: { siblings, rule, token } }) => ({ key, siblings, rule, token }));
       const next = listing.cursor === undefined ? undefined : encodeCursor(listing.cursor, prefix);
       return json(JSON.stringify({ conflicts, cursor: next }));

@@ -3,6 +3,7 @@
  *
  * Keys are counted in steps, and other requests run in between. The count is exact only if there are no concurrent writes.
  */
+import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { json } from "../exchange/http-response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -16,25 +17,20 @@ const responseSchema = v.object({
   more: v.optional(v.pipe(v.literal(true), v.description(`The count is incomplete: counting stopped after ${TIME_MS / 1_000} seconds.`))),
 });
 
-export function createCount({ kv, stopping }: OperationDeps): Operation {
+export function createCount({ keyspace, stopping }: OperationDeps): Operation {
   return createOperation({
     summary: "Counts keys",
     description: "It reads no values, so it takes milliseconds where a list would take seconds.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: {},
     responses: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
-    errorStatuses: [400],
+    errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/count?prefix=user/'",
     async handle({ query: { prefix }, outgoing }) {
       const untilMs = performance.now() + TIME_MS;
-      let { count, next } = kv.count({ prefix });
-      while (next !== undefined && performance.now() < untilMs && !stopping.aborted && !outgoing.closed) {
-        await new Promise((resolve) => setImmediate(resolve));
-        const part = kv.count({ prefix, start: next });
-        count += part.count;
-        next = part.next;
-      }
-      return json(JSON.stringify({ count, more: next === undefined ? undefined : true }));
+      const mayGoOn = () => performance.now() < untilMs && !stopping.aborted && !outgoing.closed && setImmediate(true);
+      const { count, isComplete } = await keyspace.count({ prefix }, mayGoOn);
+      return json(JSON.stringify({ count, more: isComplete ? undefined : true }));
     },
   });
 }

@@ -1,5 +1,6 @@
 /** The change feed for watchers. Recording starts with the first watcher, so it costs nothing on a node without any. */
-import type { Kv, KvEvent } from "../../../core/interface/kv.ts";
+import type { KvEvent } from "../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -19,13 +20,19 @@ export const FEED_LIMITS: FeedLimits = {
 };
 
 export interface FeedEvent extends LoggedEvent {
-  readonly key: string;
+  /** Undefined for a `reset`, which every reader gets. */
+  readonly key: string | undefined;
 }
 
-export function createFeed(kv: Pick<Kv, "watch">, limits: FeedLimits = FEED_LIMITS): EventLog<FeedEvent> {
+export const RESET_HINT = "the missed events are not available; list the keys again";
+
+export function createFeed(keyspace: Pick<Keyspace, "watch">, limits: FeedLimits = FEED_LIMITS): EventLog<FeedEvent> {
   const log = createEventLog<FeedEvent>(limits);
-  kv.watch("", (event) => {
-    log.add((id, number) => ({ number, key: event.key, bytes: Buffer.from(render(event, id, limits.valueBytesMax), "utf8") }));
+  const add = (key: string | undefined, text: (id: string) => string): void =>
+    log.add((id, number) => ({ number, key, bytes: Buffer.from(text(id), "utf8") }));
+  keyspace.watch("", {
+    onEvent: (event) => add(event.key, (id) => render(event, id, limits.valueBytesMax)),
+    onGap: () => add(undefined, (id) => renderEvent(id, "reset", JSON.stringify({ hint: RESET_HINT }))),
   });
   return log;
 }

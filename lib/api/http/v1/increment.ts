@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
 import { json, withHeaders } from "../exchange/http-response.ts";
-import { markSubmitted } from "../../../net/listener/pipelining.ts";
+import { submitWrite } from "../exchange/keys.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
@@ -23,7 +23,7 @@ const responseSchema = v.object({
 /** The body contains one number. */
 const BODY_BYTES_MAX = 1024;
 
-export function createIncrement({ kv, bodies }: OperationDeps): Operation {
+export function createIncrement({ keyspace, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Adds to a number",
     description:
@@ -34,16 +34,16 @@ export function createIncrement({ kv, bodies }: OperationDeps): Operation {
     body: { "application/json": body },
     isBodyOptional: true,
     responses: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
-    errorStatuses: [400, 412, 413, 503, 507],
+    errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/kv/visits/increment -d '{"by":1}'`,
     async handle({ key, query, headers, incoming, outgoing }) {
       const by = byIn(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const operation = { key, value: undefined, increment: by, ttlMs: query.ttl, condition };
-      const receipt = await markSubmitted(outgoing, kv.write([operation], { copies: query.w })).catch((error: unknown) => {
+      const receipt = await submitWrite(keyspace, outgoing, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
         throw withHint(apiErrorOf(error)) ?? error;
       });
-      const value = kv.get(key);
+      const value = receipt.values![0];
       const number = value === undefined ? undefined : (JSON.parse(Buffer.from(value.value).toString("utf8")) as unknown);
       const token = value?.token ?? receipt.tokens[0]!;
       const etag = value === undefined ? undefined : etagOf(value.tag);

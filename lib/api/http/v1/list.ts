@@ -55,7 +55,7 @@ const page = v.object({
   ),
 });
 
-export function createList({ kv }: OperationDeps): Operation {
+export function createList({ keyspace }: OperationDeps): Operation {
   return createOperation({
     summary: "Lists keys",
     description:
@@ -74,13 +74,13 @@ export function createList({ kv }: OperationDeps): Operation {
     },
     headers: {},
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
-    errorStatuses: [400],
+    errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/kv?prefix=user/&values=true'",
-    handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
+    async handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
       const range = { ...rest, separator };
       const scope = scopeOf(range);
       const after = given === undefined ? {} : { after: decodeCursor(given, scope) };
-      const listing = kv.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after });
+      const listing = await keyspace.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after });
       const entries = listing.entries.map(({ key, value }) => entryText(key, value, values));
       const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
       const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;

@@ -5,7 +5,7 @@
  * Unknown query parameters are rejected. Otherwise a mistyped `ttl` would store a value that never expires.
  */
 import * as v from "valibot";
-import type { Kv, SeparateWrites } from "../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Policies } from "../../../core/policy/names.ts";
 import type { HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
@@ -14,7 +14,7 @@ import { ApiError } from "../exchange/api-error.ts";
 import type { NodeEvents } from "./node-events.ts";
 
 export interface OperationDeps {
-  readonly kv: Kv & SeparateWrites;
+  readonly keyspace: Keyspace;
   readonly bodies: Bodies;
   /** Which keys have which merge policy. */
   readonly policies: Policies;

@@ -34,7 +34,7 @@ const siblingList = v.object({
   siblings: v.array(sibling),
 });
 
-export function createRead({ kv }: OperationDeps): Operation {
+export function createRead({ keyspace }: OperationDeps): Operation {
   return createOperation({
     summary: "Reads a value",
     description:
@@ -59,7 +59,8 @@ export function createRead({ kv }: OperationDeps): Operation {
     example: "curl -i localhost:8001/v1/kv/hello",
     async handle({ key, query, headers }) {
       const seen = query.token ?? headers["concord-token"];
-      if (query.r > 1 || seen !== undefined) await kv.refresh(key, { copies: query.r, token: seen });
+      const reading = keyspace.reader([key], { copies: query.r, tokens: [seen], withSiblings: true });
+      const kv = reading instanceof Promise ? await reading : reading;
       const value = kv.get(key);
       if (value === undefined) throw new ApiError("key-not-found", `${JSON.stringify(key)} does not exist`);
       const metadata = headersOf(value);

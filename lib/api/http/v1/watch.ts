@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import type { EventLog } from "../exchange/event-log.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
-import { createFeed, type FeedEvent } from "./feed.ts";
+import { createFeed, RESET_HINT, type FeedEvent } from "./feed.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -16,14 +16,14 @@ const eventData = v.object({
   ...schemas.valueMembers,
 });
 
-export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
+export function createWatch({ keyspace, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
   let feed: EventLog<FeedEvent> | undefined;
   const streams = createEventStreams(stopping, limits);
   return createOperation({
     summary: "Watches keys",
     description:
       "Server-sent events: put, delete and expire, each with an id. Last-Event-ID resumes after that event. If the id is too old or " +
-      "from another node, a reset event comes first: list the keys again. After an overrun event the reader was too slow: reconnect with the last id. " +
+      "from another node, a reset event comes first: list the keys again. A reset can also come later, if changes of keys on other nodes were missed. After an overrun event the reader was too slow: reconnect with the last id. " +
       "To start from the current state, open the watch first and then list the keys.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: { "last-event-id": schemas.lastEventId },
@@ -32,10 +32,10 @@ export function createWatch({ kv, stopping }: OperationDeps, limits: StreamLimit
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
       streams.open(context, {
-        log: () => (feed ??= createFeed(kv)),
+        log: () => (feed ??= createFeed(keyspace)),
         lastEventId,
-        pick: ({ key, bytes }) => (key.startsWith(prefix) ? bytes : undefined),
-        resetHint: "the missed events are not available; list the keys again",
+        pick: ({ key, bytes }) => (key === undefined || key.startsWith(prefix) ? bytes : undefined),
+        resetHint: RESET_HINT,
       }),
   });
 }

@@ -3,10 +3,12 @@ import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
 import { withoutBom } from "../../../core/json/text.ts";
-import type { Kv, KvOperation } from "../../../core/interface/kv.ts";
+import type { KvOperation } from "../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
 import { BODY_BYTES_MAX } from "../exchange/body.ts";
-import { markSubmitted, type Pipelined } from "../../../net/listener/pipelining.ts";
+import { submitWrite } from "../exchange/keys.ts";
+import type { Pipelined } from "../../../net/listener/pipelining.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -22,7 +24,7 @@ const stored = {
 };
 const deleted = { ...stored, headers: { "concord-token": schemas.responseHeaders.token } };
 
-export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
+export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
   const put = createOperation({
     summary: "Writes a value",
     description:
@@ -35,7 +37,7 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     },
     body: { "*/*": undefined },
     responses: { 200: stored },
-    errorStatuses: [400, 412, 413, 503, 507],
+    errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
     async handle({ key, query, headers, incoming, outgoing }) {
       const contentType = contentTypeOf(headers["content-type"]);
@@ -45,7 +47,7 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
       const value = contentType === "" ? withoutBom(sent) : sent;
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
-      return write(kv, { key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
   });
 
@@ -54,12 +56,12 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
     headers: writeHeaders,
     responses: { 200: deleted },
-    errorStatuses: [404, 412, 503, 507],
+    errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X DELETE localhost:8001/v1/kv/hello",
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(kv, { key, value: undefined, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
+      return write(keyspace, { key, value: undefined, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
     },
   });
 
@@ -69,23 +71,24 @@ export function createWrites({ kv, bodies }: OperationDeps): Readonly<Record<"wr
     query: { ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
     headers: conditions,
     responses: { 200: stored },
-    errorStatuses: [404, 412, 503, 507],
+    errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X POST 'localhost:8001/v1/kv/hello/touch?ttl=30'",
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(kv, { key, value: undefined, touch: true, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { key, value: undefined, touch: true, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
   });
   return { write: put, remove, touch };
 }
 
-async function write(kv: Kv, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
+async function write(keyspace: Keyspace, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
   const { key, condition } = operation;
-  const receipt = await markSubmitted(outgoing, kv.write([operation], { copies })).catch((error: unknown) => {
+  const receipt = await submitWrite(keyspace, outgoing, [operation], { copies }).catch(async (error: unknown) => {
     const apiError = apiErrorOf(error, () => fieldOf(condition));
     // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
-    if (apiError?.kind === "condition-failed" && operation.value === undefined && kv.get(key) === undefined) throw missing(key);
+    if (apiError?.kind === "condition-failed" && operation.value === undefined && (await keyspace.get(key)) === undefined)
+      throw missing(key);
     throw apiError ?? error;
   });
   if (receipt.changed[0] !== true) throw missing(key);

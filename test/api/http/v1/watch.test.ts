@@ -2,6 +2,7 @@
 import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { callOf, createHono } from "../../../../lib/api/http/exchange/call.ts";
+import { Keyspace } from "../../../../lib/core/routing/keyspace.ts";
 import { createFeed } from "../../../../lib/api/http/v1/feed.ts";
 import type { StreamLimits } from "../../../../lib/api/http/exchange/event-stream.ts";
 import { createWatch } from "../../../../lib/api/http/v1/watch.ts";
@@ -118,7 +119,7 @@ function createFixture(limits: Partial<StreamLimits>) {
   const kv = { watch: (_: string, listener: (event: KvEvent) => void) => (listeners.push(listener), () => undefined) } as unknown as Kv;
   const stopping = new AbortController();
   const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
-  const route = createWatch({ kv, stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
+  const route = createWatch({ keyspace: new Keyspace(kv), stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
     const app = createHono().get("/", async (c) => new Response((await route.handle(callOf(c))).body as ReadableStream<Uint8Array>));
     app.onError((error) => Promise.reject(error));
@@ -184,7 +185,7 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
   ]) {
     let emit: (event: KvEvent) => void = () => undefined;
     const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as Kv;
-    const feed = createFeed(kv, { ...limits, valueBytesMax: 100 });
+    const feed = createFeed(new Keyspace(kv), { ...limits, valueBytesMax: 100 });
     const ids = [feed.lastId];
     for (let i = 1; i <= 1_000; i++) {
       emit({ kind: "delete", key: `k${i}`, value: undefined, token: "t" });

@@ -5,10 +5,12 @@
  * it is sent as base64. The response is streamed in pages, so memory use does not depend on the store's size.
  */
 import * as v from "valibot";
-import type { Kv, KvValue } from "../../../../core/interface/kv.ts";
+import type { KvValue } from "../../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../../core/routing/keyspace.ts";
+import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
-import { httpResponse } from "../../exchange/http-response.ts";
+import { streamPages, type Chunk } from "../../exchange/keys.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -58,48 +60,46 @@ const after = v.pipe(
   v.transform((text) => Buffer.from(text, "base64url").toString("utf8")),
 );
 
-export function createExport({ kv }: OperationDeps): Operation {
+export function createExport({ keyspace }: OperationDeps): Operation {
   return createOperation({
     summary: "Exports keys",
     description:
       "One line of JSON per key, in byte order, with the exact bytes, media type, remaining TTL, siblings and merge policy. POST /v1/import " +
-      "reads the same format. Writes during the export may or may not be included.",
+      "reads the same format. Writes during the export may or may not be included; agreed keys are all read at one revision.",
     query: {
       prefix: v.optional(schemas.prefix, ""),
       after: v.optional(after),
     },
     headers: {},
     responses: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
-    errorStatuses: [400],
+    errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
-    handle: ({ query }) => httpResponse(streamLines(kv, query.prefix, query.after), { "content-type": LINES_TYPE }),
+    handle: ({ query }) => streamPages(LINES_TYPE, pagesOfLines(keyspace, query.prefix, query.after)),
   });
 }
 
-function streamLines(kv: Kv, prefix: string, from: string | undefined): ReadableStream<Uint8Array> {
-  let cursor = from;
-  const pull = (controller: ReadableStreamDefaultController<Uint8Array>): void => {
-    let text = "";
-    do {
-      const position = cursor === undefined ? {} : { after: cursor };
-      const page = kv.list({ prefix, ...position, limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
-      const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(kv, key, value) }));
-      for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
-      // A client resumes after the last key that it received, so lost keys must be in order too.
-      if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
-      text = lines.map(({ line }) => line).join("");
-      cursor = page.cursor;
-    } while (cursor !== undefined && text === "");
-    if (text !== "") controller.enqueue(Buffer.from(text, "utf8"));
-    if (cursor === undefined) controller.close();
+function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => Promise<Chunk> {
+  const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
+  return async () => {
+    const page = await nextPage();
+    const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
+    const reader = await keyspace.reader(conflicting, { withSiblings: true });
+    const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
+    for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
+    // A client resumes after the last key that it received, so lost keys must be in order too.
+    if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
+    return { text: lines.map(({ line }) => line).join(""), isLast: page.cursor === undefined };
   };
-  return new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 1 });
 }
 
-function lineOf(kv: Kv, key: string, value: KvValue): string {
+function hasSiblingLines({ siblings, rule }: KvValue): boolean {
+  return siblings > 1 && !isMerge(rule);
+}
+
+function lineOf(reader: KeyReader, key: string, value: KvValue): string {
   const name = `{"key":${JSON.stringify(key)},`;
-  if (value.siblings === 1 || isMerge(value.rule)) return `${name}${membersOf(value)}}\n`;
-  const values = kv.siblings(key);
+  if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
+  const values = reader.siblings(key);
   // Some policies show a sibling other than the latest.
   const shown = values.find((one) => one.contentType === value.contentType && Buffer.compare(one.value, value.value) === 0) ?? value;
   const others = values.filter((one) => one !== shown).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);

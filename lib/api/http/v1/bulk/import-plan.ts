@@ -5,7 +5,8 @@
  * All writes get new dots, so an import restores keys that were deleted by mistake, on all nodes.
  */
 import type { Condition } from "../../../../core/data/condition.ts";
-import type { Kv, KvOperation, KvValue } from "../../../../core/interface/kv.ts";
+import type { KvOperation, KvValue } from "../../../../core/interface/kv.ts";
+import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
 import { canonicalJson, validateJson } from "../../../../core/json/json.ts";
@@ -23,7 +24,7 @@ export interface KeyPlan {
 const EQUAL: KeyPlan = { found: "equal", operations: [] };
 
 /** `condition` applies to the first operation. */
-export function planKey(kv: Kv, { key, values }: WantedKey, condition: Condition | undefined): KeyPlan {
+export function planKey(kv: KeyReader, { key, values }: WantedKey, condition: Condition | undefined): KeyPlan {
   const current = readCurrent(kv, key);
   if (current === undefined) return { found: "new", operations: operationsFor(key, values, undefined, condition) };
   if (current !== "damaged" && isUpToDate(kv, key, current, values)) return EQUAL;
@@ -31,7 +32,7 @@ export function planKey(kv: Kv, { key, values }: WantedKey, condition: Condition
 }
 
 /** A damaged key that is waiting for repair may be overwritten. */
-function readCurrent(kv: Kv, key: string): KvValue | "damaged" | undefined {
+function readCurrent(kv: KeyReader, key: string): KvValue | "damaged" | undefined {
   try {
     return kv.get(key);
   } catch (error) {
@@ -40,7 +41,7 @@ function readCurrent(kv: Kv, key: string): KvValue | "damaged" | undefined {
   }
 }
 
-function isUpToDate(kv: Kv, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
+function isUpToDate(kv: KeyReader, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
   const values = current.siblings === 1 || isMerge(current.rule) ? [current] : kv.siblings(key);
   return values.length === wanted.length && wanted.every((one) => values.some((value) => isSame(value, one)));
 }

@@ -7,7 +7,8 @@
 import { isUtf8 } from "node:buffer";
 import * as v from "valibot";
 import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
-import type { Kv, KvOperation, SeparateWrites } from "../../../../core/interface/kv.ts";
+import type { KvOperation } from "../../../../core/interface/kv.ts";
+import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
@@ -58,7 +59,7 @@ interface Tally {
 }
 
 interface ImportState {
-  readonly kv: Kv & SeparateWrites;
+  readonly keyspace: Keyspace;
   readonly tally: Tally;
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
@@ -80,7 +81,7 @@ class LineBatch {
   }
 }
 
-export function createImport({ kv, policies, bodies }: OperationDeps): Operation {
+export function createImport({ keyspace, policies, bodies }: OperationDeps): Operation {
   /** Only for a dry run. A real write checks the policy itself. */
   const checkPolicy = ({ key, values }: WantedKey): WantedKey => {
     const policy = policies.of(keyToBytes(key));
@@ -101,14 +102,14 @@ export function createImport({ kv, policies, bodies }: OperationDeps): Operation
     headers: {},
     body: { [LINES_TYPE]: exportedLine },
     responses: { 200: { description: "The number of lines with each outcome.", content: { "application/json": responseSchema } } },
-    errorStatuses: [400, 413, 503, 507],
+    errorStatuses: [400, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/import -d '{"key":"session/9","value":"abc","ttl":60}'`,
     async handle({ query, incoming }) {
       const lines = linesIn(withoutBom(await bodies.bytes(incoming, BODY_BYTES_MAX)));
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
-      const state: ImportState = { kv, tally, ...query };
+      const state: ImportState = { keyspace, tally, ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
       const read = (text: string): WantedKey => (query.dryRun ? checkPolicy(readLine(text, options)) : readLine(text, options));
       let batch = new LineBatch();
@@ -159,12 +160,14 @@ function keyIn(quoted: string | undefined): string | undefined {
 }
 
 /** Throws ConcordError if the node cannot accept writes now. */
-async function writeBatch({ kv, tally, dryRun, onlyNew }: ImportState, { keys, lines }: LineBatch): Promise<void> {
+async function writeBatch({ keyspace, tally, dryRun, onlyNew }: ImportState, { keys, lines }: LineBatch): Promise<void> {
   const condition = onlyNew ? ({ kind: "absent" } as const) : undefined;
   const operations: KvOperation[] = [];
   const writing: { readonly at: number; readonly found: "new" | "changed"; readonly from: number }[] = [];
+  const names = keys.map(({ key }) => key);
+  const reader = await keyspace.reader(names, { withSiblings: true });
   for (let at = 0; at < keys.length; at++) {
-    const { found, operations: own } = planKey(kv, keys[at]!, condition);
+    const { found, operations: own } = planKey(reader, keys[at]!, condition);
     if (found === "equal") tally.equal++;
     else if (found === "changed" && onlyNew) tally.kept++;
     else if (dryRun) tally[found]++;
@@ -174,7 +177,11 @@ async function writeBatch({ kv, tally, dryRun, onlyNew }: ImportState, { keys, l
     }
   }
   if (operations.length === 0) return;
-  const errors = operations.length === writing.length ? await writeTogether(kv, operations) : await kv.writeEach(operations);
+  const isOneWrite = operations.length === writing.length && keyspace.router === undefined;
+  const errors = await (isOneWrite ? writeTogether(keyspace, operations) : keyspace.writeEach(operations));
+  // This error goes first, because the client must not repeat the request after it.
+  const unknown = errors?.find((error) => error?.code === "unknown-outcome");
+  if (unknown !== undefined) throw unknown;
   for (const [i, { at, found, from }] of writing.entries()) {
     const rejection = errors?.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
     if (rejection === undefined) tally[found]++;
@@ -185,15 +192,15 @@ async function writeBatch({ kv, tally, dryRun, onlyNew }: ImportState, { keys, l
 
 /** One atomic write takes half the time. If an operation is rejected, nothing is stored, and each is retried separately. */
 async function writeTogether(
-  kv: Kv & SeparateWrites,
+  keyspace: Keyspace,
   operations: readonly KvOperation[],
 ): Promise<readonly (ConcordError | undefined)[] | undefined> {
   try {
-    await kv.write(operations);
+    await keyspace.write(operations);
     return undefined;
   } catch (error) {
     if (error instanceof ConcordError && (LINE_ERRORS.has(error.code) || error.code === "condition-failed"))
-      return kv.writeEach(operations);
+      return keyspace.writeEach(operations);
     throw error;
   }
 }

@@ -48,10 +48,10 @@ const responseSchema = v.object({
   ),
 });
 
-export function createReadMany({ kv, bodies }: OperationDeps): Operation {
+export function createReadMany({ keyspace, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Reads many keys at once",
-    description: `Reads up to ${KEYS_MAX} keys at one moment on this node. A read-only token is enough.`,
+    description: `Reads up to ${KEYS_MAX} keys at one moment on each node that stores them. A read-only token is enough.`,
     query: { r: v.optional(schemas.r, "1") },
     headers: {},
     body: { "application/json": body },
@@ -61,14 +61,12 @@ export function createReadMany({ kv, bodies }: OperationDeps): Operation {
     async handle({ query, incoming }) {
       const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
       // Wait for other nodes first, so that all values are read at the same moment.
-      const refreshed = keys.map((key, i) => ({ key, copies: query.r, token: tokens[i] ?? undefined }));
-      await Promise.all(
-        refreshed.filter(({ copies, token }) => copies > 1 || token !== undefined).map(({ key, ...seen }) => kv.refresh(key, seen)),
-      );
+      const options = { copies: query.r, tokens: tokens.map((token) => token ?? undefined), withSiblings: siblings, bytesMax: PAGE_BYTES };
+      const kv = await keyspace.reader(keys, options);
       const entries: string[] = [];
       let bytes = 0;
       let at = 0;
-      for (; at < keys.length && bytes < PAGE_BYTES; at++) {
+      for (; at < keys.length && bytes < PAGE_BYTES && kv.isLeftOut?.(keys[at]!) !== true; at++) {
         const value = valueAt(at);
         if (value === undefined) continue;
         bytes += value.value.length;

@@ -5,8 +5,10 @@
  * passed are kept.
  */
 import * as v from "valibot";
+import { ConcordError } from "../../../../core/errors.ts";
 import { json } from "../../exchange/http-response.ts";
-import { markSubmitted } from "../../../../net/listener/pipelining.ts";
+import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
+import { submitWrite } from "../../exchange/keys.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -23,7 +25,7 @@ const responseSchema = v.object({
   cursor: v.optional(v.pipe(v.string(), v.description("Repeat the request with this cursor to delete the rest. Absent when done."))),
 });
 
-export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
+export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operation {
   return createOperation({
     summary: "Deletes all keys with a prefix",
     description:
@@ -40,7 +42,7 @@ export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
     },
     headers: {},
     responses: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
-    errorStatuses: [400, 503, 507],
+    errorStatuses: [400, 503, 504, 507],
     example: "curl -X DELETE 'localhost:8001/v1/kv?prefix=session/'",
     async handle({ query: { prefix, cursor, w }, outgoing }) {
       const scope = `delete ${prefix}`;
@@ -48,18 +50,24 @@ export function createRemoveMany({ kv, stopping }: OperationDeps): Operation {
       let after = cursor === undefined ? undefined : decodeCursor(cursor, scope);
       let deleted = 0;
       let copies = Infinity;
-      do {
-        const page = kv.list({ prefix, limit: STEP_KEYS, bytesMax: PAGE_BYTES, ...(after === undefined ? {} : { after }) });
-        after = page.cursor;
-        if (page.entries.length === 0) continue;
-        const written = kv.write(
-          page.entries.map(({ key }) => ({ key, value: undefined })),
-          { copies: w },
-        );
-        const receipt = await (after === undefined ? markSubmitted(outgoing, written) : written);
-        deleted += receipt.changed.filter(Boolean).length;
-        copies = Math.min(copies, receipt.copies);
-      } while (after !== undefined && performance.now() < untilMs && !stopping.aborted && !outgoing.closed);
+      const nextPage = keyspace.pager({ prefix, limit: STEP_KEYS, bytesMax: PAGE_BYTES, ...(after === undefined ? {} : { after }) });
+      const options = { copies: w, isLoose: true };
+      try {
+        do {
+          const page = await nextPage();
+          after = page.cursor;
+          if (page.entries.length === 0) continue;
+          const deletes = page.entries.map(({ key }) => ({ key, value: undefined }));
+          const receipt = await (after === undefined
+            ? submitWrite(keyspace, outgoing, deletes, options)
+            : keyspace.write(deletes, options));
+          deleted += receipt.changed.filter(Boolean).length;
+          copies = Math.min(copies, receipt.copies);
+        } while (after !== undefined && performance.now() < untilMs && !stopping.aborted && !outgoing.closed);
+      } catch (error) {
+        // `unavailable` would tell the client that nothing was deleted.
+        throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], deleted) : error;
+      }
       const next = after === undefined ? undefined : encodeCursor(after, scope);
       const text = JSON.stringify({ deleted, copies: copies === Infinity ? 1 : copies, cursor: next });
       return json(text);

@@ -1,0 +1,33 @@
+/** The asynchronous key-value interface for embedding programs: every key of the cluster, wherever it is stored. */
+import type { KvValue } from "../interface/kv.ts";
+import type { AsyncKv, KeyWatcher } from "../interface/remote.ts";
+import type { Keyspace } from "./keyspace.ts";
+
+export interface ClusterKv extends AsyncKv {
+  /** Resolves with undefined if the key does not exist. */
+  get(key: string): Promise<KvValue | undefined>;
+  /** Reports the changes of keys that start with `prefix`. Returns a function that stops watching. */
+  watch(prefix: string, watcher: KeyWatcher): () => void;
+}
+
+/** `yieldTurn` lets other work run during a long count. */
+export function createClusterKv(keyspace: Keyspace, yieldTurn: () => Promise<void>): ClusterKv {
+  return {
+    get: async (key) => keyspace.get(key),
+    async read(keys, { copies = 1, token, withSiblings } = {}) {
+      const reader = await keyspace.reader(keys, { copies, withSiblings, tokens: keys.map(() => token) });
+      const siblings = withSiblings === true ? keys.map((key) => reader.siblings(key)) : undefined;
+      return { values: keys.map((key) => reader.get(key)), siblings, copies };
+    },
+    write: (operations, options) => keyspace.write(operations, options),
+    list: async (options) => keyspace.list(options),
+    async count(options) {
+      const { count } = await keyspace.count(options, () => yieldTurn().then(() => true));
+      return { count, next: undefined };
+    },
+    conflicts: async (options) => keyspace.conflicts(options),
+    why: (key) => keyspace.holderOf(key).why(key),
+    holders: (key) => keyspace.holderOf(key).holders(key),
+    watch: (prefix, watcher) => keyspace.watch(prefix, watcher),
+  };
+}
