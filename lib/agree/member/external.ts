@@ -1,0 +1,102 @@
+/** An etcd cluster that somebody else runs. The node only observes it: its members and its compaction are its operator's job. */
+import { readFileSync } from "node:fs";
+import { createSecureContext } from "node:tls";
+import { ConcordError } from "../../core/errors.ts";
+import type { AgreementView } from "../../core/interface/status.ts";
+import { linesOf, readTextFile } from "../../net/auth/secret-file.ts";
+import { EtcdClient, type EtcdMember, type EtcdStatus } from "../client/client.ts";
+import { isEtcdError } from "../client/error.ts";
+import type { Backend, Nodes } from "./backend.ts";
+import type { AgreeOptions } from "./options.ts";
+import { versionProblem } from "./program.ts";
+import { hasSpaceAlarm } from "./upkeep.ts";
+import { countVoters } from "./view.ts";
+
+const POLL_MS = 1_000;
+const CALL = { timeoutMs: 2_000 };
+
+/** Rejects with `invalid` if a file is unusable, or if etcd refuses the login or is too old. An etcd that is down may still come up. */
+export async function openExternal(options: AgreeOptions): Promise<Backend> {
+  const { endpoints = [], loginFile } = options;
+  const client = new EtcdClient({ endpoints, tls: readTls(options), credentials: loginFile === undefined ? undefined : readLogin(loginFile) });
+  const external = new External(client);
+  const problem = await external.check();
+  if (problem === undefined) return external;
+  await client.close();
+  throw new ConcordError("invalid", `the etcd at ${endpoints.join(", ")} ${problem}`);
+}
+
+class External implements Backend {
+  readonly client: EtcdClient;
+  #status: EtcdStatus | undefined;
+  #members: readonly EtcdMember[] = [];
+  #why: string | undefined;
+
+  constructor(client: EtcdClient) {
+    this.client = client;
+  }
+
+  /** Resolves with a problem that waiting will not solve. */
+  async check(): Promise<string | undefined> {
+    try {
+      this.#status = await this.client.status(CALL);
+      // A linearizable read finds an address that has a majority, and needs a login if etcd has users.
+      await this.client.range({ key: "concord/", countOnly: true }, CALL);
+      this.#members = (await this.client.memberList(CALL)).members;
+      this.#why = undefined;
+    } catch (error) {
+      if (!isEtcdError(error)) throw error;
+      this.#why = error.message;
+      if (error.kind === "denied") return `refuses this node (${error.message}): give --agree-login-file a file that holds USER:PASSWORD`;
+    }
+    return this.#status === undefined ? undefined : versionProblem(this.#status.version);
+  }
+
+  async step(nodes: Nodes): Promise<number> {
+    const problem = await this.check();
+    if (problem !== undefined) this.#why = `etcd ${problem}`;
+    nodes.publish({ external: this.#status?.header.clusterId });
+    return POLL_MS;
+  }
+
+  view(): AgreementView {
+    const status = this.#status;
+    const leader = this.#why === undefined ? status?.leader : undefined;
+    const members = this.#members.map(({ id, name, isLearner, clientUrls: [url = ""] }) => {
+      return { name, url, role: isLearner ? "learner" : id === leader ? "leader" : "voter" } as const;
+    });
+    const about = status && { group: status.header.clusterId, version: status.version, bytes: status.dbSize, isFull: hasSpaceAlarm(status) };
+    return { mode: "external", hasMajority: this.#why === undefined, why: this.#why, ...countVoters(members), members, ...about };
+  }
+
+  rivals(nodes: Nodes): string[] {
+    const own = this.#status?.header.clusterId;
+    const isRival = ({ member, external = own }: { member?: unknown; external?: string | undefined }) =>
+      member !== undefined || (own !== undefined && external !== own);
+    return nodes.peers().flatMap(({ name, isUp, report }) => (isUp && isRival(report) ? name : []));
+  }
+
+  close(): Promise<void> {
+    return this.client.close();
+  }
+}
+
+function readTls({ caFile, certFile, keyFile }: AgreeOptions) {
+  const read = (path: string | undefined): string | undefined => (path === undefined ? undefined : readFileSync(path, "utf8"));
+  try {
+    const tls = { ca: read(caFile), cert: read(certFile), key: read(keyFile) };
+    if (tls.ca?.includes("BEGIN CERTIFICATE") === false) throw new Error(`${caFile} holds no PEM certificate`);
+    createSecureContext(tls);
+    return tls;
+  } catch (error) {
+    const problem = `the TLS files for etcd cannot be used (${(error as Error).message})`;
+    throw new ConcordError("invalid", `${problem}: --agree-ca, --agree-cert and --agree-key each name a PEM file`);
+  }
+}
+
+function readLogin(path: string): { readonly user: string; readonly password: string } {
+  const lines = linesOf(readTextFile(path, "the etcd login file", "owner"));
+  const [, user, password] = /^([^:]+):(.+)$/.exec(lines[0]?.text ?? "") ?? [];
+  if (user !== undefined && password !== undefined && lines.length === 1) return { user, password };
+  throw new ConcordError("invalid", `the etcd login file ${path} must hold one line of the form USER:PASSWORD`);
+}

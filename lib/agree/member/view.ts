@@ -1,0 +1,68 @@
+/** The state of agreement for operators: the view in GET /status, and the problems with their remedies. Pure. */
+import type { AgreementView } from "../../core/interface/status.ts";
+import { majorityOf } from "./group-change.ts";
+import { namesOf } from "./own-step.ts";
+
+type Members = AgreementView["members"];
+
+/** Counts the voters. `isUp` of a member is unknown in an external cluster. */
+export function countVoters(members: Members): Pick<AgreementView, "voters" | "needed" | "leader"> {
+  const voters = members.filter(({ role }) => role !== "learner").length;
+  return { voters, needed: majorityOf(voters), leader: members.find(({ role }) => role === "leader")?.name };
+}
+
+/** Completes the sentence "Agreed keys are unavailable on this node: ". */
+export function whyNoMajority(members: Members): string {
+  const { voters, needed } = countVoters(members);
+  const missing = missingVoters(members);
+  if (voters === 0 || (voters === 1 && missing.length === 0)) return "its etcd member is starting";
+  const rule = `${needed} of ${voters} etcd members must be up`;
+  if (voters - missing.length < needed) return `${rule}, and ${namesOf(missing)} ${missing.length === 1 ? "is" : "are"} missing`;
+  const others = members.filter(({ isSelf, role }) => isSelf !== true && role !== "learner");
+  return `${rule}, and no leader is elected: this node's member gets too few answers from ${namesOf(others)}`;
+}
+
+/** `rivals`: the names of the nodes that use another group. */
+export function problemsOf(view: AgreementView, rivals: readonly string[]): string[] {
+  const problems = [availabilityProblem(view)];
+  if (view.isFull === true)
+    problems.push(
+      "etcd has reached its storage quota and refuses writes of agreed keys. " +
+        (view.mode === "external"
+          ? "Compact and defragment it, then run etcdctl alarm disarm."
+          : "Its history is being compacted. If this lasts, delete agreed keys; writes resume by themselves."),
+    );
+  if (rivals.length > 0)
+    problems.push(
+      `This node and ${rivals.join(", ")} keep agreed keys in different etcd groups, so both sides can grant the same lock. Groups never merge. ` +
+        "Give all nodes the same --agree. On the side to give up, export the agreed keys, stop the nodes, " +
+        "move the folder agree out of each data folder, and start them with --join.",
+    );
+  return problems.filter((text) => text !== undefined);
+}
+
+function availabilityProblem({ mode, why, members, voters, needed, group }: AgreementView): string | undefined {
+  const missing = missingVoters(members);
+  if (why === undefined) {
+    if (missing.length === 0) return undefined;
+    const spare = voters - missing.length - needed;
+    return (
+      `The etcd group lacks ${namesOf(missing)}. ` +
+      (spare > 0 ? `It can lose ${spare} more. ` : "If one more member fails, agreed keys become unavailable. ") +
+      `Start the node again, or run concord forget ${missing[0]!.name} if it will not return.`
+    );
+  }
+  const problem = `Agreed keys are unavailable on this node: ${why}.`;
+  if (mode === "external") return `${problem} Check that cluster, and the URLs and credentials given with --agree.`;
+  if (group === undefined || why.includes(". ")) return problem;
+  if (voters - missing.length >= needed)
+    return `${problem} Check that the nodes can reach each other's etcd ports: ${members.map(({ url }) => url).join(", ")}.`;
+  return (
+    `${problem} Start the missing nodes. If they are lost for good, restart one surviving node with --agree-recover=${group}, ` +
+    "which may lose the latest writes."
+  );
+}
+
+function missingVoters(members: Members): Members {
+  return members.filter(({ role, isUp }) => role !== "learner" && isUp === false);
+}
