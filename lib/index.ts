@@ -1,4 +1,5 @@
 /** The package's public API: the embeddable node, the client and their errors. Anything not exported here may change at any time. */
+export type { AgreeOptions } from "./server/serve.ts";
 export { createClient } from "./client/sdk/client.ts";
 export type { Client, ClientEntry, ClientOptions, JsonValue, WatchEvent } from "./client/sdk/client.ts";
 export type { Condition } from "./core/data/condition.ts";

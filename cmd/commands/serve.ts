@@ -4,6 +4,7 @@ import { join } from "node:path";
 import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
+import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../cli/exit.ts";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
@@ -84,6 +85,7 @@ export const SERVE_ARGS = {
     default: "",
     description: `Merge policies for concurrent writes, by key prefix: ${POLICY_NAMES.join(", ")}. The longest matching prefix wins. Other keys use latest.`,
   },
+  ...AGREE_ARGS,
   "max-value": {
     type: "string",
     valueHint: "1MiB",
@@ -206,6 +208,10 @@ export const serve = createCommand({
     ['concord serve --port=8001 --peers=http://localhost:8002 --scrub="0 3 * * *"', "verify the stored data at 03:00 UTC every night"],
     ["concord serve --port=8001 --peers= --every=1d --keep=7 --backups=/mnt/backups", "make a backup every day and keep the last seven"],
     ["concord serve --port=8001 --mqtt=mqtt://localhost:1883", "reach the other nodes through an MQTT broker"],
+    [
+      "concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003 --agree --merge=lock:=agreed",
+      "make the keys under lock: linearizable",
+    ],
     ["CONCORD_PORT=8001 CONCORD_PEERS=http://localhost:8002 concord serve --id=node1", "read settings from environment variables"],
   ],
   run: runNode,
@@ -297,6 +303,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     mqttBridge: values["mqtt-bridge"],
     mqttCaFile: values["mqtt-ca"],
     merge: readMerge("merge", values.merge),
+    agree: readAgree(values),
     allowOrigins: values["allow-origin"].split(",").filter((origin) => origin !== ""),
     scrub: values.scrub === "" ? undefined : values.scrub,
     backups: readBackups(values, id ?? String(port)),

@@ -9,6 +9,7 @@ import { checkMemberHost, openMember, type HostNode } from "../agree/member/open
 import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../agree/member/program.ts";
 import { parseReport, type Report } from "../agree/member/report.ts";
 import { problemsOf } from "../agree/member/view.ts";
+import type { PeerInbox } from "../api/http/peer/peer.ts";
 import type { Node } from "../cluster/node/node.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { formatIncarnation } from "../core/data/dot.ts";
@@ -48,7 +49,12 @@ export interface Agreement {
 /** Opens the backend once the data folder is locked. Resolves with undefined for a lone node without etcd. */
 export type OpenBackend = (node: Pick<HostNode, "address" | "keys" | "log">) => Promise<Backend | undefined>;
 
-export const REFUSES_MEMBERS = "this node runs with --agree but without etcd, so it accepts no members: install etcd there and restart it";
+/** The inbox of a lone node without etcd: a second node would grant the same locks. */
+export const REFUSING_INBOX: PeerInbox = {
+  stopped: new Error("this node runs with --agree but without etcd, so it accepts no members: install etcd there and restart it"),
+  backlog: { isFull: false },
+  receive: (_from, _message, reply) => reply(undefined),
+};
 
 /** Checks what can be checked before any file is created. Rejects with `invalid`. */
 export async function planAgreement(options: NodeOptions & Partial<ServeOptions>): Promise<OpenBackend | undefined> {
@@ -60,7 +66,10 @@ export async function planAgreement(options: NodeOptions & Partial<ServeOptions>
   const isAlone = peers.length + join.length === 0 && mqtt === undefined && !hasMet && !hasMemberFolder(folder);
   if (isAlone && agree.program === undefined && findProgram("etcd") === undefined) {
     return async ({ log }) => {
-      log.write("warn", `etcd is not on PATH, so this node keeps agreed keys itself and accepts no members. To add some, ${HOW_TO_GET_ETCD}`);
+      log.write(
+        "warn",
+        `etcd is not on PATH, so this node keeps agreed keys itself and accepts no members. To add some, ${HOW_TO_GET_ETCD}`,
+      );
       return undefined;
     };
   }
@@ -74,10 +83,12 @@ export interface AgreementDeps {
   readonly backend: Backend | undefined;
   readonly name: string;
   readonly replica: Replica;
-  readonly node: Pick<Node, "operate">;
+  readonly node: () => Pick<Node, "operate">;
   readonly log: Log;
   /** False while a broker may still reveal more nodes. */
   readonly allAreKnown: () => boolean;
+  /** Called whenever the state of agreement may have changed. */
+  readonly onRound: () => void;
 }
 
 /** Room for the member's own part of the report. */
@@ -91,12 +102,16 @@ const RESIGN_POLL_MS = 50;
 export function createAgreement(deps: AgreementDeps): Agreement {
   const { backend, node, log } = deps;
   let report: Report = {};
-  const send = (change: Report): void => node.operate({ type: "report", text: JSON.stringify((report = { ...report, ...change })) });
+  const send = (change: Report): void => node().operate({ type: "report", text: JSON.stringify((report = { ...report, ...change })) });
   const nodes: Nodes = { ...nodesOf(deps), publish: send };
   const view = (): AgreementView => backend?.view(nodes) ?? ALONE;
   const outage = createOutageLog(log);
   const stopping = new AbortController();
-  const rounds = backend && runRounds(() => backend.step(nodes).finally(() => outage.update(view())), log, stopping.signal);
+  const afterRound = (): void => {
+    outage.update(view());
+    deps.onRound();
+  };
+  const rounds = backend && runRounds(() => backend.step(nodes).finally(afterRound), log, stopping.signal);
   const member = backend instanceof Member ? backend : undefined;
   return {
     client: backend?.client,
@@ -145,7 +160,12 @@ function nodesOf({ name: ownName, replica, allAreKnown }: AgreementDeps): Omit<N
       replica.membership
         .members()
         .filter(({ leadsToSelf }) => !leadsToSelf)
-        .map((member) => ({ id: formatIncarnation(member.id), name: member.name || member.address, isUp: member.isUp, report: reportOf(member) })),
+        .map((member) => ({
+          id: formatIncarnation(member.id),
+          name: member.name || member.address,
+          isUp: member.isUp,
+          report: reportOf(member),
+        })),
     hasTriedAll: () => allAreKnown() && replica.membership.members().every(({ status }) => status !== "unknown"),
     goneIds: () => new Set(replica.members.rows.flatMap(({ id, belongs }) => (belongs === "here" ? [] : formatIncarnation(id)))),
     nameOf: (wanted) => (wanted === ownId() ? ownName : replica.members.rows.find(({ id }) => formatIncarnation(id) === wanted)?.name),
@@ -155,7 +175,7 @@ function nodesOf({ name: ownName, replica, allAreKnown }: AgreementDeps): Omit<N
 async function runRounds(round: () => Promise<number>, log: Log, signal: AbortSignal): Promise<void> {
   let lastProblem = "";
   // The first round starts after the node is fully built.
-  for (let waitMs = 0; await pause(waitMs, true, { signal }).catch(() => false); ) {
+  for (let waitMs = 0; await pause(waitMs, true, { signal }).catch(() => false);) {
     waitMs = await round().catch((error: unknown) => {
       const problem = error instanceof Error ? error.message : String(error);
       if (problem !== lastProblem && !signal.aborted) log.write("warn", `could not look after etcd, and will try again: ${problem}`);

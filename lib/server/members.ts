@@ -7,6 +7,7 @@ import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { Member, Replica } from "../cluster/replica/replica.ts";
+import type { Agreement } from "./agreement.ts";
 import type { Links } from "./links.ts";
 
 export interface MembersDeps {
@@ -15,6 +16,7 @@ export interface MembersDeps {
   readonly clock: Clock;
   readonly node: () => Pick<Node, "operate">;
   readonly links: Pick<Links, "request">;
+  readonly agreement?: Pick<Agreement, "resign" | "stay" | "forget"> | undefined;
 }
 
 export interface MemberRow {
@@ -145,6 +147,9 @@ export function createMembers(deps: MembersDeps): Members {
       throw new ConcordError("peer-failed", `${row.name} answered ${status}${detail === undefined ? "" : `: ${detail}`}`);
     },
     forget(name) {
+      // A node that has been silent for long is no longer listed, but keeps its seat in the etcd group.
+      const isListed = list().some((row) => [row.name, row.id, ...row.addresses].includes(name.replace(/\/$/, "")));
+      if (!isListed && deps.agreement?.forget(name) === true) return;
       const { id, state, asked, addresses, name: memberName } = find(name);
       if (asked === true) throw new ConcordError("invalid", "a node cannot forget itself: use concord leave");
       if (state === "up" || state === "slow")
@@ -157,17 +162,20 @@ export function createMembers(deps: MembersDeps): Members {
 }
 
 /** This node's own leave. The replica decides (cluster/replica/leave.ts); this passes its result to the callers. */
-function createOwnLeave({ replica: { membership }, node }: MembersDeps) {
+function createOwnLeave({ replica: { membership }, node, agreement }: MembersDeps) {
   let attempt: Promise<void> | undefined;
   let onResult: ((result: LeaveResult) => void) | undefined;
   let resolveLeft: () => void = () => undefined;
   const left = new Promise<void>((resolve) => (resolveLeft = resolve));
 
   const run = async (): Promise<void> => {
+    // First, because a group that loses a voter without notice may lose its majority.
+    if (agreement !== undefined) await agreement.resign();
     const result = await new Promise<LeaveResult>((resolve) => {
       onResult = resolve;
       node().operate({ type: "leave" });
     });
+    if (result !== "left") agreement?.stay();
     if (result !== "left") throw new ConcordError("too-few-copies", LEAVE_FAILURE_MESSAGES[result]);
     const untilMs = performance.now() + GOODBYE_MS;
     do await pause(POLL_MS);

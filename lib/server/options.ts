@@ -1,4 +1,5 @@
 /** The startup options of a node, and their validation. */
+import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
@@ -74,6 +75,8 @@ export interface NodeOptions {
   readonly mqttBridge?: boolean | undefined;
   /** Merge policies for concurrent values. By default the latest value wins. Use the same rules on all nodes. */
   readonly merge?: readonly PolicyRule[] | undefined;
+  /** Keeps the keys with the policy `agreed` in etcd: `{}` runs a member beside the node, `{ endpoints }` uses an existing cluster. */
+  readonly agree?: AgreeOptions | undefined;
   /** A cron expression, in UTC, for scrubbing all stored data. No scheduled scrubs by default. */
   readonly scrub?: string | undefined;
   /** Scheduled backups: the folder, the interval and how many to keep. None by default. */
@@ -102,6 +105,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   const { name, cluster, valueBytesMax, pingEveryMs, timeoutMs, scrub, tokenFile, clusterKeyFile, merge = [], allowOrigins = [] } = options;
   checkMerge(merge);
   checkBroker(options);
+  if (options.agree !== undefined) checkAgreeOptions(options.agree, options.insecure);
   for (const origin of allowOrigins) checkOrigin(origin);
   if (valueBytesMax !== undefined && !(Number.isInteger(valueBytesMax) && valueBytesMax >= 1 && valueBytesMax <= ENTRY_BYTES_MAX))
     throw invalid(`the maximum value size is ${valueBytesMax}; it must be an integer from 1 to ${ENTRY_BYTES_MAX}`);

@@ -37,6 +37,8 @@ import { createLog } from "../runtime/log.ts";
 import { createSystemRandom } from "../runtime/random.ts";
 import { createAbout, requestsOf, type AboutDeps } from "./observability/about.ts";
 import { openAccess, type NodeAccess } from "./access.ts";
+import { createAgreement, planAgreement, REFUSING_INBOX } from "./agreement.ts";
+import type { Backend } from "../agree/member/backend.ts";
 import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/attention.ts";
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
@@ -68,6 +70,7 @@ export type { Kv, KvEvent, KvListing, KvOperation, KvReceipt, KvValue, NodeStatu
 export { parsePolicyRule, type PolicyRule } from "../core/policy/names.ts";
 export type { Log, LogLevel } from "../core/ports.ts";
 export type { LogOptions } from "../runtime/log.ts";
+export type { AgreeOptions } from "../agree/member/options.ts";
 export type { ServeOptions } from "./options.ts";
 
 export interface RunningNode {
@@ -159,6 +162,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const address = baseUrl(given, "the address", options);
     const name = options.name ?? address.replace(/^https?:\/\//, "");
     const log = isLog(options.log) ? options.log : createLog(name, options.log);
+    const openBackend = await planAgreement(options);
     broker = options.mqtt === undefined ? undefined : await openBrokerAccess(options.mqtt);
     const parts = { name, address, peers, log, access, server, broker, random: createSystemRandom() };
     const { folder } = options;
@@ -171,7 +175,8 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const { store, rebuilt, healed } = await openStore(storage, storeOptions);
     for (const { level, text } of linesOfOpening(rebuilt, healed, store.quarantine.size)) log.write(level, text);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, storage, store, log });
-    return compose({ ...parts, id, storage, disk, store, time }, options);
+    const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
+    return compose({ ...parts, backend, id, storage, disk, store, time }, options);
   } catch (error) {
     access.stop();
     await server.close(0);
@@ -190,6 +195,8 @@ interface Parts {
   readonly access: NodeAccess;
   readonly server: HttpServer;
   readonly broker: BrokerAccess | undefined;
+  /** The source of agreement, if any. */
+  readonly backend: Backend | undefined;
   readonly time: NodeTime;
   readonly random: Random;
   readonly storage: CopiedStorage;
@@ -238,7 +245,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   tick();
   const timers = [ticker, core.pace, core.observer, ...(scrubs === undefined ? [] : [scrubs])];
   const saveMembers = () => options.folder !== undefined && writeMembersFile(options.folder, node.replica.members.remembered, log);
-  const closing = { shutdown, node, access, server, timers, round, links, storage, metrics, saveMembers };
+  const closing = { shutdown, node, access, server, timers, round, links, storage, metrics, saveMembers, agreement: core.agreement };
   return {
     name,
     address,
@@ -269,7 +276,9 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => routing.keyspace };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
-  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => broker?.isDiscoveryDone !== false);
+  const allAreKnown = () => broker?.isDiscoveryDone !== false;
+  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => allAreKnown() && agreement?.isStarting !== true);
+  const agreement = options.agree && createAgreement({ ...parts, ...shared, allAreKnown, onRound: () => round.check() });
   const pace = createScrubPace(() => node);
   const counters = new EventCounters();
   let fail: (error: Error) => void = () => undefined;
@@ -306,7 +315,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const kv = createKv({ node, storage, clock, name, address, valueBytesMax, later, sideOf: (peer) => links.sideOf(peer) });
   const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router]);
   const clientsKv = routing.kv;
-  const members = createMembers({ name, replica, clock, node: () => node, links });
+  const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
   const { reserve } = node.reservations;
   const forCommands = {
     kv: clientsKv,
@@ -317,7 +326,23 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   };
   const commands = createCommands({ ...parts, ...forCommands, clock, later, transport });
   links.begin();
-  return { node, kv, clientsKv, routing, valueBytesMax, links, broker, round, pace, counters, observer, members, commands, failed };
+  return {
+    node,
+    kv,
+    agreement,
+    clientsKv,
+    routing,
+    valueBytesMax,
+    links,
+    broker,
+    round,
+    pace,
+    counters,
+    observer,
+    members,
+    commands,
+    failed,
+  };
 }
 
 interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
@@ -342,6 +367,7 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members),
     ...access.attention(),
+    ...(core.agreement?.attention() ?? []),
     ...maintenance.attention(),
   ];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
@@ -353,6 +379,7 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
     clock: time.about(replica),
     merge: options.merge ?? [],
     ...(broker && { mqtt: broker.view() }),
+    ...(core.agreement && { agreement: core.agreement.view() }),
     ...access.about(),
     ...maintenance.about(),
   });
@@ -374,7 +401,8 @@ interface HandlerDeps {
 function createHandlers(parts: Parts, options: NodeOptions, core: Core, { reports, notReady, stopping }: HandlerDeps) {
   const { address, log, access, server, store } = parts;
   const { clientsKv, round, valueBytesMax, commands } = core;
-  const { inbox, takePairs } = core.links;
+  const { takePairs } = core.links;
+  const inbox = core.agreement?.view().mode === "alone" ? REFUSING_INBOX : core.links.inbox;
   const clients = { kv: clientsKv, router: core.routing.router, policies: store.policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
@@ -426,6 +454,7 @@ interface Closing {
   readonly metrics: { stop(): void };
   /** Saves the member list, which may have changed since the last tick. */
   readonly saveMembers: () => void;
+  readonly agreement: { stop(): Promise<void> } | undefined;
 }
 
 async function stop(closing: Closing): Promise<void> {
@@ -444,6 +473,7 @@ async function stop(closing: Closing): Promise<void> {
   links.leave();
   metrics.stop();
   await closed;
+  await closing.agreement?.stop();
   await links.close();
   await within(deadlineMs, storage.close());
 }

@@ -33,7 +33,7 @@ const layers: Readonly<Record<string, Layer>> = {
   "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"], node: false },
   "cluster/node": { from: ["core", "cluster/replica", "cluster/ring"], node: false },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
-  agree: { from: ["core", "runtime", "net/auth"], node: true },
+  agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts"], node: true },
   storage: { from: ["core"], node: true },
   runtime: { from: ["core"], node: true },
   "net/auth": { from: ["core"], node: true },

@@ -8,6 +8,8 @@ export interface Nodes {
   /** The node's own id in hexadecimal. */
   ownId(): string;
   peers(): readonly Peer[];
+  /** Whether every known node has answered or failed to, since this one started. */
+  hasTriedAll(): boolean;
   /** The ids of nodes that have left, were forgotten or were replaced. */
   goneIds(): ReadonlySet<string>;
   /** Also knows the node itself, and nodes that are gone. */

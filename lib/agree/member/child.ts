@@ -68,7 +68,8 @@ export function startChild({ program, args, cwd, temporary = "", onLine }: Child
 }
 
 const REMOVED = /permanently removed from the cluster|data-dir used by this member must be removed/;
-const DAMAGED = /panic|SIGBUS|unexpected fault address|crc|corrupt|invalid database|wal(?:pb)?: |snap: |unexpected EOF|failed to (?:read|open) WAL/i;
+const DAMAGED =
+  /panic|SIGBUS|unexpected fault address|crc|corrupt|invalid database|wal(?:pb)?: |snap: |unexpected EOF|failed to (?:read|open) WAL/i;
 /** A new folder would meet these again. */
 const ENVIRONMENT = /no space left|permission denied|too many open files|already in use|cannot allocate|read-only file system|locked/;
 const LINE_CHARS_MAX = 300;

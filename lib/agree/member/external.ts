@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { ConcordError } from "../../core/errors.ts";
 import type { AgreementView } from "../../core/interface/status.ts";
-import { linesOf, readTextFile } from "../../net/auth/secret-file.ts";
+import { readTextFile } from "../../net/auth/secret-file.ts";
 import { EtcdClient, type EtcdMember, type EtcdStatus } from "../client/client.ts";
 import { isEtcdError } from "../client/error.ts";
 import type { Backend, Nodes } from "./backend.ts";
@@ -18,7 +18,11 @@ const CALL = { timeoutMs: 2_000 };
 /** Rejects with `invalid` if a file is unusable, or if etcd refuses the login or is too old. An etcd that is down may still come up. */
 export async function openExternal(options: AgreeOptions): Promise<Backend> {
   const { endpoints = [], loginFile } = options;
-  const client = new EtcdClient({ endpoints, tls: readTls(options), credentials: loginFile === undefined ? undefined : readLogin(loginFile) });
+  const client = new EtcdClient({
+    endpoints,
+    tls: readTls(options),
+    credentials: loginFile === undefined ? undefined : readLogin(loginFile),
+  });
   const external = new External(client);
   const problem = await external.check();
   if (problem === undefined) return external;
@@ -65,7 +69,12 @@ class External implements Backend {
     const members = this.#members.map(({ id, name, isLearner, clientUrls: [url = ""] }) => {
       return { name, url, role: isLearner ? "learner" : id === leader ? "leader" : "voter" } as const;
     });
-    const about = status && { group: status.header.clusterId, version: status.version, bytes: status.dbSize, isFull: hasSpaceAlarm(status) };
+    const about = status && {
+      group: status.header.clusterId,
+      version: status.version,
+      bytes: status.dbSize,
+      isFull: hasSpaceAlarm(status),
+    };
     return { mode: "external", hasMajority: this.#why === undefined, why: this.#why, ...countVoters(members), members, ...about };
   }
 
@@ -95,8 +104,7 @@ function readTls({ caFile, certFile, keyFile }: AgreeOptions) {
 }
 
 function readLogin(path: string): { readonly user: string; readonly password: string } {
-  const lines = linesOf(readTextFile(path, "the etcd login file", "owner"));
-  const [, user, password] = /^([^:]+):(.+)$/.exec(lines[0]?.text ?? "") ?? [];
-  if (user !== undefined && password !== undefined && lines.length === 1) return { user, password };
+  const [, user, password] = /^([^:\n]+):(.+)[\r\n]*$/.exec(readTextFile(path, "the etcd login file", "owner")) ?? [];
+  if (user !== undefined && password !== undefined) return { user, password };
   throw new ConcordError("invalid", `the etcd login file ${path} must hold one line of the form USER:PASSWORD`);
 }

@@ -86,14 +86,19 @@ export class Member implements Backend {
     if (this.#folder.state.name === undefined) await this.#folder.save({ name: newName(nodes) });
     await this.#runner.refreshTls();
     await this.#observe(nodes);
-    const { pending, peerUrl } = this.#folder.state;
+    const { pending, peerUrl, group } = this.#folder.state;
+    const hasMoved = peerUrl !== this.#settings.peerUrl;
+    if ((group === undefined || hasMoved) && !this.#runner.isRunning && !nodes.hasTriedAll()) {
+      nodes.publish({ member: { ...this.#report(nodes), roster: undefined } });
+      return ROUND_MS.busy;
+    }
     const before = this.#step.kind;
     this.#step = nextOwnStep({
       report: this.#report(nodes),
       peers: nodes.peers(),
       isFounding: pending !== undefined,
       isExpected: this.#isExpected === true,
-      hasMoved: peerUrl !== this.#settings.peerUrl,
+      hasMoved,
       fault: this.#runner.fault,
       leaderlessMs: performance.now() - this.#servedMs,
     });
@@ -140,7 +145,8 @@ export class Member implements Backend {
     if (this.#step.kind === "wait") return this.#step.why;
     if (this.#status?.leader !== undefined) return this.#status.isLearner ? "it is joining the etcd group" : undefined;
     const { failure, isRunning } = this.#runner;
-    if (failure !== undefined && !isRunning) return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
+    if (failure !== undefined && !isRunning)
+      return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
     return whyNoMajority(members);
   }
 
@@ -244,7 +250,9 @@ export class Member implements Backend {
 
   #isUp(member: GroupMember, nodes: Nodes): boolean {
     if (member.name === this.#folder.state.name) return this.#runner.isRunning;
-    const report = this.#fellows(nodes).find(({ name, peerUrl }) => (member.name === "" ? peerUrl === member.peerUrl : name === member.name));
+    const report = this.#fellows(nodes).find(({ name, peerUrl }) =>
+      member.name === "" ? peerUrl === member.peerUrl : name === member.name,
+    );
     return report?.state === "running" || report?.state === "serving";
   }
 

@@ -39,7 +39,9 @@ export class Upkeep {
   readonly #quotaBytes: number;
   readonly #log: Log;
   #baseBytes = 0;
+  /** The revisions at which this node last did each. */
   #compacted = 0;
+  #defragmented = 0;
   #isBusy = false;
 
   constructor(client: EtcdClient, quotaBytes: number, log: Log) {
@@ -82,8 +84,6 @@ export class Upkeep {
       this.#log.write("info", "etcd had reached its quota; its history is compacted and it accepts writes again");
     }
   }
-
-  #defragmented = 0;
 
   #isCompacted(revision: number): Promise<boolean> {
     return this.#client.range({ key: "\0", countOnly: true, revision: revision - 1 }).then(

@@ -152,3 +152,35 @@ export interface CompactionView {
     readonly why?: string;
   };
 }
+
+/** The etcd group that holds the agreed keys, as this node sees it. */
+export interface AgreementView {
+  /** `client`: all seats are taken, so the node uses another node's member. `alone`: a lone node without etcd. */
+  readonly mode: "member" | "client" | "external" | "alone";
+  /** The group's id; for an external cluster, etcd's cluster id. Missing until it is known. */
+  readonly group?: string | undefined;
+  /** Whether this node reaches a leader, and so can serve agreed keys. `why` is set if not. */
+  readonly hasMajority: boolean;
+  readonly why?: string | undefined;
+  readonly leader?: string | undefined;
+  /** The number of voters, and how many of them are a majority. */
+  readonly voters: number;
+  readonly needed: number;
+  readonly members: readonly {
+    readonly name: string;
+    readonly url: string;
+    readonly role: "leader" | "voter" | "learner";
+    /** Missing for an external cluster. */
+    readonly isUp?: boolean;
+    readonly isSelf?: boolean;
+  }[];
+  /** etcd's version, the size of its file, and whether it has reached its quota. Missing while etcd does not answer. */
+  readonly version?: string;
+  readonly bytes?: number;
+  readonly isFull?: boolean;
+  /** The node's own member: its URL, its quota, its process, and how often that has ended unexpectedly. */
+  readonly url?: string;
+  readonly quotaBytes?: number;
+  readonly pid?: number | undefined;
+  readonly restarts?: number;
+}

@@ -1,5 +1,5 @@
 /**
- * Generates a CA and node certificates without openssl. Only `concord certs` and the tests load this file.
+ * Generates a CA and node certificates without openssl. Only `concord certs` and nodes with an etcd member load this file.
  *
  * Keys are P-256, because every TLS library supports them and a handshake costs a tenth of an RSA one. Validity starts one day in the past,
  * so that nodes whose clocks are hours behind still accept a new certificate.
@@ -41,11 +41,15 @@ export function validFor(days: number, nowMs: number): Validity {
   return { fromMs: nowMs - DAY_MS, untilMs: nowMs + days * DAY_MS };
 }
 
-export async function createCa({ fromMs, untilMs }: Validity): Promise<CertificateTexts> {
-  const keys = await createKeys();
+/** `given`: a name and keys that several nodes derive alike. By default they are random. */
+export async function createCa(
+  { fromMs, untilMs }: Validity,
+  given?: { readonly name: string; readonly keys: webcrypto.CryptoKeyPair },
+): Promise<CertificateTexts> {
+  const keys = given?.keys ?? (await createKeys());
   const cert = await X509CertificateGenerator.createSelfSigned({
     // The name must be unique: given two CAs with the same name, OpenSSL may pick the wrong one.
-    name: `CN=Concord CA ${randomBytes(4).toString("hex")}`,
+    name: `CN=${given?.name ?? `Concord CA ${randomBytes(4).toString("hex")}`}`,
     serialNumber: createSerial(),
     notBefore: new Date(fromMs),
     notAfter: new Date(untilMs),
