@@ -101,8 +101,8 @@ const RESIGN_POLL_MS = 50;
 
 export function createAgreement(deps: AgreementDeps): Agreement {
   const { backend, node, log } = deps;
-  let report: Report = {};
-  const send = (change: Report): void => node().operate({ type: "report", text: JSON.stringify((report = { ...report, ...change })) });
+  let own: Report = {};
+  const send = (change: Report): void => node().operate({ type: "report", text: JSON.stringify((own = { ...own, ...change })) });
   const nodes: Nodes = { ...nodesOf(deps), publish: send };
   const view = (): AgreementView => backend?.view(nodes) ?? ALONE;
   const outage = createOutageLog(log);
