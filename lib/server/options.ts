@@ -1,11 +1,13 @@
 /** The startup options of a node, and their validation. */
 import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
+import { COPIES_MAX } from "../cluster/ring/table.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
 import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
+import { isPartitionCount, PARTITIONS_MAX } from "../core/partitions/slots.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";
@@ -54,6 +56,13 @@ export interface NodeOptions {
   readonly gossipPeers?: number | undefined;
   /** The name of the cluster. Nodes with a different cluster name are rejected. */
   readonly cluster?: string | undefined;
+  /**
+   * Partitions the data, and keeps each key on this many nodes. An existing data folder is converted, and stays partitioned from then on.
+   * By default every node holds all keys.
+   */
+  readonly copies?: number | undefined;
+  /** The number of partitions of a new partitioned cluster: a power of two up to 256; 64 by default. It cannot be changed later. */
+  readonly partitions?: number | undefined;
   /** The data folder. Without it, the data is kept in memory. */
   readonly folder?: string | undefined;
   /** An open storage to use instead of a folder or memory. The node closes it on shutdown. */
@@ -105,6 +114,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   const { name, cluster, valueBytesMax, pingEveryMs, timeoutMs, scrub, tokenFile, clusterKeyFile, merge = [], allowOrigins = [] } = options;
   checkMerge(merge);
   checkBroker(options);
+  checkRing(options);
   if (options.agree !== undefined) checkAgreeOptions(options.agree, options.insecure);
   for (const origin of allowOrigins) checkOrigin(origin);
   if (valueBytesMax !== undefined && !(Number.isInteger(valueBytesMax) && valueBytesMax >= 1 && valueBytesMax <= ENTRY_BYTES_MAX))
@@ -120,6 +130,13 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (tokenFile !== undefined && clusterKeyFile === undefined) {
     throw invalid("client tokens without a cluster key would let anyone connect as a peer: set a cluster key file too");
   }
+}
+
+function checkRing({ copies, partitions }: NodeOptions): void {
+  if (copies !== undefined && !(Number.isInteger(copies) && copies >= 1 && copies <= COPIES_MAX))
+    throw invalid(`the number of copies is ${copies}; it must be an integer from 1 to ${COPIES_MAX}`);
+  if (partitions !== undefined && !isPartitionCount(partitions))
+    throw invalid(`the number of partitions is ${partitions}; it must be a power of two up to ${PARTITIONS_MAX}, such as 64`);
 }
 
 function checkBroker({ mqtt, mqttCaFile, tls, insecure }: NodeOptions): void {

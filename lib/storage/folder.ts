@@ -18,6 +18,8 @@ import { DATA_FILE } from "./lmdb/probe.ts";
 export const STORAGE_FORMAT = 2;
 /** The format while the WAL may be longer than format 2 allows (wal/wal-file.ts). */
 export const LONG_WAL_FORMAT = 3;
+/** The format of a partitioned node (core/partitions/partition-rows.ts). Its WAL may be long. */
+export const PARTITIONED_FORMAT = 4;
 export const MARKER_FILE = "concord-format.json";
 
 const MARKER_NAME = "concord storage";
@@ -122,9 +124,9 @@ function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > LONG_WAL_FORMAT) {
+  if (format > PARTITIONED_FORMAT) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${LONG_WAL_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${PARTITIONED_FORMAT} at most): ` +
       "use that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -141,10 +143,20 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} has invalid content`);
 }
 
-/** Changes the format in the marker of an open folder. */
-export async function markFormat(path: string, format: number): Promise<void> {
-  if (readMarker(path, await readFile(join(path, MARKER_FILE), "utf8")) === format) return;
-  await draftMarker(path, format);
+/** Changes the format in the marker of an open folder, unless the folder is partitioned. */
+export function markFormat(path: string, format: number): Promise<void> {
+  return changeFormat(path, (old) => (old === PARTITIONED_FORMAT ? old : format));
+}
+
+/** Call before the first row of a partition is written, and after the last one is removed. */
+export function markPartitioned(path: string, isPartitioned: boolean): Promise<void> {
+  return changeFormat(path, (old) => (isPartitioned ? PARTITIONED_FORMAT : Math.min(old, LONG_WAL_FORMAT)));
+}
+
+async function changeFormat(path: string, formatAfter: (old: number) => number): Promise<void> {
+  const old = readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
+  if (formatAfter(old) === old) return;
+  await draftMarker(path, formatAfter(old));
   await placeMarker(path);
 }
 

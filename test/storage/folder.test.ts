@@ -81,8 +81,8 @@ test("folder: a foreign folder is rejected and left unchanged", async (t) => {
 
 test("folder: a newer format is rejected with both format numbers", async (t) => {
   const folder = await scratch(t);
-  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 4 }));
-  await refused(t, folder, "newer-format", /newer Concord \(storage format 4; this one reads 3 at most\): use that version/);
+  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 5 }));
+  await refused(t, folder, "newer-format", /newer Concord \(storage format 5; this one reads 4 at most\): use that version/);
 });
 
 for (const marker of [

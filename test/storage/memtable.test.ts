@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
+import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
@@ -20,10 +21,15 @@ const [ONE, OTHER] = ["aaaaaaaa", "aaaaaaa\xff"];
 const indexKey = fc
   .tuple(fc.constantFrom(ONE, OTHER), fc.constantFrom(1, 2, 14, 15, 16, 17, 31, 255, 256, 257, 2 ** 32 - 1))
   .map((dot) => indexAt(...dot));
-const key = fc.oneof(
+const plainKey = fc.oneof(
   { weight: 4, arbitrary: indexKey },
   indexKey.map((name) => `${name}\0`),
   fc.constantFrom("e", "ea", "eb", "h", "i", `i${ONE}`, "j", "x"),
+);
+/** The same rows in a single store and in two partitions, and keys that sort between the partitions. */
+const key = fc.oneof(
+  { weight: 8, arbitrary: fc.tuple(fc.constantFrom("", "", prefixOf(0), prefixOf(255)), plainKey).map((parts) => parts.join("")) },
+  fc.constantFrom("P", prefixOf(0), `${prefixOf(0)}\xff`, prefixOf(255), "Rp"),
 );
 const value = fc.option(
   fc.tuple(fc.constantFrom(0, 1, 2, 3, 40), fc.nat(255)).map(([length, byte]) => Buffer.alloc(length, byte)),

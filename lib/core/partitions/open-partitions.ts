@@ -9,18 +9,19 @@ import type { StoreOptions } from "../store/store.ts";
 import {
   copyAt,
   decodeCopy,
-  decodePartitionCount,
+  decodeMode,
   encodeCopy,
-  encodePartitionCount,
+  encodeMode,
   NOTE,
-  PARTITION_COUNT,
+  MODE,
   ROWS_END,
   TABLE,
   type CopyRecord,
+  type RingMode,
 } from "./partition-rows.ts";
 import { PartitionStores, type OpenedCopy } from "./partition-stores.ts";
 import { PrefixedStorage } from "./prefixed-storage.ts";
-import { allPartitions } from "./slots.ts";
+import { allPartitions, COPIES_DEFAULT, PARTITIONS_MAX } from "./slots.ts";
 
 export interface OpenedPartitions {
   readonly stores: PartitionStores;
@@ -31,12 +32,18 @@ export interface OpenedPartitions {
 }
 
 /** Throws like `openStore`, and `invalid` if the storage has another number of partitions. */
-export async function openPartitions(storage: Storage, given: StoreOptions, partitions: number): Promise<OpenedPartitions> {
+export async function openPartitions(
+  storage: Storage,
+  given: StoreOptions,
+  partitions: number,
+  firstCopies = COPIES_DEFAULT,
+): Promise<OpenedPartitions> {
   const options = { ...given, budget: new StoreBudget(partitions, given.recentDeletionsMax) };
-  const stored = storedPartitionCount(storage);
-  if (stored === undefined) await storage.write([{ key: PARTITION_COUNT, value: encodePartitionCount(partitions) }]);
-  else if (stored !== partitions)
-    throw new ConcordError("invalid", `the data is divided into ${stored} partitions, and cannot be opened with ${partitions}`);
+  const mode = { partitions, copies: firstCopies };
+  const stored = storedMode(storage);
+  if (stored !== undefined && stored.partitions !== partitions && hasCopies(storage))
+    throw new ConcordError("invalid", `the data is divided into ${stored.partitions} partitions, and cannot be opened with ${partitions}`);
+  if (stored?.partitions !== partitions || stored.copies !== firstCopies) await storage.write([{ key: MODE, value: encodeMode(mode) }]);
   const copies: OpenedCopy[] = [];
   const [rebuilt, healed] = [new Map<Partition, string>(), new Map<Partition, string>()];
   for (const partition of allPartitions(partitions)) {
@@ -51,13 +58,19 @@ export async function openPartitions(storage: Storage, given: StoreOptions, part
   }
   // A damaged table is received again from the peers.
   const [table, note] = [TABLE, NOTE].map((key) => valueAt(storage, key)).map((row) => (row === "damaged" ? undefined : row));
-  return { stores: new PartitionStores(storage, options, { partitions, table, note, copies }), rebuilt, healed };
+  return { stores: new PartitionStores(storage, options, { mode, table, note, copies }), rebuilt, healed };
 }
 
 /** Undefined if the storage is not partitioned, or if the row is damaged. */
-export function storedPartitionCount(storage: Storage): number | undefined {
-  const row = valueAt(storage, PARTITION_COUNT);
-  return row === undefined || row === "damaged" ? undefined : decodePartitionCount(row);
+export function storedMode(storage: Storage): RingMode | undefined {
+  const row = valueAt(storage, MODE);
+  return row === undefined || row === "damaged" ? undefined : decodeMode(row);
+}
+
+/** Whether the storage has a copy of any partition, in any state. */
+export function hasCopies(storage: Storage): boolean {
+  const { rows, damaged } = readPastDamage(storage, copyAt(0), `${copyAt(PARTITIONS_MAX - 1)}\0`, 1);
+  return rows.length > 0 || damaged !== undefined;
 }
 
 /** Rows without a readable state may be incomplete, so they count as `filling`. */

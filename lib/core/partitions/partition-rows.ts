@@ -4,9 +4,8 @@
  *   P <partition> <row>    a row of that partition's store
  *   Rc <partition>         the state of this node's copy of the partition
  *   Rn                     a note of the ring's state machine
- *   Rp                     the number of partitions
+ *   Rp                     the mode: the number of partitions, and the last --copies
  *   Rt                     the layout table (lib/cluster/ring/table.ts)
- *   Rv                     the progress of an unfinished conversion (conversion.ts)
  *
  * The rows of an unpartitioned store start with lower-case letters, so both layouts can share a storage during a conversion.
  */
@@ -15,11 +14,11 @@ import type { Partition } from "../data/placement.ts";
 import type { StorageKey } from "../ports.ts";
 
 export const PARTITIONED = "P";
+export const PARTITIONED_CODE = PARTITIONED.charCodeAt(0);
 export const PREFIX_BYTES = 2;
-export const PARTITION_COUNT: StorageKey = "Rp";
+export const MODE: StorageKey = "Rp";
 export const NOTE: StorageKey = "Rn";
 export const TABLE: StorageKey = "Rt";
-export const CONVERSION: StorageKey = "Rv";
 
 export function prefixOf(partition: Partition): string {
   return PARTITIONED + String.fromCharCode(partition);
@@ -30,7 +29,12 @@ export const ROWS_END = "\xff";
 
 /** The length of a row's partition prefix; 0 if it has none. */
 export function prefixBytesOf(key: StorageKey): number {
-  return key.startsWith(PARTITIONED) ? PREFIX_BYTES : 0;
+  return key.charCodeAt(0) === PARTITIONED_CODE && key.length > PREFIX_BYTES ? PREFIX_BYTES : 0;
+}
+
+/** The letter of a row's kind, behind any partition prefix, as a character code. */
+export function kindOfKey(key: StorageKey): number {
+  return key.charCodeAt(prefixBytesOf(key));
 }
 
 export function copyAt(partition: Partition): StorageKey {
@@ -60,10 +64,16 @@ export function decodeCopy(bytes: Uint8Array): CopyRecord {
   return { state, detail: charsOfBytes(bytes, 1, bytes.length) };
 }
 
-export function encodePartitionCount(partitions: number): Uint8Array {
-  return Uint8Array.of(Math.log2(partitions));
+/** What makes a node partitioned. Once there is a layout table, its number of copies applies instead. */
+export interface RingMode {
+  readonly partitions: number;
+  readonly copies: number;
 }
 
-export function decodePartitionCount(bytes: Uint8Array): number {
-  return 2 ** bytes[0]!;
+export function encodeMode({ partitions, copies }: RingMode): Uint8Array {
+  return Uint8Array.of(Math.log2(partitions), copies);
+}
+
+export function decodeMode(bytes: Uint8Array): RingMode {
+  return { partitions: 2 ** bytes[0]!, copies: bytes[1]! };
 }

@@ -18,14 +18,15 @@ import { Store, type StoreOptions } from "../store/store.ts";
 import {
   copyAt,
   encodeCopy,
-  encodePartitionCount,
+  encodeMode,
   NOTE,
-  PARTITION_COUNT,
+  MODE,
   prefixOf,
   ROWS_END,
   TABLE,
   type CopyRecord,
   type CopyState,
+  type RingMode,
 } from "./partition-rows.ts";
 import { addPrefixed, PrefixedStorage } from "./prefixed-storage.ts";
 import { allPartitions, partitionOf, PARTITIONS_MAX } from "./slots.ts";
@@ -43,7 +44,7 @@ export interface OpenedCopy extends CopyRecord {
 
 /** What the storage held at startup. */
 export interface Found {
-  readonly partitions: number;
+  readonly mode: RingMode;
   readonly table: Uint8Array | undefined;
   readonly note: Uint8Array | undefined;
   readonly copies: readonly OpenedCopy[];
@@ -67,6 +68,7 @@ export class PartitionStores {
   readonly reader: StorageReader & Bounded;
   readonly #views: readonly PrefixedStorage[];
   readonly #copies: (Copy | undefined)[];
+  readonly #firstCopies: number;
   #partitions: number;
   #table: Uint8Array | undefined;
   #note: Uint8Array | undefined;
@@ -80,7 +82,9 @@ export class PartitionStores {
   #writtenStores: Store[] = [];
 
   /** Use openPartitions (open-partitions.ts). */
-  constructor(storage: Storage, options: StoreOptions, { partitions, table, note, copies }: Found) {
+  constructor(storage: Storage, options: StoreOptions, { mode, table, note, copies }: Found) {
+    const { partitions } = mode;
+    this.#firstCopies = mode.copies;
     this.options = options;
     this.storage = storage;
     this.reader = {
@@ -106,7 +110,7 @@ export class PartitionStores {
     assert(this.held().length === 0, "the number of partitions changes only on a node without copies");
     this.#partitions = partitions;
     this.#copies.splice(0, Infinity, ...allPartitions(partitions).map(() => undefined));
-    this.#rows.set(PARTITION_COUNT, encodePartitionCount(partitions));
+    this.#rows.set(MODE, encodeMode({ partitions, copies: this.#firstCopies }));
   }
 
   partitionOf(key: EntryKey): Partition {

@@ -10,6 +10,7 @@ import { userKeyOf } from "../data/reserved-keys.ts";
 
 export const SLOTS = 16_384;
 export const PARTITIONS_DEFAULT = 64;
+export const COPIES_DEFAULT = 3;
 /** A partition's number takes one byte, on disk and in pings. */
 export const PARTITIONS_MAX = 256;
 

@@ -8,6 +8,7 @@
  */
 import { Memory } from "../data/byte-views.ts";
 import { putChars } from "../data/bytes.ts";
+import { PARTITIONED_CODE, PREFIX_BYTES } from "../partitions/partition-rows.ts";
 import type { StorageBatch, StorageChange, StorageKey } from "../ports.ts";
 
 export const ROW_HEAD_BYTES = 2 + 4;
@@ -121,9 +122,14 @@ export class RowPack implements StorageBatch {
     return this.valueAt(row) + Math.max(0, this.valueBytes(row));
   }
 
-  /** The first byte of the row's key (lib/core/data/layout.ts). */
+  /** The length of the partition prefix of the row's key; 0 if it has none. */
+  prefixBytes(row: number): number {
+    return this.memory.bytes[row + ROW_HEAD_BYTES] === PARTITIONED_CODE && this.keyBytes(row) > PREFIX_BYTES ? PREFIX_BYTES : 0;
+  }
+
+  /** The first byte of the row's key (lib/core/data/layout.ts), behind any partition prefix. */
   kindOf(row: number): number {
-    return this.memory.bytes[row + ROW_HEAD_BYTES]!;
+    return this.memory.bytes[row + ROW_HEAD_BYTES + this.prefixBytes(row)]!;
   }
 
   keyOf(row: number): StorageKey {

@@ -6,6 +6,7 @@
  * Two generations bound its memory. When the young one is full, the old one is dropped. A hit in the old generation copies the value to the
  * young one.
  */
+import { kindOfKey } from "../../core/partitions/partition-rows.ts";
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
@@ -21,7 +22,7 @@ export class ValueCache {
   readonly #generationBytes: number;
   #young = new RowTable();
   #old = new RowTable();
-  /** For each first byte, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
+  /** For each kind of row, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
   readonly #isCachedKind = new Uint8Array(256);
 
   constructor(generationBytes = GENERATION_BYTES) {
@@ -39,7 +40,7 @@ export class ValueCache {
 
   /** Caches the result of a read. */
   keep(key: StorageKey, value: Uint8Array | undefined): void {
-    this.#isCachedKind[key.charCodeAt(0)] = 1;
+    this.#isCachedKind[kindOfKey(key)] = 1;
     if (value !== undefined && value.length > VALUE_BYTES_MAX) return this.forget(key);
     this.#young.set(key, value);
     this.#rotateWhenFull();

@@ -6,7 +6,8 @@
  *
  * The checkpoint mark goes with the last part. After a crash, earlier parts are replayed from the WAL, which is harmless. Between two
  * parts, however, LMDB alone is inconsistent: it may hold the context without the entries. The first part therefore deletes the keystone
- * row, and the last part restores it. If the WAL is lost in between, the store is rebuilt from its entries.
+ * row, and the last part restores it. If the WAL is lost in between, the store is rebuilt from its entries. On a
+ * partitioned node, each changed partition has a keystone of its own.
  */
 import type { Storage, StorageBatch, StorageChange, StorageKey } from "../../core/ports.ts";
 import type { Memtable } from "./memtable.ts";
@@ -40,12 +41,12 @@ export async function checkpoint(
   const { below, hasSpace, keystone, partRows = 64, rangeRows = RANGE_ROWS } = target;
   // Let the last batch be acknowledged first.
   await nextRound();
-  const stone = keystone === undefined ? undefined : table.get(keystone);
+  const keystones = keystone === undefined ? [] : table.knownInAnyStore(keystone);
   const hasAmpleSpace = hasSpace?.(table.size + mark.length, table.bytes) !== false;
-  const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, below, keystone);
-  for (;;) {
+  const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, below, keystones);
+  for (let isFirst = true; ; isFirst = false) {
     const { value: part, done: isLast = false } = parts.next();
-    if (stone !== undefined) part.add(keystone!, isLast ? (stone ?? undefined) : undefined);
+    if (isFirst || isLast) for (const key of keystones) part.add(key, isLast ? (table.get(key) ?? undefined) : undefined);
     if (isLast) for (const { key, value } of mark) part.add(key, value);
     await below.write(part);
     onWritten?.(part);

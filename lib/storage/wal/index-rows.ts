@@ -7,6 +7,7 @@
  * When a key is overwritten often, most index rows are removed before the next checkpoint and never reach LMDB.
  */
 import { INDEX, INDEX_KEY_BYTES } from "../../core/data/layout.ts";
+import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
@@ -15,7 +16,6 @@ import { RowOrder } from "./row-order.ts";
 
 /** Rows per block. A block has the key of its first row. */
 const BLOCK_ROWS = 16;
-const LAST = INDEX_KEY_BYTES - 1;
 const COUNTER_BYTES = 4;
 /** One in this many removed keys is yielded anyway, so that the caller can stop early. */
 const PASSED_MAX = 256;
@@ -26,15 +26,13 @@ const UNKNOWN = 0;
 const REMOVED = -1;
 const ADDED_THEN_REMOVED = -2;
 
-/** An empty block that is reused as the search key. */
-const wanted = RowPack.of([{ key: INDEX.padEnd(INDEX_KEY_BYTES), value: new Uint8Array(4 * BLOCK_ROWS) }]);
-
 export function isIndexKey(key: StorageKey): boolean {
-  return key.length === INDEX_KEY_BYTES && key.charCodeAt(0) === KIND;
+  const prefixBytes = prefixBytesOf(key);
+  return key.length === prefixBytes + INDEX_KEY_BYTES && key.charCodeAt(prefixBytes) === KIND;
 }
 
 export function isIndexRow(source: RowPack, row: number): boolean {
-  return source.kindOf(row) === KIND && source.keyBytes(row) === INDEX_KEY_BYTES;
+  return source.kindOf(row) === KIND && source.keyBytes(row) === source.prefixBytes(row) + INDEX_KEY_BYTES;
 }
 
 export class IndexRows {
@@ -44,6 +42,15 @@ export class IndexRows {
   readonly #order = new RowOrder(this.#blocks.rows);
   /** The values, stored as rows with empty keys. */
   readonly #values = new RowPack();
+  readonly #keyBytes: number;
+  /** An empty block that is reused as the search key. */
+  readonly #wanted: RowPack;
+
+  /** `prefixBytes`: the length of the partition prefix that all keys have. */
+  constructor(prefixBytes = 0) {
+    this.#keyBytes = prefixBytes + INDEX_KEY_BYTES;
+    this.#wanted = RowPack.of([{ key: INDEX.padEnd(this.#keyBytes), value: new Uint8Array(4 * BLOCK_ROWS) }]);
+  }
 
   get bytes(): number {
     return this.#blocks.rows.end + this.#values.end;
@@ -61,7 +68,8 @@ export class IndexRows {
 
   /** Applies one row of a pack. */
   set(source: RowPack, row: number): void {
-    const slot = wantBlockOf(source, row);
+    const wanted = this.#wanted;
+    const slot = this.#wantBlockOf(source, row);
     let block = this.#blocks.findRow(wanted, 0);
     if (block === NO_ROW) this.#order.add((block = this.#blocks.setRow(wanted, 0, NO_ROW)));
     const before = this.#stateIn(block, slot);
@@ -69,11 +77,11 @@ export class IndexRows {
     let state = before === UNKNOWN || before === REMOVED ? REMOVED : ADDED_THEN_REMOVED;
     if (valueBytes >= 0) {
       const added = this.#values.begin(0, valueBytes);
-      this.#values.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES + INDEX_KEY_BYTES, valueBytes);
+      this.#values.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES + this.#keyBytes, valueBytes);
       state = added + 1;
     }
     if (before === UNKNOWN) this.size++;
-    this.#blocks.rows.memory.words.setInt32(slotAt(block, slot), state, true);
+    this.#blocks.rows.memory.words.setInt32(this.#slotAt(block, slot), state, true);
   }
 
   clear(): void {
@@ -119,43 +127,48 @@ export class IndexRows {
 
   #copy(part: RowPack, block: number, slot: number, state: number): void {
     const valueBytes = state > 0 ? this.#values.valueBytes(state - 1) : -1;
-    const keyAt = part.begin(INDEX_KEY_BYTES, valueBytes) + ROW_HEAD_BYTES;
-    part.memory.put(keyAt, this.#blocks.rows.memory, block + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
-    part.memory.bytes[keyAt + LAST]! += slot;
-    if (state > 0) part.memory.put(keyAt + INDEX_KEY_BYTES, this.#values.memory, state - 1 + ROW_HEAD_BYTES, valueBytes);
+    const keyAt = part.begin(this.#keyBytes, valueBytes) + ROW_HEAD_BYTES;
+    part.memory.put(keyAt, this.#blocks.rows.memory, block + ROW_HEAD_BYTES, this.#keyBytes);
+    part.memory.bytes[keyAt + this.#keyBytes - 1]! += slot;
+    if (state > 0) part.memory.put(keyAt + this.#keyBytes, this.#values.memory, state - 1 + ROW_HEAD_BYTES, valueBytes);
   }
 
   #stateOf(key: StorageKey): number {
-    const last = key.charCodeAt(LAST);
+    const last = lastOf(key);
     const block = this.size === 0 ? NO_ROW : this.#blocks.find(withLast(key, last - (last % BLOCK_ROWS)));
     return block === NO_ROW ? UNKNOWN : this.#stateIn(block, last % BLOCK_ROWS);
   }
 
   #stateIn(block: number, slot: number): number {
-    return this.#blocks.rows.memory.words.getInt32(slotAt(block, slot), true);
+    return this.#blocks.rows.memory.words.getInt32(this.#slotAt(block, slot), true);
   }
 
   #keyOf(block: number, slot: number): StorageKey {
     const first = this.#blocks.rows.keyOf(block);
-    return withLast(first, first.charCodeAt(LAST) + slot);
+    return withLast(first, lastOf(first) + slot);
+  }
+
+  #slotAt(block: number, slot: number): number {
+    return block + ROW_HEAD_BYTES + this.#keyBytes + 4 * slot;
+  }
+
+  /** Sets the search key to the block of a row, and returns the row's slot in that block. */
+  #wantBlockOf(source: RowPack, row: number): number {
+    const { memory } = this.#wanted;
+    const lastAt = ROW_HEAD_BYTES + this.#keyBytes - 1;
+    memory.put(ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, this.#keyBytes);
+    const slot = memory.bytes[lastAt]! % BLOCK_ROWS;
+    memory.bytes[lastAt]! -= slot;
+    return slot;
   }
 }
 
-function slotAt(block: number, slot: number): number {
-  return block + ROW_HEAD_BYTES + INDEX_KEY_BYTES + 4 * slot;
-}
-
-/** Sets the key of `wanted` to the block of a row, and returns the row's slot in that block. */
-function wantBlockOf(source: RowPack, row: number): number {
-  wanted.memory.put(ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES, INDEX_KEY_BYTES);
-  const { bytes } = wanted.memory;
-  const slot = bytes[ROW_HEAD_BYTES + LAST]! % BLOCK_ROWS;
-  bytes[ROW_HEAD_BYTES + LAST]! -= slot;
-  return slot;
+function lastOf(key: StorageKey): number {
+  return key.charCodeAt(key.length - 1);
 }
 
 function withLast(key: StorageKey, last: number): StorageKey {
-  return key.slice(0, LAST) + String.fromCharCode(last);
+  return key.slice(0, -1) + String.fromCharCode(last);
 }
 
 /** The last index key in LMDB for each incarnation. Incarnations come in order, so each is looked up once. */
@@ -174,7 +187,7 @@ class IndexEnds {
   slotsIn(block: StorageKey): number {
     if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#loadStem(block.slice(0, -COUNTER_BYTES));
     if (this.#last < block) return 0;
-    return this.#last.startsWith(block.slice(0, LAST)) ? this.#last.charCodeAt(LAST) - block.charCodeAt(LAST) + 1 : BLOCK_ROWS;
+    return this.#last.startsWith(block.slice(0, -1)) ? this.#last.charCodeAt(block.length - 1) - lastOf(block) + 1 : BLOCK_ROWS;
   }
 
   #loadStem(stem: string): void {

@@ -2,9 +2,11 @@
  * The memtable: rows that are in the WAL but not yet in LMDB.
  *
  * It holds about 50,000 rows, and several times as many during a burst (wal-segment.ts). Overwriting a key reuses its space. The first byte
- * of a key is its kind; a range over a kind that is absent costs nothing.
+ * of a key, behind any partition prefix, is its kind; a range over a kind that is absent costs nothing.
  */
 import { INDEX } from "../../core/data/layout.ts";
+import { PARTITIONED_CODE, PREFIX_BYTES, prefixBytesOf, prefixOf } from "../../core/partitions/partition-rows.ts";
+import { allPartitions, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
 import type { Storage, StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
@@ -12,6 +14,7 @@ import { IndexRows, isIndexKey, isIndexRow } from "./index-rows.ts";
 import { RowOrder } from "./row-order.ts";
 
 const KINDS = 256;
+const INDEX_CODE = INDEX.charCodeAt(0);
 
 /** The byte limit of one part of a checkpoint. */
 const PART_BYTES = 2 * 1024 * 1024;
@@ -33,33 +36,38 @@ export class Memtable {
   readonly #index = new IndexRows();
   /** For each first byte, whether any key starts with it. */
   readonly #kinds = new Uint8Array(KINDS);
+  /** The same two for the rows of partitions. */
+  readonly #prefixedIndex = new IndexRows(PREFIX_BYTES);
+  readonly #prefixedKinds = new Uint8Array(KINDS);
 
   /** The number of keys that are set or removed. */
   get size(): number {
-    return this.#table.size + this.#index.size;
+    return this.#table.size + this.#index.size + this.#prefixedIndex.size;
   }
 
   /** Approximate memory use. */
   get bytes(): number {
-    return this.#table.rows.end + this.#index.bytes;
+    return this.#table.rows.end + this.#index.bytes + this.#prefixedIndex.bytes;
   }
 
   /** Null if the key is removed, undefined if it is not in this table. */
   get(key: StorageKey): Uint8Array | null | undefined {
-    return isIndexKey(key) ? this.#index.get(key) : this.#table.get(key);
+    return isIndexKey(key) ? this.#indexOf(key).get(key) : this.#table.get(key);
   }
 
   /** Whether the key is set or removed. Does not copy the value. */
   knows(key: StorageKey): boolean {
-    return isIndexKey(key) ? this.#index.knows(key) : this.#table.find(key) !== NO_ROW;
+    return isIndexKey(key) ? this.#indexOf(key).knows(key) : this.#table.find(key) !== NO_ROW;
   }
 
   apply(batch: RowPack): void {
     const table = this.#table;
     for (let row = 0; row < batch.end; row = batch.after(row)) {
-      this.#kinds[batch.kindOf(row)] = 1;
+      const isPrefixed = batch.prefixBytes(row) > 0;
+      this.#kinds[isPrefixed ? PARTITIONED_CODE : batch.kindOf(row)] = 1;
+      if (isPrefixed) this.#prefixedKinds[batch.kindOf(row)] = 1;
       if (isIndexRow(batch, row)) {
-        this.#index.set(batch, row);
+        (isPrefixed ? this.#prefixedIndex : this.#index).set(batch, row);
         continue;
       }
       const held = table.findRow(batch, row);
@@ -71,50 +79,66 @@ export class Memtable {
 
   /** Empties the table and keeps its memory. */
   clear(): void {
-    for (const part of [this.#table, this.#order, this.#index]) part.clear();
+    for (const part of [this.#table, this.#order, this.#index, this.#prefixedIndex]) part.clear();
     this.#kinds.fill(0);
+    this.#prefixedKinds.fill(0);
     this.removals = 0;
   }
 
   /** False if the table certainly has no key in [from, to). */
   mayKnow(from: StorageKey, to: StorageKey): boolean {
-    // A range usually ends at the first byte of the next kind, and then contains no key of that kind.
-    const end = to === "" ? 0 : to.charCodeAt(0) + (to.length > 1 ? 1 : 0);
-    return this.#kinds.subarray(from === "" ? 0 : from.charCodeAt(0), end).includes(1);
+    const [first, end, isPrefixed] = kindsIn(from, to);
+    return (isPrefixed ? this.#prefixedKinds : this.#kinds).subarray(first, end).includes(1);
   }
 
   /** The keys in [from, to), as several sorted iterators. Read them before the table changes. */
   keys(from: StorageKey, to: StorageKey, { isBack = false, withRemoved = false }: KeysWanted = {}): Iterator<StorageKey, undefined>[] {
     if (!this.mayKnow(from, to)) return [];
-    const others = this.#keys(from, to, isBack);
-    return from.charAt(0) <= INDEX && to > INDEX ? [others, this.#index.keys(from, to, isBack, withRemoved)] : [others];
+    const [first, end, isPrefixed] = kindsIn(from, to);
+    const includes = (kind: number): boolean => first <= kind && kind < end;
+    const lists = [this.#keys(from, to, isBack)];
+    if (!isPrefixed && includes(INDEX_CODE)) lists.push(this.#index.keys(from, to, isBack, withRemoved));
+    if (includes(isPrefixed ? INDEX_CODE : PARTITIONED_CODE)) lists.push(this.#prefixedIndex.keys(from, to, isBack, withRemoved));
+    return lists;
+  }
+
+  /** Those of this key and its counterparts in the partitions that are set or removed. */
+  knownInAnyStore(key: StorageKey): StorageKey[] {
+    const partitions = this.#kinds[PARTITIONED_CODE] === 0 ? [] : allPartitions(PARTITIONS_MAX);
+    return [key, ...partitions.map((partition) => prefixOf(partition) + key)].filter((one) => this.knows(one));
   }
 
   /**
-   * The parts of a checkpoint, without the key `without`; the last part is the return value. Index rows come last. Request each part only
+   * The parts of a checkpoint, without the keys `without`; the last part is the return value. Index rows come last. Request each part only
    * after the previous one is written, and do not change the table meanwhile.
    */
-  *parts(rowsMax: number, lmdb: Storage, without: StorageKey | undefined): Generator<RowPack, RowPack> {
-    const left = without === undefined ? NO_ROW : this.#table.find(without);
+  *parts(rowsMax: number, lmdb: Storage, without: readonly StorageKey[]): Generator<RowPack, RowPack> {
+    const left = new Set(without.map((key) => this.#table.find(key)));
     const firstBytes = Math.min(this.bytes, PART_BYTES);
     let part = new RowPack(firstBytes);
     for (let at = this.#copyTo(part, 0, rowsMax, left); at !== undefined; at = this.#copyTo(part, at, rowsMax, left)) {
       yield part;
       part = new RowPack(firstBytes);
     }
-    for (let at = this.#index.copyTo(part, 0, rowsMax, lmdb); at !== undefined; at = this.#index.copyTo(part, at, rowsMax, lmdb)) {
-      yield part;
-      part = new RowPack(part.end);
+    for (const index of [this.#prefixedIndex, this.#index]) {
+      for (let at = index.copyTo(part, 0, rowsMax, lmdb); at !== undefined; at = index.copyTo(part, at, rowsMax, lmdb)) {
+        yield part;
+        part = new RowPack(part.end);
+      }
     }
     return part;
   }
 
-  /** Like `IndexRows.copyTo`. `left`: the row to leave out. */
-  #copyTo(part: RowPack, from: number, rowsMax: number, left: number): number | undefined {
+  #indexOf(key: StorageKey): IndexRows {
+    return prefixBytesOf(key) === 0 ? this.#index : this.#prefixedIndex;
+  }
+
+  /** Like `IndexRows.copyTo`. `left`: the rows to leave out. */
+  #copyTo(part: RowPack, from: number, rowsMax: number, left: ReadonlySet<number>): number | undefined {
     const { places } = this.#order;
     for (let at = from; at < places.length; at++) {
       const row = this.#table.latestOf(places[at]!);
-      if (row === left) continue;
+      if (left.has(row)) continue;
       if (part.length >= rowsMax || part.end >= PART_BYTES) return at;
       part.addRow(this.#table.rows, row);
     }
@@ -128,4 +152,13 @@ export class Memtable {
     for (let done = 0; done < end - first; done++) yield rows.keyOf(places[isBack ? end - 1 - done : first + done]!);
     return undefined;
   }
+}
+
+/** The kinds that a range may contain; `end` is exclusive. If the range lies within one partition, they are those behind the prefix. */
+function kindsIn(from: StorageKey, to: StorageKey): [first: number, end: number, isPrefixed: boolean] {
+  const isPrefixed = prefixBytesOf(from) > 0 && prefixBytesOf(to) > 0 && from.charCodeAt(1) === to.charCodeAt(1);
+  const at = isPrefixed ? PREFIX_BYTES : 0;
+  // A range usually ends at the first byte of the next kind, and then contains no key of that kind.
+  const end = to === "" ? 0 : to.charCodeAt(at) + (to.length > at + 1 ? 1 : 0);
+  return [from === "" ? 0 : from.charCodeAt(at), end, isPrefixed];
 }
