@@ -1,6 +1,7 @@
 /** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
 import type { Kv } from "../core/interface/kv.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
+import type { Replication } from "../core/interface/replication.ts";
 import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
 import type { Policies } from "../core/policy/names.ts";
@@ -13,6 +14,7 @@ export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
   readonly kv: Kv;
   readonly router: KeyRouter | undefined;
   readonly reserve: Reserve;
+  readonly replication: Replication;
   readonly policies: Policies;
   readonly clock: Clock;
   readonly random: Random;
@@ -24,7 +26,7 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ kv, router, reserve, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+export function createCommands({ kv, router, reserve, replication, policies, clock, random, log, ...others }: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     ...others,
     firstExchange: random.uint32(),
@@ -37,6 +39,7 @@ export function createCommands({ kv, router, reserve, policies, clock, random, l
     kv,
     router,
     reserve,
+    replication,
     policies,
     nowMs,
     toPeers: (publication) => broadcast.publish(publication),

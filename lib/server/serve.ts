@@ -321,6 +321,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     kv: clientsKv,
     router: routing.router,
     reserve,
+    replication: node.replication,
     policies: store.policies,
     members: () => replica.membership.members(),
   };

@@ -2,6 +2,7 @@
  * The Command type, and helpers that parse arguments. Commands do not depend on connections, so Redis, gRPC and the console can share them.
  */
 import type { KvValue } from "../../core/interface/kv.ts";
+import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Changes } from "./transactions/changes.ts";
 import type { Channels } from "./pubsub/channels.ts";
@@ -25,6 +26,7 @@ export interface Store {
   readonly keyspace: Keyspace;
   /** Undefined if this node stores every key. */
   readonly routed: CommandRouting | undefined;
+  readonly replication: Replication | undefined;
   readonly changes: Changes;
   readonly counters: Counters;
   readonly cursors: Cursors;

@@ -5,6 +5,7 @@
  * distinct result.
  */
 import type { Kv } from "../../core/interface/kv.ts";
+import type { Replication } from "../../core/interface/replication.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
@@ -28,6 +29,8 @@ export interface RunnerDeps {
   readonly router?: KeyRouter | undefined;
   /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
   readonly reserve?: Reserve;
+  /** Without it, WAIT counts no peers. */
+  readonly replication?: Replication | undefined;
   readonly policies: Policies;
   /** Cluster time. */
   readonly nowMs: () => number;
@@ -47,12 +50,21 @@ export interface CommandRunner {
   runForwarded(request: Uint8Array): Promise<Uint8Array>;
 }
 
-export function createCommandRunner({ kv, router, reserve, policies, nowMs, toPeers, countAtPeers }: RunnerDeps): CommandRunner {
+export function createCommandRunner({
+  kv,
+  router,
+  reserve,
+  replication,
+  policies,
+  nowMs,
+  toPeers,
+  countAtPeers,
+}: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
   const channels = createChannels(toPeers, countAtPeers);
   const keyspace = new Keyspace(kv, router);
   const store: Store = {
-    ...{ keyspace, routed: router && new RoutedCommands(router) },
+    ...{ keyspace, replication, routed: router && new RoutedCommands(router) },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
   };

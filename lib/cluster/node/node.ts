@@ -22,6 +22,7 @@ import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { SpaceCheck } from "./space-check.ts";
 import { isSlow, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
+import { NodeReplication } from "./replication.ts";
 import { Reservations } from "./reservations.ts";
 
 /** Backpressure: further inputs are rejected as `overloaded`. At 1 KB each, a full inbox takes about 16 MB. */
@@ -61,6 +62,7 @@ export interface MessageListener {
 export class Node {
   readonly replica: Replica;
   readonly reservations: Reservations;
+  readonly replication: NodeReplication;
   readonly #deps: NodeDeps;
   readonly #listeners: NodeListeners;
   readonly #pending = new PendingRequests();
@@ -82,6 +84,7 @@ export class Node {
     this.#deps = deps;
     this.#listeners = listeners;
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
+    this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica.placement.reader, deps.storage, (queued) => this.#enqueue(queued));
   }
 
@@ -294,6 +297,7 @@ export class Node {
   /** Releases the outputs of a durable batch. It stays in flight meanwhile, so a listener that writes cannot make the next batch overtake it. */
   #send(batch: WriteBatch): void {
     for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
+    this.replication.notify();
     this.#inFlight = undefined;
     this.#schedule();
   }

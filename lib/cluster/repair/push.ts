@@ -84,6 +84,12 @@ export class PushQueue {
   #sentMs = -Infinity;
   /** Number of keys in the last batch. */
   #sentKeys = 0;
+  /** The number of keys that have ever entered the queue. They leave it in the same order. */
+  #entered = 0;
+  /** How many of them had left before the batch in flight. */
+  #settled = 0;
+  /** The peer may lack changes that were made up to this time. Infinity until the pusher has read the clock. */
+  lostMs = -Infinity;
 
   constructor(keysMax: number, isForLarge = false) {
     this.#keysMax = keysMax;
@@ -108,6 +114,7 @@ export class PushQueue {
       if (this.size >= this.#keysMax) droppedKeys = this.clear();
       waiting = { gone: NO_DOTS, tickets: undefined };
       this.#waiting.set(key, waiting);
+      this.#entered++;
     }
     if (gone.length > 0) waiting.gone = waiting.gone.length === 0 && gone.length <= GONE_MAX ? gone : mergeGoneDots(waiting.gone, gone);
     if (ticket === undefined) return droppedKeys;
@@ -131,6 +138,7 @@ export class PushQueue {
   next(store: Store, nextExchange: () => number, monotonicMs: number, options: BatchOptions = {}): Push | undefined {
     if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
     const { recordOf = recordsOf(store), recent = [], takesDeltas = false } = options;
+    const settled = this.#entered - this.#waiting.size;
     const batchKeys = new Map<EntryKey, QueuedKey>();
     const entries: WireEntry[] = [];
     const tickets: number[] = [];
@@ -140,6 +148,7 @@ export class PushQueue {
       this.#waiting.delete(key);
       const entry = { key, record: recordOf(key), gone: waiting.gone };
       if (this.#large !== undefined && entry.record.length > LARGE_BYTES) {
+        if (this.#large.size >= this.#keysMax) this.lostMs = Infinity;
         this.#large.#enqueue(key, waiting);
         continue;
       }
@@ -149,6 +158,7 @@ export class PushQueue {
       if (waiting.tickets !== undefined) tickets.push(...waiting.tickets);
     }
     if (this.#waiting.size === 0) this.#urgent = false;
+    this.#settled = settled;
     if (entries.length === 0) return undefined;
     const exchange = nextExchange();
     this.#sentMs = monotonicMs;
@@ -162,6 +172,18 @@ export class PushQueue {
     if (sent.every((entry, i) => entry === entries[i])) batchKeys.clear();
     this.#inFlight = { exchange, lastProgressMs: monotonicMs, tickets, retry: batchKeys };
     return { kind: "push", exchange, entries: sent, context };
+  }
+
+  /** Makes the queued keys urgent. Returns a test for whether they and the batch in flight have all been acknowledged or lost. */
+  barrier(): () => boolean {
+    const entered = this.#entered;
+    if (this.#waiting.size > 0) this.#urgent = true;
+    let large: (() => boolean) | undefined;
+    return () => {
+      if ((this.#inFlight === undefined ? this.#entered - this.#waiting.size : this.#settled) < entered) return false;
+      // Only now have all large entries among those keys moved to their own queue.
+      return this.#large === undefined || (large ??= this.#large.barrier())();
+    };
   }
 
   /** The peer rejected this batch. If it contained deltas, its keys are queued again to be sent in full. */
@@ -186,6 +208,7 @@ export class PushQueue {
   /** Empties the queue and returns the number of keys dropped. */
   clear(): number {
     const keys = this.size;
+    this.lostMs = Infinity;
     this.#large?.clear();
     this.#waiting = new Map();
     this.#urgent = false;

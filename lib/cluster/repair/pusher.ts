@@ -15,7 +15,15 @@ import { PushQueue, recordsOf, type RecordOf } from "./push.ts";
 
 /** The part of the member list that the pusher needs. */
 export interface PushPeers {
-  members(): readonly { readonly address: string; readonly isUp: boolean; readonly takesDeltas?: boolean }[];
+  members(): readonly PushPeer[];
+}
+
+export interface PushPeer {
+  readonly address: string;
+  readonly isUp: boolean;
+  readonly takesDeltas?: boolean;
+  /** When the peer last had the same summary as this copy. */
+  readonly agreedMs?: number | undefined;
 }
 
 export interface PusherOptions {
@@ -59,6 +67,8 @@ export class Pusher {
   #recentMax = 2;
   /** When the node will wake this replica for the next batch. In the past if no wake-up is pending. */
   #wakeMs = -Infinity;
+  /** The time of the last local change. Infinity until its batch ends. */
+  #changedMs = -Infinity;
 
   constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number) {
     this.#store = store;
@@ -87,7 +97,11 @@ export class Pusher {
 
   /** Queues a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[] = []): Output[] {
-    for (const { address, isUp } of this.#peers.members()) if (isUp) this.#addFor(address, key, gone, ticket, outputs);
+    for (const { address, isUp } of this.#peers.members()) {
+      if (isUp) this.#addFor(address, key, gone, ticket, outputs);
+      else this.#noteLoss(address, Infinity);
+    }
+    this.#changedMs = Infinity;
     return outputs;
   }
 
@@ -121,6 +135,8 @@ export class Pusher {
   flush(now: Now, mayPush?: (peer: string) => boolean): Output[] {
     const outputs: Output[] = [];
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
+    if (this.#changedMs === Infinity) this.#changedMs = now.monotonicMs;
+    for (const queue of this.#queues.values()) if (queue.lostMs === Infinity) queue.lostMs = now.monotonicMs;
     const recordOf = memoised(recordsOf(this.#store));
     let nextMs = Infinity;
     const members = this.#peers.members();
@@ -142,9 +158,26 @@ export class Pusher {
     return outputs;
   }
 
+  /**
+   * Returns a function that counts the peers which hold all local changes from `sinceMs` until now; undefined if there were none. A peer
+   * that has missed a push counts again once its summary has equalled this copy's.
+   */
+  barrier(sinceMs: number, nowMs: number): (() => number) | undefined {
+    if (this.#changedMs < sinceMs) return undefined;
+    const barriers = new Map([...this.#queues.values()].map((queue) => [queue, queue.barrier()]));
+    const holds = ({ address, isUp, agreedMs = -Infinity }: PushPeer): boolean => {
+      const queue = this.#queues.get(address);
+      const lostMs = queue?.lostMs ?? this.#changedMs;
+      const isAcknowledged = (lostMs < sinceMs || lostMs < agreedMs) && (queue && barriers.get(queue))?.() !== false;
+      return isUp && (isAcknowledged || agreedMs > nowMs);
+    };
+    return () => this.#peers.members().filter(holds).length;
+  }
+
   onAck(from: string, ack: PushAck, now: Now): Output[] {
     const [finished] = this.#lanesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
     if (finished !== undefined && !ack.accepted) this.#queue(from).retryInFull(finished);
+    if (finished !== undefined && !ack.accepted) this.#noteLoss(from, now.monotonicMs);
     if (finished === undefined || !ack.accepted) return [];
     const outputs: Output[] = [];
     for (const ticket of finished.tickets) {
@@ -171,11 +204,21 @@ export class Pusher {
 
   /** Times out batches and waiting writes. */
   onTick(now: Now): Output[] {
-    for (const queue of this.#allLanes()) {
-      const batch = queue.inFlight;
-      if (batch !== undefined && now.monotonicMs - batch.lastProgressMs >= this.#options.pushTimeoutMs) queue.finish(batch.exchange);
+    for (const [peer, { lanes }] of this.#queues) {
+      for (const queue of lanes) {
+        const batch = queue.inFlight;
+        if (batch === undefined || now.monotonicMs - batch.lastProgressMs < this.#options.pushTimeoutMs) continue;
+        queue.finish(batch.exchange);
+        this.#noteLoss(peer, batch.lastProgressMs);
+      }
     }
     return this.#failTimedOutWrites(now);
+  }
+
+  /** A peer without a queue counts as having missed every change so far. */
+  #noteLoss(peer: string, untilMs: number): void {
+    const queue = this.#queues.get(peer);
+    if (queue !== undefined) queue.lostMs = Math.max(queue.lostMs, untilMs);
   }
 
   #noteRecent(incarnation: Incarnation): void {
@@ -217,6 +260,7 @@ export class Pusher {
     let queue = this.#queues.get(peer);
     if (queue === undefined) {
       queue = new PushQueue(this.#options.pushKeysMax);
+      queue.lostMs = this.#changedMs;
       this.#queues.set(peer, queue);
     }
     return queue;

@@ -38,6 +38,10 @@ export class FullCopy implements Placement {
     this.#leave = new Leave({ freeze: this.copy.freeze, membership, members, peers: pings, puller: this.copy.puller });
   }
 
+  get copies(): readonly Copy[] {
+    return [this.copy];
+  }
+
   get load(): Load {
     const { pusher, reads, puller } = this.copy;
     const { queuedKeys: pushKeys, waitingWrites } = pusher;

@@ -10,7 +10,7 @@ import type { ScrubView } from "../../core/interface/status.ts";
 import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
 import type { Message, Ping, Summary } from "../../core/wire/message.ts";
 import type { Member } from "../membership/member.ts";
-import type { CopyDeps } from "./copy.ts";
+import type { Copy, CopyDeps } from "./copy.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
@@ -63,6 +63,7 @@ export type DataMessage = Exclude<Message, { readonly kind: "ping" | "pong" | "p
 
 export interface Placement extends DataListener {
   readonly data: PendingData;
+  readonly copies: Iterable<Copy>;
   /** Knows the free disk space, less the pending changes. */
   readonly reader: StorageReader;
   readonly scrubber: ScrubStatus;
