@@ -11,6 +11,8 @@ export interface Header {
   readonly clusterId: string;
   readonly memberId: string;
   readonly revision: number;
+  /** The Raft term, which grows with each election. */
+  readonly term: number;
 }
 
 export interface KeyValue {
@@ -76,7 +78,7 @@ export interface WatchEvent {
 }
 
 export interface RawHeader {
-  readonly header?: { readonly cluster_id?: string; readonly member_id?: string; readonly revision?: string };
+  readonly header?: Readonly<Partial<Record<"cluster_id" | "member_id" | "revision" | "raft_term", string>>>;
 }
 
 type RawKeyValue = Readonly<Partial<Record<"key" | "value" | "create_revision" | "mod_revision" | "version" | "lease", string>>>;
@@ -147,7 +149,8 @@ function encodeOperation(operation: Operation): object {
 }
 
 export function decodeHeader({ header }: RawHeader): Header {
-  return { clusterId: header?.cluster_id ?? "0", memberId: header?.member_id ?? "0", revision: Number(header?.revision ?? 0) };
+  const { cluster_id: clusterId = "0", member_id: memberId = "0", revision = 0, raft_term: term = 0 } = header ?? {};
+  return { clusterId, memberId, revision: Number(revision), term: Number(term) };
 }
 
 export function decodeRange(raw: RawRange): RangeResult {

@@ -1,0 +1,92 @@
+/** Feeds watchers from one etcd watch, which runs while there are watchers and resumes after a break where it had stopped. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
+import type { KvEvent } from "../../core/interface/kv.ts";
+import type { KeyWatcher } from "../../core/interface/remote.ts";
+import { isEtcdError } from "../client/error.ts";
+import { prefixEnd, type Header, type WatchEvent } from "../client/messages.ts";
+import type { Backend } from "./commit.ts";
+import { decodeRecord, nameAfter, tagOf, tokenOf, viewOf } from "./record.ts";
+
+const RETRY_MS = 200;
+
+export class Changes {
+  readonly #backend: Backend;
+  readonly #watchers = new Set<{ readonly prefix: string; readonly watcher: KeyWatcher }>();
+  #stream: AbortController | undefined;
+
+  constructor(backend: Backend) {
+    this.#backend = backend;
+  }
+
+  watch(prefix: string, watcher: KeyWatcher): () => void {
+    const entry = { prefix, watcher };
+    this.#watchers.add(entry);
+    if (this.#stream === undefined) void this.#follow((this.#stream = new AbortController()).signal);
+    return () => void (this.#watchers.delete(entry) && this.#watchers.size === 0 && this.close());
+  }
+
+  close(): void {
+    this.#stream?.abort();
+    this.#stream = undefined;
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { link, names } = this.#backend;
+    // Start from the last revision known here. Asking for the current one would miss what changes before the answer.
+    let seen: Pick<Header, "clusterId" | "revision"> | undefined = link.header;
+    let hasGap = false;
+    while (!signal.aborted) {
+      try {
+        const { header } = await link.send((client, options) => client.range({ key: names.all, countOnly: true }, options));
+        if (seen?.clusterId !== header.clusterId || seen.revision > header.revision) [seen, hasGap] = [header, true];
+        const onOpen = (): void => {
+          if (hasGap) for (const { watcher } of this.#watchers) isolated(() => watcher.onGap());
+          hasGap = false;
+        };
+        const onEvents = (events: readonly WatchEvent[]): void => {
+          const fresh = events.filter(({ kv }) => kv.modRevision > seen!.revision);
+          seen = { ...header, revision: fresh.at(-1)?.kv.modRevision ?? seen!.revision };
+          this.#deliver(fresh);
+        };
+        // etcd can drop a deletion at exactly the compacted revision, so the watch overlaps by one revision.
+        await link.client.watch({ key: names.all, end: prefixEnd(names.all), startRevision: seen.revision, onOpen, onEvents, signal });
+      } catch (error) {
+        if (!isEtcdError(error)) throw error;
+        if (error.kind === "compacted") seen = undefined;
+        await sleep(RETRY_MS, undefined, { ref: false });
+      }
+    }
+  }
+
+  #deliver(events: readonly WatchEvent[]): void {
+    const { link, leases, names } = this.#backend;
+    for (const [at, { isDelete, kv }] of events.entries()) {
+      const key = nameAfter(names.keys, kv);
+      if (key === undefined) continue;
+      const record = isDelete ? undefined : decodeRecord(kv);
+      const value = record && viewOf(link.clusterId, key, record, leases.remainingMs(record));
+      // A client's deletion shares its revision with a marker, whereas a lease has only one key.
+      const isAlone = [events[at - 1], events[at + 1]].every((other) => other?.kv.modRevision !== kv.modRevision);
+      const kind = value !== undefined ? "put" : isAlone ? "expire" : "delete";
+      const event: KvEvent = { kind, key, value, token: value?.token ?? tokenOf(key, tagOf(link.clusterId, 0)) };
+      for (const { prefix, watcher } of this.#watchers) if (isUnder(key, prefix)) isolated(() => watcher.onEvent(event));
+    }
+  }
+}
+
+function isUnder(key: string, prefix: string): boolean {
+  return key.startsWith(prefix) && (!key.startsWith(OTHER_DATABASES) || prefix.startsWith(OTHER_DATABASES));
+}
+
+/** A watcher's exception must not end the stream for the others. As with local keys, it becomes an uncaught exception. */
+function isolated(notify: () => void): void {
+  try {
+    notify();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}
