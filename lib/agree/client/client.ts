@@ -98,9 +98,9 @@ export class EtcdClient {
   }
 
   /** etcd raises a short TTL to its minimum, which depends on the election timeout. Safe to repeat: an unused lease just expires. */
-  async leaseGrant(seconds: number, options?: CallOptions): Promise<{ readonly id: string; readonly seconds: number }> {
-    const raw = await this.#gateway.call<{ ID: string; TTL: string }>("/v3/lease/grant", { TTL: seconds }, { ...READ, ...options });
-    return { id: raw.ID, seconds: Number(raw.TTL) };
+  async leaseGrant(seconds: number, options?: CallOptions): Promise<{ readonly id: string; readonly header: Header }> {
+    const raw = await this.#gateway.call<RawHeader & { ID: string }>("/v3/lease/grant", { TTL: seconds }, { ...READ, ...options });
+    return { id: raw.ID, header: decodeHeader(raw) };
   }
 
   /** Deletes the lease and its keys. Resolves with false if it had already ended. Safe to repeat. */

@@ -80,7 +80,11 @@ export class Committer {
     throw new ConcordError("overloaded", "other writes kept changing the agreed key, so this one was not applied; try again");
   }
 
-  async #commit(plan: Plan, revisions: ReadonlyMap<string, number>, keys: readonly string[]): Promise<Applied | { readonly current: Held }> {
+  async #commit(
+    plan: Plan,
+    revisions: ReadonlyMap<string, number>,
+    keys: readonly string[],
+  ): Promise<Applied | { readonly current: Held }> {
     const { link, leases, names } = this.#backend;
     const id = randomUUID();
     const granted = await this.#grant(plan);
@@ -94,7 +98,8 @@ export class Committer {
       const mayApply = isEtcdError(error, "unknown", "no-space") && records.size > 0;
       for (const lease of granted.values()) mayApply ? leases.start(lease) : leases.discard(lease.id);
       // This node stalled for longer than the TTL between the grant and the transaction.
-      if (isEtcdError(error, "refused") && error.message.includes("lease not found")) return { current: await readRecords(this.#backend, keys) };
+      if (isEtcdError(error, "refused") && error.message.includes("lease not found"))
+        return { current: await readRecords(this.#backend, keys) };
       const applied = mayApply ? await this.#findApplied(id, records, revisions) : undefined;
       if (applied === undefined) throw link.errorOf(error);
       return applied;

@@ -32,8 +32,8 @@ export class Leases {
   }
 
   async grant(ttlMs: number): Promise<Lease> {
-    const { id } = await this.#link.read((client, options) => client.leaseGrant(Math.ceil(ttlMs / 1000), options));
-    return { id, expiry: { ttlMs, atMs: Math.ceil(this.#clock.now().wallMs + ttlMs), term: this.#link.header?.term ?? 0 } };
+    const { id, header } = await this.#link.read((client, options) => client.leaseGrant(Math.ceil(ttlMs / 1000), options));
+    return { id, expiry: { ttlMs, atMs: Math.ceil(this.#clock.now().wallMs + ttlMs), term: header.term } };
   }
 
   /** Call when the write that uses the lease was applied, or may have been. */

@@ -71,7 +71,10 @@ export async function countRecords({ link, names }: Backend, options: KvCountOpt
 /** In ascending order. Keys of the other Redis databases are included only if the prefix names them. */
 function spansOf(base: string, { prefix = "", start = "", end }: KvCountOptions & { readonly end?: string | undefined }): Span[] {
   const last = prefixEnd(base + prefix);
-  const whole = { key: later(Buffer.from(base + prefix), Buffer.from(base + start)), end: end === undefined ? last : earlier(last, Buffer.from(base + end)) };
+  const whole = {
+    key: later(Buffer.from(base + prefix), Buffer.from(base + start)),
+    end: end === undefined ? last : earlier(last, Buffer.from(base + end)),
+  };
   const hides = prefix !== OTHER_DATABASES && OTHER_DATABASES.startsWith(prefix);
   const spans = hides ? [true, false].map((isBefore) => spanAfter(whole, base + OTHER_DATABASES, true, isBefore)) : [whole];
   return spans.filter((span) => span.key.compare(span.end) < 0);

@@ -1,6 +1,7 @@
 /** Decides what a write to agreed keys changes, given what the keys hold. Pure. */
 import { isMetBy, unmetText } from "../../core/data/condition.ts";
 import type { Sibling } from "../../core/data/entry.ts";
+import { checkNotReserved } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
@@ -29,14 +30,14 @@ export function checkOperations(operations: readonly KvOperation[], valueBytesMa
   for (const [at, operation] of operations.entries()) {
     const { key, value, contentType = "", parts } = operation;
     const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation: at });
-    checkKey(key);
+    checkNotReserved(checkKey(key));
     checkTtl(operation.ttlMs);
     if (operation.token !== undefined) tagOfToken(key, operation.token);
     if (operation.increment !== undefined) checkIncrement(operation.increment);
     for (const by of operation.increments?.values() ?? []) checkIncrement(by);
     if ([...(operation.partTtlsMs?.values() ?? [])].some((ms) => ms !== undefined))
       throw invalid("the fields of an agreed key cannot expire separately; set a TTL on the key");
-    if ("collection" in operation && operation.collection !== undefined) throw invalid("an agreed key is written as one value");
+    if (operation.collection !== undefined) throw invalid("an agreed key is written as one value");
     if (value === undefined) continue;
     checkValue(operation, value, Math.min(valueBytesMax, LIMITS.bytes), at);
     const problem = policyError(parts ?? "latest", { contentType, value });
@@ -75,7 +76,11 @@ export function planWithoutReading(
 }
 
 /** As in the local store, conditions apply to the state before the write. Throws `condition-failed`, `invalid` or `too-large`. */
-export function planWrite(operations: readonly KvOperation[], held: ReadonlyMap<string, StoredRecord | undefined>, clusterId: string): Plan {
+export function planWrite(
+  operations: readonly KvOperation[],
+  held: ReadonlyMap<string, StoredRecord | undefined>,
+  clusterId: string,
+): Plan {
   const changes = new Map<string, Draft | undefined>();
   const changed = operations.map((operation, at) => {
     const { key, value, condition, token, ttlMs } = operation;

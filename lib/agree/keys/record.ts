@@ -112,5 +112,16 @@ export function viewOf(clusterId: string, key: string, record: StoredRecord, exp
   const { contentType, value, writer, writtenMs, revision, rule = "agreed" } = record;
   const tag = tagOf(clusterId, revision);
   const expiry = { expiresAtMs: record.expiry?.atMs ?? 0, expiresInMs };
-  return { contentType, value, writer, writtenMs, rule, siblings: 1, tag, token: tokenOf(key, tag), dot: `${clusterId}:${revision}`, ...expiry };
+  return {
+    contentType,
+    value,
+    writer,
+    writtenMs,
+    rule,
+    siblings: 1,
+    tag,
+    token: tokenOf(key, tag),
+    dot: `${clusterId}:${revision}`,
+    ...expiry,
+  };
 }

@@ -37,7 +37,8 @@ export function createSessionMemory(state: SessionState = {}): SessionMemory {
 
   return {
     seenOf: (key) => seen.get(key),
-    saw: (key, token) => remember(key, { token }),
+    // Every read of an agreed key is up to date, and an old token would only make a later write fail.
+    saw: (key, token) => void (token.startsWith("agreed.") || remember(key, { token })),
     sawMissing(key) {
       const known = seen.get(key);
       if (known !== undefined) remember(key, { token: known.token, gone: true });

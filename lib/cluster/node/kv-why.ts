@@ -28,6 +28,7 @@ const EXPLANATIONS: Readonly<Record<PolicyName, string>> = {
   fields: "fields: each property shows its latest write, unless a write that had seen it removed it",
   union: "union: every added element is shown, unless a write that had seen it removed it",
   counter: "counter: the sum of the increments of all nodes",
+  agreed: "the policy of the key is agreed, and this node is alone: the last write is shown",
 };
 
 export interface WhyAbout {

@@ -3,12 +3,12 @@
  *
  * Keys, tokens and values are validated here. Reads go directly to the storage and see only durable data. Writes go to the node's inbox.
  */
-import { decodeSiblings, KEY_BYTES_MAX, NAME_BYTES_MAX, siblingsIn } from "../../core/data/codec.ts";
+import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
 import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { validateJson } from "../../core/json/json.ts";
+import { checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { Changed, LocalWrite } from "../../core/store/change.ts";
 import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, SeparateWrites } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
@@ -16,14 +16,12 @@ import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts
 import type { Partition } from "../../core/data/placement.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
-import { decimalOf, PLACES_MAX } from "../../core/policy/decimal.ts";
 import { Policies, type PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
 import { policyError } from "../../core/policy/policy.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
 import { refuseIfWaiting } from "../../core/store/quarantine.ts";
 import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
-import { checkBytes } from "../../core/json/text.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
@@ -242,11 +240,7 @@ export function createKv(deps: KvDeps): NodeKv {
     if (operation.increments !== undefined) return { key, write: incrementsOf(operation, policies.of(key), nowMs), condition };
     if (operation.value === undefined) return { key, write: undefined, observed, condition };
     const contentType = operation.contentType ?? "";
-    checkBytes(operation.value, contentType === "", valueBytesMax, at);
-    if (contentType === "" && operation.validated !== true) checkJson(operation.value);
-    // A UTF-16 code unit takes at most three bytes in UTF-8.
-    if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
-      throw new ConcordError("invalid", `a content type can have at most ${NAME_BYTES_MAX} bytes`);
+    checkValue(operation, operation.value, valueBytesMax, at);
     // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
     const policy = operation.beside === true ? "latest" : policies.of(key);
     const { value, parts, writtenMs, keptExpiryMs } = operation;
@@ -307,14 +301,6 @@ function expires(sibling: Sibling): boolean {
   return sibling.expiresAtMs !== 0 || (sibling.contentType !== "" && mergesByParts(sibling));
 }
 
-/** The key as a byte string. Throws `invalid` or `too-large`. */
-export function checkKey(key: string): EntryKey {
-  if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
-  const bytes = keyToBytes(key);
-  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
-  return bytes;
-}
-
 /** Throws `invalid` if the increment or the time to live is not allowed. */
 function incrementOf({ increment, ttlMs }: KvOperation, nowMs: number): LocalWrite {
   checkIncrement(increment);
@@ -332,18 +318,11 @@ function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyN
   return { contentType: "", value, expiresAtMs: expiryOf(ttlMs, nowMs), increments };
 }
 
-function checkIncrement(by: number | string | undefined): void {
-  if (typeof by === "string" && decimalOf(by) === undefined)
-    throw new ConcordError("invalid", `an increment must be a number with at most ${PLACES_MAX} decimal places`);
-  if (typeof by !== "string" && !Number.isSafeInteger(by))
-    throw new ConcordError("invalid", "an increment must be an integer of at most 2^53 - 1");
-}
-
 const NO_BYTES = new Uint8Array(0);
 
 function expiryOf(ttlMs: number | undefined, nowMs: number): number {
   if (ttlMs === undefined) return 0;
-  if (!(ttlMs > 0 && ttlMs <= TTL_MAX_MS)) throw new ConcordError("invalid", "the time to live must be over 0 and at most a hundred years");
+  checkTtl(ttlMs);
   return Math.ceil(nowMs + ttlMs);
 }
 
@@ -353,8 +332,6 @@ function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
     throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
   return Math.ceil(nowMs + ttlMs);
 }
-
-const TTL_MAX_MS = 100 * 366 * 86_400_000;
 
 /** Whether the key has no visible value only because its values have expired. */
 function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolean {
@@ -382,9 +359,4 @@ function rethrowLater(error: unknown): void {
   queueMicrotask(() => {
     throw error;
   });
-}
-
-function checkJson(value: Uint8Array): void {
-  const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
-  if (!checked.ok) throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
 }

@@ -42,10 +42,14 @@ export function dotsShown(unexpired: Siblings, nowMs: number): readonly Dot[] {
 }
 
 export function isMet(condition: Condition, digestKey: DigestKey, key: EntryKey, siblings: Siblings, nowMs: number): boolean {
-  if (condition.kind === "all") return condition.conditions.every((one) => isMet(one, digestKey, key, siblings, nowMs));
   const unexpired = siblings.filter((sibling) => !isExpired(sibling, nowMs));
-  const isThere = unexpired.length > 0;
-  const tag = (): string => tagOf(digestKey, key, dotsShown(unexpired, nowMs));
+  return isMetBy(condition, unexpired.length === 0 ? undefined : () => tagOf(digestKey, key, dotsShown(unexpired, nowMs)));
+}
+
+/** `tag` returns the key's tag; it is undefined if the key has no value. */
+export function isMetBy(condition: Condition, tag: (() => string) | undefined): boolean {
+  if (condition.kind === "all") return condition.conditions.every((one) => isMetBy(one, tag));
+  const isThere = tag !== undefined;
   switch (condition.kind) {
     case "absent":
       return !isThere;

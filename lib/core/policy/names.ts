@@ -1,7 +1,8 @@
 /** The names of the merge policies, and the rules that assign them to keys: `--merge 'cart:=union'` applies to the prefix `cart:`. */
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
 
-export const POLICY_NAMES = ["latest", "siblings", "fields", "union", "max", "min", "counter"] as const;
+/** `agreed` keys have no concurrent values to merge: etcd orders their writes (lib/agree). */
+export const POLICY_NAMES = ["latest", "siblings", "fields", "union", "max", "min", "counter", "agreed"] as const;
 
 export type PolicyName = (typeof POLICY_NAMES)[number];
 

@@ -1,0 +1,44 @@
+/** Validation of keys and operations, shared by every store behind the key-value interface. Each throws `invalid` or `too-large`. */
+import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../data/codec.ts";
+import { keyToBytes, type EntryKey } from "../data/layout.ts";
+import { ConcordError } from "../errors.ts";
+import { validateJson } from "../json/json.ts";
+import { checkBytes } from "../json/text.ts";
+import { decimalOf, PLACES_MAX } from "../policy/decimal.ts";
+import type { KvOperation } from "./kv.ts";
+
+const TTL_MAX_MS = 100 * 366 * 86_400_000;
+
+/** Returns the key as a byte string. */
+export function checkKey(key: string): EntryKey {
+  if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
+  const bytes = keyToBytes(key);
+  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
+  return bytes;
+}
+
+/** `at` is the operation's position in its write. */
+export function checkValue({ contentType = "", validated }: KvOperation, value: Uint8Array, bytesMax: number, at: number): void {
+  checkBytes(value, contentType === "", bytesMax, at);
+  if (contentType === "" && validated !== true) checkJson(value);
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
+  if (3 * contentType.length > NAME_BYTES_MAX && Buffer.byteLength(contentType) > NAME_BYTES_MAX)
+    throw new ConcordError("invalid", `a content type can have at most ${NAME_BYTES_MAX} bytes`);
+}
+
+export function checkIncrement(by: number | string | undefined): void {
+  if (typeof by === "string" && decimalOf(by) === undefined)
+    throw new ConcordError("invalid", `an increment must be a number with at most ${PLACES_MAX} decimal places`);
+  if (typeof by !== "string" && !Number.isSafeInteger(by))
+    throw new ConcordError("invalid", "an increment must be an integer of at most 2^53 - 1");
+}
+
+export function checkTtl(ttlMs: number | undefined): void {
+  if (ttlMs !== undefined && !(ttlMs > 0 && ttlMs <= TTL_MAX_MS))
+    throw new ConcordError("invalid", "the time to live must be over 0 and at most a hundred years");
+}
+
+function checkJson(value: Uint8Array): void {
+  const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
+  if (!checked.ok) throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
+}
