@@ -96,7 +96,7 @@ export class Committer {
       result = await link.send((client, options) => client.txn(request, options));
     } catch (error) {
       const mayApply = isEtcdError(error, "unknown", "no-space") && records.size > 0;
-      for (const lease of granted.values()) mayApply ? leases.start(lease) : leases.discard(lease.id);
+      leases.settle(granted.values(), mayApply);
       // This node stalled for longer than the TTL between the grant and the transaction.
       if (isEtcdError(error, "refused") && error.message.includes("lease not found"))
         return { current: await readRecords(this.#backend, keys) };
@@ -104,7 +104,7 @@ export class Committer {
       if (applied === undefined) throw link.errorOf(error);
       return applied;
     }
-    for (const lease of granted.values()) result.succeeded ? leases.start(lease) : leases.discard(lease.id);
+    leases.settle(granted.values(), result.succeeded);
     if (!result.succeeded) return { current: heldOf(keys, result.results) };
     const deleted = new Set<string>();
     for (const [at, [key, record]] of [...records].entries()) {

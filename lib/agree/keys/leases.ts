@@ -13,7 +13,7 @@ export interface Lease {
 
 /** Bounds the memory for timers and for known deadlines. Beyond it, etcd ends the leases and reports their time. */
 const LEASES_MAX = 100_000;
-const TIMER_MS_MAX = 2 ** 31 - 1;
+const TIMER_MS_MAX = 2 ** 31 - 2;
 const RETRY_MS = 250;
 const RETRIES_MAX = 40;
 const LOOKUPS_AT_ONCE = 32;
@@ -36,11 +36,14 @@ export class Leases {
     return { id, expiry: { ttlMs, atMs: Math.ceil(this.#clock.now().wallMs + ttlMs), term: header.term } };
   }
 
-  /** Call when the write that uses the lease was applied, or may have been. */
-  start({ id, expiry: { ttlMs } }: Lease): void {
-    this.#remember(id, ttlMs);
-    // Node's timers may fire up to a millisecond early.
-    if (ttlMs < TIMER_MS_MAX && this.#timers.size < LEASES_MAX) this.#revokeAfter(id, Math.ceil(ttlMs) + 1, RETRIES_MAX);
+  /** Call when the write that the leases were granted for has ended. Its TTLs count from now. */
+  settle(leases: Iterable<Lease>, mayBeUsed: boolean): void {
+    for (const { id, expiry } of leases) {
+      if (mayBeUsed) this.#remember(id, expiry.ttlMs);
+      else this.discard(id);
+      const hasTimer = mayBeUsed && expiry.ttlMs < TIMER_MS_MAX && this.#timers.size < LEASES_MAX;
+      if (hasTimer) this.#revokeAfter(id, Math.ceil(expiry.ttlMs), RETRIES_MAX);
+    }
   }
 
   /** Frees a lease that no key uses. etcd would otherwise keep it in memory until its end. */

@@ -60,10 +60,13 @@ export class Link {
 
   /** For calls that are safe to repeat. Rejects with ConcordError. */
   async read<T extends object | boolean | undefined>(call: Call<T>): Promise<T> {
-    try {
-      return await this.send(call).catch((error: unknown) => (isEtcdError(error, "unavailable") ? this.send(call) : Promise.reject(error)));
-    } catch (error) {
-      throw this.errorOf(error);
+    for (let isRepeated = false; ; isRepeated = true) {
+      try {
+        return await this.send(call);
+      } catch (error) {
+        // A new leader, or another address, may answer at once.
+        if (isRepeated || !isEtcdError(error, "unavailable")) throw this.errorOf(error);
+      }
     }
   }
 

@@ -418,6 +418,7 @@ function syncAll(replicas: readonly KeyReplica[], order: readonly number[]): voi
 
 const VALUES: { readonly [name in PolicyName]: (value: readonly number[]) => unknown } = {
   latest: (value) => value,
+  agreed: (value) => value,
   siblings: (value) => value,
   max: (value) => value.length,
   min: (value) => value.length,
