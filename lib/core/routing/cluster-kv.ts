@@ -1,7 +1,8 @@
 /** The asynchronous key-value interface for embedding programs: every key of the cluster, wherever it is stored. */
 import type { KvValue } from "../interface/kv.ts";
 import type { AsyncKv, KeyWatcher } from "../interface/remote.ts";
-import type { Keyspace } from "./keyspace.ts";
+import { keepPage } from "./kept-pages.ts";
+import { andThen, type Keyspace } from "./keyspace.ts";
 
 export interface ClusterKv extends AsyncKv {
   /** Resolves with undefined if the key does not exist. */
@@ -20,7 +21,7 @@ export function createClusterKv(keyspace: Keyspace, yieldTurn: () => Promise<voi
       return { values: keys.map((key) => reader.get(key)), siblings, copies };
     },
     write: (operations, options) => keyspace.write(operations, options),
-    list: async (options) => keyspace.list(options),
+    list: async (options) => (keyspace.router === undefined ? andThen(keyspace.list(options), keepPage) : keyspace.list(options)),
     async count(options) {
       const { count } = await keyspace.count(options, () => yieldTurn().then(() => true));
       return { count, next: undefined };

@@ -1,6 +1,7 @@
 /** A node's own `Kv` behind the asynchronous interface. A holder answers forwarded requests with it. */
 import type { Kv, KvValue } from "../interface/kv.ts";
 import type { AsyncKv } from "../interface/remote.ts";
+import { keepPage } from "./kept-pages.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
 export function localSource(kv: Kv): AsyncKv {
@@ -25,9 +26,9 @@ export function localSource(kv: Kv): AsyncKv {
       const { changed, tokens, tags, copies, collections } = receipt;
       return { changed, tokens, tags, copies, collections, values: operations.map(({ key }) => kv.get(key)) };
     },
-    list: async (options) => kv.list(options),
+    list: async (options) => keepPage(kv.list(options)),
     count: async (options) => kv.count(options),
-    conflicts: async (options) => kv.conflicts(options),
+    conflicts: async (options) => keepPage(kv.conflicts(options)),
     why: async (key) => kv.why(key),
     holders: (key) => kv.holders(key),
   };

@@ -1,6 +1,7 @@
 /** Lists and counts over this node and the remote sources. If one source fails, the whole call fails. */
 import type { Kv, KvCount, KvCountOptions, KvListing, KvListOptions } from "../interface/kv.ts";
 import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../interface/remote.ts";
+import { keepPage } from "./kept-pages.ts";
 import { mergePages, restOfPage } from "./merged-pages.ts";
 
 /** Returns the next page on each call, until a page has no cursor. */
@@ -20,7 +21,11 @@ type List = (source: Pick<Kv | RemoteKv, "list" | "conflicts">) => RemoteListing
 export async function listAll(kv: Kv, router: KeyRouter, options: RemoteRangeOptions, list: List): Promise<RemoteListing> {
   const { prefix = "" } = options;
   const sources = [...(router.covers?.(prefix) === true ? [] : [undefined]), ...router.sources(prefix)];
-  const pages = await Promise.all(sources.map(async (source) => withoutStrayKeys(router, source, await list(source ?? kv))));
+  const pageOf = async (source: RemoteKv | undefined): Promise<RemoteListing> => {
+    const page = list(source ?? kv);
+    return withoutStrayKeys(router, source, page instanceof Promise ? await page : keepPage(page));
+  };
+  const pages = await Promise.all(sources.map(pageOf));
   const revision = pages.find((page) => page.revision !== undefined)?.revision;
   return { ...mergePages(pages, options), ...(revision !== undefined && { revision }) };
 }
@@ -42,14 +47,13 @@ export function createPager(kv: Kv, router: KeyRouter | undefined, options: KvLi
   return () => {
     const earlier = fetched;
     fetched = new Map();
-    const list: List = async (source) => {
+    const list: List = (source) => {
+      // The keys of this node change as partitions move, so they are always read anew.
+      if (source === kv) return kv.list(request);
       const last = earlier.get(source);
       const rest = last && restOfPage(last, request.after!);
       const isEnough = rest !== undefined && (rest.cursor === undefined || rest.entries.length * 2 > options.limit);
-      const page = isEnough ? rest : await source.list(request);
-      // The keys of this node change as partitions move.
-      if (source !== kv) fetched.set(source, page);
-      return page;
+      return Promise.resolve(isEnough ? rest : source.list(request)).then((page) => (fetched.set(source, page), page));
     };
     return listAll(kv, router, request, list).then(advance);
   };

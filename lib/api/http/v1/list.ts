@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto";
 import * as v from "valibot";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
 import { json } from "../exchange/http-response.ts";
 import { etagOf } from "./conditions.ts";
 import { ApiError } from "../exchange/api-error.ts";
@@ -76,16 +77,17 @@ export function createList({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/kv?prefix=user/&values=true'",
-    async handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
+    handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
       const range = { ...rest, separator };
       const scope = scopeOf(range);
       const after = given === undefined ? {} : { after: decodeCursor(given, scope) };
-      const listing = await keyspace.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after });
+      return andThen(keyspace.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after }), (listing) => {
       const entries = listing.entries.map(({ key, value }) => entryText(key, value, values));
       const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
       const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;
       const waiting = listing.waiting === undefined ? "" : `,"waiting":${JSON.stringify(listing.waiting)}`;
       return json(`{"entries":[${entries.join(",\n")}]${folders}${next}${waiting}}`);
+});
     },
   });
 }

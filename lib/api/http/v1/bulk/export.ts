@@ -5,8 +5,8 @@
  * it is sent as base64. The response is streamed in pages, so memory use does not depend on the store's size.
  */
 import * as v from "valibot";
-import type { KvValue } from "../../../../core/interface/kv.ts";
-import type { Keyspace } from "../../../../core/routing/keyspace.ts";
+import type { KvListing, KvValue } from "../../../../core/interface/kv.ts";
+import { andThen, type Keyspace, type MaybePromise } from "../../../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
@@ -78,18 +78,22 @@ export function createExport({ keyspace }: OperationDeps): Operation {
   });
 }
 
-function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => Promise<Chunk> {
+function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Chunk> {
   const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
-  return async () => {
-    const page = await nextPage();
-    const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
-    const reader = await keyspace.reader(conflicting, { withSiblings: true });
+  // Listed values of this node are only valid until the next await.
+  return () =>
+    andThen(nextPage(), (page) => {
+      const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
+      return andThen(keyspace.reader(conflicting, { withSiblings: true }), (reader) => linesOf(page, reader));
+    });
+}
+
+function linesOf(page: KvListing, reader: KeyReader): Chunk {
     const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
     for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
     // A client resumes after the last key that it received, so lost keys must be in order too.
     if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
     return { text: lines.map(({ line }) => line).join(""), isLast: page.cursor === undefined };
-  };
 }
 
 function hasSiblingLines({ siblings, rule }: KvValue): boolean {
