@@ -59,7 +59,11 @@ export interface DoubleRouter extends KeyRouter {
   signalGap(): void;
 }
 
-export function routerOver(doubles: readonly Double[], place: (key: string) => Double | undefined, more: Partial<KeyRouter> = {}): DoubleRouter {
+export function routerOver(
+  doubles: readonly Double[],
+  place: (key: string) => Double | undefined,
+  more: Partial<KeyRouter> = {},
+): DoubleRouter {
   const watchers = new Set<KeyWatcher>();
   return {
     route: (key) => place(key)?.source,

@@ -92,6 +92,7 @@ export const ALL_KEYS = [1, -1, 1] as const;
 export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name" | "keys">, args: readonly Buffer[]): readonly Buffer[] {
   // A script is followed by the number of its keys.
   if (name.startsWith("EVAL")) return args.slice(2, 2 + Math.max(0, Number(String(args[1])) || 0));
+  if (name === "SINTERCARD") return args.slice(1, 1 + Math.max(0, Number(String(args[0])) || 0));
   if (first === 0) return [];
   return args.slice(first - 1, last < 0 ? args.length : last).filter((_, i) => i % step === 0);
 }

@@ -8,6 +8,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import { membersOf } from "../../core/json/json-parts.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "../../core/policy/decimal.ts";
+import { readAfterWrite } from "../../core/routing/spread.ts";
 import { CommandError } from "./reply.ts";
 import { unquoteJson, textOf } from "./values.ts";
 
@@ -34,7 +35,7 @@ export function createCounters(kv: Kv): Counters {
   const addAll = async (key: string, additions: readonly Addition<number>[]): Promise<void> => {
     const all = additions.reduce((sum, { by }) => sum + by, 0);
     await kv.write([{ key, value: undefined, increment: all }]);
-    const value = kv.get(key);
+    const value = readAfterWrite(kv, key);
     let sum = (value === undefined ? all : Number(textOf(value.value))) - all;
     for (const { by, resolve } of additions) resolve((sum += by));
   };
@@ -42,7 +43,7 @@ export function createCounters(kv: Kv): Counters {
   const addExactly = async (key: string, additions: readonly Addition<Decimal>[]): Promise<void> => {
     const all = additions.map(({ by }) => by).reduce(addDecimals);
     await kv.write([{ key, value: undefined, increment: textOfDecimal(all) }]);
-    const value = kv.get(key);
+    const value = readAfterWrite(kv, key);
     resolveRunningSums(value === undefined ? all : numberOf(textOf(value.value)), all, additions);
   };
 
@@ -51,7 +52,7 @@ export function createCounters(kv: Kv): Counters {
     for (const addition of additions) fields.set(addition.field, [...(fields.get(addition.field) ?? []), addition]);
     const sums = new Map([...fields].map(([field, fieldAdditions]) => [field, fieldAdditions.map(({ by }) => by).reduce(addDecimals)]));
     await kv.write([{ key, value: undefined, increments: new Map([...sums].map(([field, sum]) => [field, textOfDecimal(sum)])) }]);
-    const stored = fieldsOf(kv.get(key));
+    const stored = fieldsOf(readAfterWrite(kv, key));
     for (const [field, fieldAdditions] of fields) {
       const json = stored.get(field);
       resolveRunningSums(json === undefined ? sums.get(field)! : numberOf(unquoteJson(json)), sums.get(field)!, fieldAdditions);

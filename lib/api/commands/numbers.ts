@@ -66,7 +66,7 @@ function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
     run: (store, [key, amount]) => {
       const added = sign * (amount === undefined ? 1 : parseInteger(amount));
       return store.counters.add(keyOf(key!), added).catch((error: unknown) => {
-        checkKind("string", store, key!);
+        if (error instanceof CommandError) checkKind("string", store, key!);
         throw error;
       });
     },

@@ -40,8 +40,8 @@ export async function fetchKeys(kv: Kv, router: KeyRouter, keys: readonly string
   const fetchShare = async (source: RemoteKv | undefined, positions: readonly number[]): Promise<unknown> => {
     const keysAt = (some: readonly number[]): string[] => some.map((at) => keys[at]!);
     if (source === undefined) return refreshKeys(kv, keysAt(positions), { ...readOptions, tokens: positions.map((at) => tokens?.[at]) });
-    // A linearizable read includes every token. Other sources check one token per call.
-    const alone = new Set(source.kind === "agreed" ? [] : positions.filter((at) => tokens?.[at] !== undefined));
+    // A call takes one token. A linearizable read includes every token anyway, so its keys can stay together.
+    const alone = new Set(source.kind === "agreed" && keys.length > 1 ? [] : positions.filter((at) => tokens?.[at] !== undefined));
     await Promise.all([...alone].map((at) => read(source, [keys[at]!], tokens![at])));
     const others = positions.filter((at) => !alone.has(at));
     let bytesLeft = options.bytesMax ?? Infinity;

@@ -67,7 +67,11 @@ async function useEveryRoute(url: string, p: string): Promise<string[]> {
   return log;
 }
 
-for (const [prefix, holder] of [["lock:", "agreed"], ["x", "x"], ["here", undefined]] as const) {
+for (const [prefix, holder] of [
+  ["lock:", "agreed"],
+  ["x", "x"],
+  ["here", undefined],
+] as const) {
   test(`every route answers for the keys ${prefix}… as a node does that stores them`, async (t) => {
     const [plain, routed] = await Promise.all([startTestNode(t), startRoutedNode(t)]);
     const [expected, actual] = await Promise.all([useEveryRoute(plain.url, prefix), useEveryRoute(routed.node.url, prefix)]);
@@ -82,15 +86,25 @@ test("a plain batch is split among nodes; a conditional one needs one slot, and 
   const batch = (...operations: readonly object[]) => send(node.url, "POST", "/v1/batch", batchOf(...operations));
   const write = (key: string, more = {}) => ({ op: "put", key, value: 1, ...more });
   const split = await batch(write("x1"), { op: "delete", key: "y0" }, write("a"), write("y1"));
-  t.deepEqual((split.json.results as { changed: boolean }[]).map(({ changed }) => changed), [true, false, true, true]);
+  t.deepEqual(
+    (split.json.results as { changed: boolean }[]).map(({ changed }) => changed),
+    [true, false, true, true],
+  );
   t.is(split.json.results[3].etag, `"${y.kv.get("y1")!.tag}"`);
-  for (const operations of [[write("lock:a"), write("b")], [write("x2", { ifNoneMatch: "*" }), write("y2")], [write("b", { ifNoneMatch: "*" }), write("c")]]) {
+  for (const operations of [
+    [write("lock:a"), write("b")],
+    [write("x2", { ifNoneMatch: "*" }), write("y2")],
+    [write("b", { ifNoneMatch: "*" }), write("c")],
+  ]) {
     const refused = await batch(...operations);
     t.deepEqual([kindOf(refused), refused.json.field], ["400 cross-slot", "operations[1]"]);
   }
   t.is((await batch(write("b{x}", { ifNoneMatch: "*" }), write("c{x}"))).status, 200);
   t.is((await batch(...Array.from({ length: 129 }, (_, i) => write(`lock:${i}`)))).status, 413);
-  t.deepEqual([node, x, y, agreed].map(({ kv }) => kv.status().keys), [1, 3, 1, 0]);
+  t.deepEqual(
+    [node, x, y, agreed].map(({ kv }) => kv.status().keys),
+    [1, 3, 1, 0],
+  );
 
   y.isDown = true;
   const half = await batch(write("x3"), write("y3"));
@@ -105,7 +119,12 @@ test("a missing source gives a 503 that names it, never a 404 or a shorter list,
   const reads = ["/v1/kv/y", "/v1/why/y", "/key/y", "/store/key?key=y", "/v1/kv", "/v1/count", "/v1/conflicts", "/v1/export", "/store"];
   const requests = [
     ...reads.map((path) => ["GET", path]),
-    ...[["PUT", "/v1/kv/y", "1"], ["DELETE", "/v1/kv/y"], ["DELETE", "/v1/kv?prefix=y"], ["POST", "/v1/read", '{"keys":["a","y"]}']],
+    ...[
+      ["PUT", "/v1/kv/y", "1"],
+      ["DELETE", "/v1/kv/y"],
+      ["DELETE", "/v1/kv?prefix=y"],
+      ["POST", "/v1/read", '{"keys":["a","y"]}'],
+    ],
     ...["/v1/import", "/store", "/replicate"].map((path) => ["POST", path, '{"key":"y","value":2}']),
   ];
   for (const [method, path, body] of requests) {
@@ -137,7 +156,7 @@ test("an unanswered write is reported as unknown, and the client does not repeat
   agreed.losesAnswers = true;
   t.is(kindOf(await send(node.url, "POST", "/v1/kv/lock:n/increment")), "504 unknown-outcome");
   t.is((await send(node.url, "POST", "/key", { body: '{"lock:k":1}' })).status, 504);
-  const client = connect([node.url, other.url]);
+  const client = connect({ nodes: [node.url, other.url] });
   t.like(await t.throwsAsync(client.increment("lock:n")), { code: "unknown-outcome", mayBeStored: true });
   t.is(String(agreed.kv.get("lock:n")!.value), "2");
 
@@ -155,7 +174,10 @@ test("pipelined writes of a remote key take effect in order", async (t) => {
   x.before = () => pause(x.calls.length === 1 ? 50 : 0);
   const request = (method: string, body: string, more = "") =>
     `${method} /v1/kv/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n${more}\r\n${body}`;
-  const { text } = await sendRaw(node.url, request("PUT", "first") + request("PUT", "second") + request("GET", "", "Connection: close\r\n"));
+  const { text } = await sendRaw(
+    node.url,
+    request("PUT", "first") + request("PUT", "second") + request("GET", "", "Connection: close\r\n"),
+  );
   t.true(text.endsWith("second"), text);
 });
 
@@ -171,7 +193,10 @@ test("a watch merges all sources, and a gap gives a reset, also to a reader that
         if (data !== "") events.push({ id, text: `${event} ${(JSON.parse(data) as { key?: string }).key ?? ""}`.trim() });
     };
     collect().catch(() => undefined);
-    return { events, texts: async (count: number) => (await until(t, "the events arrive", () => events.length >= count), events.map(({ text }) => text)) };
+    return {
+      events,
+      texts: async (count: number) => (await until(t, "the events arrive", () => events.length >= count), events.map(({ text }) => text)),
+    };
   };
   const [all, locks] = [await watch(""), await watch("?prefix=lock:")];
   for (const key of ["a", "x", "lock:1"]) await node.keys.write([put(key)]);
@@ -186,22 +211,32 @@ test("POST /replicate forwards keys of the ring, and names the agreed keys that 
   const { node, x, agreed } = await startRoutedNode(t);
   const body = JSON.stringify(["a", "x", "lock:1"].map((key) => ({ key, value: 1 })));
   t.deepEqual((await send(node.url, "POST", "/replicate", { body })).json.ignored, ["lock:1"]);
-  t.deepEqual([node, x, agreed].map(({ kv }) => kv.status().keys), [1, 1, 0]);
+  t.deepEqual(
+    [node, x, agreed].map(({ kv }) => kv.status().keys),
+    [1, 1, 0],
+  );
 });
 
 test("gRPC reaches remote keys, and tells a missing source from an unknown outcome", async (t) => {
   const { node, agreed, x } = await startRoutedNode(t);
   const store = grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore");
   const commands = grpcClient(t, node.port, "clusterpb.proto", "clusterpb.ClusterNode");
-  for (const [key, double] of [["lock:a", agreed], ["x", x]] as const) {
-    const run = (command: string, ...args: readonly string[]) => commands.call("RunCommand", { command, key, args: args.map((arg) => Buffer.from(arg)) });
+  for (const [key, double] of [
+    ["lock:a", agreed],
+    ["x", x],
+  ] as const) {
+    const run = (command: string, ...args: readonly string[]) =>
+      commands.call("RunCommand", { command, key, args: args.map((arg) => Buffer.from(arg)) });
     await run("HSET", "f", "1");
     t.is((await run("HDEL")).number, "1");
     t.is(double.kv.get(key), undefined);
     await store.call("Put", { key, value: "v" });
     t.regex((await run("HDEL")).error_message, /^WRONGTYPE/);
     t.is((await store.call("Get", { key })).versions[0].value, "v");
-    for (const [fault, code] of [["losesAnswers", grpcStatus.UNKNOWN], ["isDown", grpcStatus.UNAVAILABLE]] as const) {
+    for (const [fault, code] of [
+      ["losesAnswers", grpcStatus.UNKNOWN],
+      ["isDown", grpcStatus.UNAVAILABLE],
+    ] as const) {
       double[fault] = true;
       t.like(await t.throwsAsync(store.call("Put", { key, value: "w" })), { code });
       t.like(await t.throwsAsync(run("SET", "w")), { code });
@@ -216,7 +251,10 @@ test("the console and embedding programs reach remote keys", async (t) => {
   t.regex(await type("get lock:a"), /^Value: 6, VectorClock/);
   t.deepEqual(keysIn(await node.keys.list({ limit: 5 })), ["lock:a", "x"]);
   t.deepEqual(await node.keys.count({}), { count: 2, next: undefined });
-  t.deepEqual((await node.keys.read(["x", "b", "lock:a"])).values.map((value) => value && String(value.value)), ["1", undefined, "6"]);
+  t.deepEqual(
+    (await node.keys.read(["x", "b", "lock:a"])).values.map((value) => value && String(value.value)),
+    ["1", undefined, "6"],
+  );
   t.throws(() => node.kv.get("lock:a"), { code: "elsewhere" });
   agreed.isDown = true;
   t.is(await type("get lock:a"), "Error: member e1 does not answer");

@@ -49,7 +49,7 @@ test("MGET, MSET, EXISTS and DEL are split among sources, and listings cover all
   ]);
   t.is(x.kv.status().keys, 2);
   const scanned: Resp[] = [];
-  for (let cursor: string | undefined; cursor !== "0"; ) {
+  for (let cursor: string | undefined; cursor !== "0";) {
     const [next, keys] = itemsOf(await send("SCAN", cursor ?? "0", "COUNT", "2"));
     scanned.push(...itemsOf(keys!));
     cursor = shown(next!).slice(1);
@@ -65,10 +65,20 @@ test("MGET, MSET, EXISTS and DEL are split among sources, and listings cover all
 test("keys that cannot change together get CROSSSLOT, and nothing is written", async (t) => {
   const { node } = await startRoutedNode(t);
   const send = await connectResp(t, node.port);
-  for (const text of ["MSET lock:a 1 b 2", "MSETNX x 1 y 2", "RENAME a b", "MULTI; SET x 1; SET y 1; EXEC", "WATCH lock:a; MULTI; SET a 1; EXEC"])
+  for (const text of [
+    "MSET lock:a 1 b 2",
+    "MSETNX x 1 y 2",
+    "RENAME a b",
+    "MULTI; SET x 1; SET y 1; EXEC",
+    "WATCH lock:a; MULTI; SET a 1; EXEC",
+  ])
     t.regex((await pipeline(send, text)).at(-1)!, /^-CROSSSLOT /, text);
   const script = "redis.call('SET', KEYS[1], 1) redis.pcall('SET', ARGV[1], 1) return 1";
-  for (const [declared, other] of [["a", "x"], ["a", "lock:a"], ["lock:a", "a"]] as const)
+  for (const [declared, other] of [
+    ["a", "x"],
+    ["a", "lock:a"],
+    ["lock:a", "a"],
+  ] as const)
     t.regex(shown(await send("EVAL", script, "1", declared, other)), /^-CROSSSLOT /, `${declared} ${other}`);
   t.is(await send("DBSIZE"), ":0");
   t.deepEqual((await pipeline(send, "MULTI; SET a{x} 1; PING; RENAME a{x} b{x}; EXEC")).at(-1), "[+OK +PONG +OK]");
@@ -92,7 +102,7 @@ test("concurrent clients on two nodes each get their own count, and one of them 
   await Promise.all(clients.slice(0, 10).map((send) => send("INCR", "lock:alone")));
   t.is(agreed.calls.length, 20, "the clients of one node take turns, and never retry");
   const counts = await Promise.all(clients.map((send) => send("INCR", "lock:n")));
-  t.deepEqual(new Set(counts), new Set(clients.map((_, i) => `:${i + 1}`)));
+  t.deepEqual(counts.map(shown).sort(), clients.map((_, i) => `:${i + 1}`).sort());
   const locks = await Promise.all(clients.map((send, i) => send("SET", "lock:l", `${i}`, "NX", "GET")));
   t.is(locks.filter((reply) => reply === "nil $").length, 1);
 });
@@ -106,7 +116,10 @@ test("a transaction runs again if a key that it only read changes before the com
   t.deepEqual(await pipeline(send, "COPY lock:from lock:to; GET lock:to"), [":1", "$2"]);
 });
 
-for (const [key, holder] of [["lock:a", "agreed"], ["x", "x"]] as const) {
+for (const [key, holder] of [
+  ["lock:a", "agreed"],
+  ["x", "x"],
+] as const) {
   test(`WATCH, cached scripts and the order of a pipeline work for the key ${key}`, async (t) => {
     const { node, [holder]: double } = await startRoutedNode(t);
     const [send, other] = [await connectResp(t, node.port), await connectResp(t, node.port)];
@@ -165,7 +178,9 @@ test("a holder refuses forwarded keys that it does not store, and never forwards
   const { node, router, y } = await startRoutedNode(t);
   const holder = createCommandRunner({ kv: node.kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const run = async (...words: readonly string[]) =>
-    decodeForwardedReply(await holder.runForwarded(encodeForwarded({ commands: [words.map((word) => Buffer.from(word))], watched: undefined })));
+    decodeForwardedReply(
+      await holder.runForwarded(encodeForwarded({ commands: [words.map((word) => Buffer.from(word))], watched: undefined })),
+    );
   await t.throwsAsync(run("SET", "y", "1"), { code: "elsewhere" });
   t.regex(((await run("EVAL", "redis.call('SET', KEYS[1], 1) return redis.call('GET', 'y')", "1", "a")) as Error).message, /^CROSSSLOT /);
   t.deepEqual([y.calls, node.kv.get("a")], [[], undefined]);

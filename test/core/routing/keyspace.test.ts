@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import type { KeyRouter } from "../../../lib/core/interface/remote.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { combineRouters } from "../../../lib/core/routing/routers.ts";
 import { createRouting } from "../../../lib/server/routing.ts";
@@ -55,7 +57,10 @@ test("merged pages hold the same keys and folders, in the same order, as those o
   const property = fc.asyncProperty(anyKeys, fc.array(anyRange, { minLength: 4, maxLength: 4 }), async (keys, ranges) => {
     const { clock, whole, here, doubles } = await createStores();
     const places = new Map(keys.map(({ key, place }) => [key, doubles[place]]));
-    const keyspace = new Keyspace(here, routerOver(doubles, (key) => places.get(key)));
+    const keyspace = new Keyspace(
+      here,
+      routerOver(doubles, (key) => places.get(key)),
+    );
     const operations = keys.map(({ key, isExpired }) => put(key, isExpired ? { ttlMs: 1 } : {}));
     if (operations.length > 0) await Promise.all([whole.write(operations), keyspace.write(operations)]);
     clock.advance(10);
@@ -78,9 +83,15 @@ test("a pager reads a source at one revision, and does not fetch a page again th
   await here.write(["a", "b", "c", "d", "e", "f"].map((key) => put(key)));
   await kv.write(["x1", "x2", "x3"].map((key) => put(key)));
   const revisions: unknown[] = [];
-  const list: typeof source.list = async (options) => ({ ...(await source.list(options)), revision: `r${revisions.push(options.revision)}` });
+  const list: typeof source.list = async (options) => ({
+    ...(await source.list(options)),
+    revision: `r${revisions.push(options.revision)}`,
+  });
   const sources = [{ ...source, list }];
-  const keyspace = new Keyspace(here, routerOver([], () => undefined, { sources: () => sources }));
+  const keyspace = new Keyspace(
+    here,
+    routerOver([], () => undefined, { sources: () => sources }),
+  );
   t.is((await readAll(keyspace.pager({ limit: 2 }), 2)).keys.join(" "), "a b c d e f x1 x2 x3");
   t.deepEqual(revisions, [undefined, "r1"]);
 });
@@ -89,8 +100,14 @@ test("a merged page keeps its values when the storage reuses their memory", asyn
   const { here, doubles } = await createStores();
   await here.write([put("a")]);
   const memory = Buffer.from("1");
-  const kv = { ...here, list: () => ({ entries: [{ key: "a", value: Object.assign(here.get("a")!, { value: memory }) }], cursor: undefined }) };
-  const listing = new Keyspace(kv, routerOver(doubles, () => undefined)).list({ limit: 5 });
+  const kv = {
+    ...here,
+    list: () => ({ entries: [{ key: "a", value: Object.assign(here.get("a")!, { value: memory }) }], cursor: undefined }),
+  };
+  const listing = new Keyspace(
+    kv,
+    routerOver(doubles, () => undefined),
+  ).list({ limit: 5 });
   memory.write("2");
   t.is(String((await listing).entries[0]!.value.value), "1");
 });
@@ -98,14 +115,33 @@ test("a merged page keeps its values when the storage reuses their memory", asyn
 test("a request follows a key that has moved, and gives up if nobody takes it", async (t) => {
   const { here, doubles } = await createStores();
   let [holder] = doubles;
-  const keyspace = new Keyspace(here, routerOver(doubles, () => holder));
+  const keyspace = new Keyspace(
+    here,
+    routerOver(doubles, () => holder),
+  );
   doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
   await keyspace.write([put("k")]);
   holder = doubles[0];
   t.truthy(await keyspace.get("k"));
-  t.deepEqual([doubles[0].calls, doubles[1].calls], [["write", "read"], ["write", "read"]]);
+  t.deepEqual(
+    [doubles[0].calls, doubles[1].calls],
+    [
+      ["write", "read"],
+      ["write", "read"],
+    ],
+  );
   doubles[1].before = doubles[0].before;
   await t.throwsAsync(keyspace.write([put("k")]), { code: "elsewhere" });
+});
+
+test("an increment is not repeated when its key moves just after the write", async (t) => {
+  const { here, doubles } = await createStores();
+  const router = routerOver(doubles, (key) => (here.get(key) === undefined ? undefined : doubles[0]));
+  const { kv, keyspace } = createRouting(here, [router]);
+  await t.throwsAsync(keyspace.write([{ key: "a", value: undefined, increment: 1 }], { withValues: true }), { code: "unknown-outcome" });
+  const runner = createCommandRunner({ kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  await t.throwsAsync(runner.run("INCR", ["b"]), { message: /^UNKNOWN / });
+  t.deepEqual(doubles[0].calls, []);
 });
 
 test("local keys are read without a promise, and the local Kv refuses all others", async (t) => {
@@ -118,7 +154,10 @@ test("local keys are read without a promise, and the local Kv refuses all others
   await t.throwsAsync(kv.write([put("b"), put("x")]), { code: "elsewhere" });
   t.is(kv.get("b"), undefined);
   const errors = await kv.writeEach([put("x"), put("b"), put("")]);
-  t.deepEqual(errors?.map((error) => error?.code), ["elsewhere", undefined, "invalid"]);
+  t.deepEqual(
+    errors?.map((error) => error?.code),
+    ["elsewhere", undefined, "invalid"],
+  );
   t.is(createRouting(here, [undefined]).kv, here);
 });
 

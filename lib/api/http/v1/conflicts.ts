@@ -36,10 +36,10 @@ export function createConflicts({ keyspace }: OperationDeps): Operation {
     handle({ query: { prefix, limit, cursor: given } }) {
       const after = given === undefined ? {} : { after: decodeCursor(given, prefix) };
       return andThen(keyspace.conflicts({ prefix, limit, bytesMax: PAGE_BYTES, ...after }), (listing) => {
-      const conflicts = listing.entries.map(({ key, value: { siblings, rule, token } }) => ({ key, siblings, rule, token }));
-      const next = listing.cursor === undefined ? undefined : encodeCursor(listing.cursor, prefix);
-      return json(JSON.stringify({ conflicts, cursor: next }));
-});
+        const conflicts = listing.entries.map(({ key, value: { siblings, rule, token } }) => ({ key, siblings, rule, token }));
+        const next = listing.cursor === undefined ? undefined : encodeCursor(listing.cursor, prefix);
+        return json(JSON.stringify({ conflicts, cursor: next }));
+      });
     },
   });
 }

@@ -82,12 +82,12 @@ export function createList({ keyspace }: OperationDeps): Operation {
       const scope = scopeOf(range);
       const after = given === undefined ? {} : { after: decodeCursor(given, scope) };
       return andThen(keyspace.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after }), (listing) => {
-      const entries = listing.entries.map(({ key, value }) => entryText(key, value, values));
-      const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
-      const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;
-      const waiting = listing.waiting === undefined ? "" : `,"waiting":${JSON.stringify(listing.waiting)}`;
-      return json(`{"entries":[${entries.join(",\n")}]${folders}${next}${waiting}}`);
-});
+        const entries = listing.entries.map(({ key, value }) => entryText(key, value, values));
+        const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
+        const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;
+        const waiting = listing.waiting === undefined ? "" : `,"waiting":${JSON.stringify(listing.waiting)}`;
+        return json(`{"entries":[${entries.join(",\n")}]${folders}${next}${waiting}}`);
+      });
     },
   });
 }

@@ -89,11 +89,11 @@ function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefin
 }
 
 function linesOf(page: KvListing, reader: KeyReader): Chunk {
-    const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
-    for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
-    // A client resumes after the last key that it received, so lost keys must be in order too.
-    if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
-    return { text: lines.map(({ line }) => line).join(""), isLast: page.cursor === undefined };
+  const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
+  for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
+  // A client resumes after the last key that it received, so lost keys must be in order too.
+  if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
+  return { text: lines.map(({ line }) => line).join(""), isLast: page.cursor === undefined };
 }
 
 function hasSiblingLines({ siblings, rule }: KvValue): boolean {
