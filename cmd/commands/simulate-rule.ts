@@ -1,8 +1,9 @@
 /** `concord simulate --rule`: tests a student's merge rule in the simulator and explains a failure step by step. */
+import { existsSync, realpathSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { judge, type Verdict } from "../../lib/sim/rule/judge.ts";
-import { ruleIn, type MergeRule } from "../../lib/sim/rule/rule.ts";
+import { ruleIn, type Held, type MergeRule } from "../../lib/sim/rule/rule.ts";
 import { formatStory } from "../../lib/sim/rule/story.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { printable, type Output } from "../cli/terminal.ts";
@@ -13,8 +14,34 @@ export const SCHEDULES = 500;
 /** Rejects with a Failure if the file is missing, cannot be loaded, or does not export a merge rule. */
 export async function loadRule(file: string): Promise<MergeRule> {
   const rule = await importFile(file).then(ruleIn);
-  if (typeof rule !== "string") return rule;
+  if (typeof rule !== "string") return withLocations(rule, file);
   throw usageFailure(`--rule=${file} is not a merge rule: ${rule}; start from examples/11-your-own-merge-rule/rule.ts`);
+}
+
+/** Adds the place in the student's file to each error that the rule throws. */
+function withLocations(rule: MergeRule, file: string): MergeRule {
+  const run = (call: () => Held): Held => {
+    try {
+      return call();
+    } catch (error) {
+      if (error instanceof Error) error.message += locationIn(error, file);
+      throw error;
+    }
+  };
+  return {
+    NOTHING: rule.NOTHING,
+    write: (held, entry) => run(() => rule.write(held, entry)),
+    remove: (held, key, dot) => run(() => rule.remove(held, key, dot)),
+    merge: (mine, theirs) => run(() => rule.merge(mine, theirs)),
+  };
+}
+
+/** The innermost stack frame in the file, such as " (data/rule.ts, line 38)". A frame names a file by its path or its URL. */
+function locationIn({ stack = "" }: Error, file: string): string {
+  const path = existsSync(file) ? realpathSync(file) : resolve(file);
+  const frames = stack.split("\n").filter((line) => /^\s+at /.test(line) && (line.includes(path) || line.includes(pathToFileURL(path).href)));
+  const line = /:(\d+):\d+\)?$/.exec(frames[0] ?? "")?.[1];
+  return line === undefined ? "" : ` (${file}, line ${line})`;
 }
 
 async function importFile(file: string): Promise<Readonly<Record<string, unknown>>> {
@@ -29,7 +56,7 @@ async function importFile(file: string): Promise<Readonly<Record<string, unknown
       );
     throw new Failure(
       EXIT.usage,
-      `--rule=${file} cannot be loaded: ${error instanceof Error ? `${error.name}: ${message}` : String(error)}`,
+      `--rule=${file} cannot be loaded: ${error instanceof Error ? `${error.name}: ${message}${locationIn(error, file)}` : String(error)}`,
     );
   }
 }

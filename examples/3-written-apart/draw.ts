@@ -38,7 +38,7 @@ async function fetchWhy(port: string, key: string): Promise<Why> {
 
 function stateOf(dot: string, { writes: held, gone }: Why): State {
   if (held.some((write) => write.dot === dot)) return "holds it";
-  return gone.some((write) => write.dot === dot) ? "had it" : "never heard of it";
+  return gone.some((write) => write.dot === dot) ? "had it" : "has not seen it";
 }
 
 /** Replaces each 16-digit identity with a letter. */

@@ -1,5 +1,5 @@
 /** Draws the lesson's picture as a self-contained SVG: one row per write, with its state at each node and an arrow for what is sent. */
-export type State = "holds it" | "had it" | "never heard of it";
+export type State = "holds it" | "had it" | "has not seen it";
 
 export interface Write {
   readonly key: string;
@@ -12,10 +12,10 @@ export interface Write {
 
 const FATES: Readonly<Record<string, string>> = {
   "holds it, holds it": "stays",
-  "holds it, never heard of it": "stays, and is copied",
-  "never heard of it, holds it": "stays, and is copied",
-  "had it, holds it": "goes",
-  "holds it, had it": "goes",
+  "holds it, has not seen it": "stays, and is copied",
+  "has not seen it, holds it": "stays, and is copied",
+  "had it, holds it": "is removed",
+  "holds it, had it": "is removed",
 };
 
 /** What happens to the write when the nodes merge. */
@@ -76,7 +76,7 @@ function row(write: Write, y: number): string[] {
   const fate = fateOf(write);
   const isRemoved = !fate.startsWith("stays");
   return [
-    `<text${isRemoved ? ' class="goes"' : ""} x="${TEXT}" y="${y + 5}">${key} = ${text(value)}</text>`,
+    `<text${isRemoved ? ' class="is removed"' : ""} x="${TEXT}" y="${y + 5}">${key} = ${text(value)}</text>`,
     `<text class="small" x="${LEFT - 80}" y="${y + 5}">${dot}</text>`,
     ...arrow(states, y),
     ...circle(states[0], LEFT, y),
@@ -85,7 +85,7 @@ function row(write: Write, y: number): string[] {
   ];
 }
 
-const CLASSES: Readonly<Record<State, string>> = { "holds it": "holds", "had it": "had", "never heard of it": "never" };
+const CLASSES: Readonly<Record<State, string>> = { "holds it": "holds", "had it": "had", "has not seen it": "never" };
 
 function circle(state: State, x: number, y: number): string[] {
   const shape = `<circle class="${CLASSES[state]}" cx="${x}" cy="${y}" r="${RADIUS}"/>`;
@@ -95,7 +95,7 @@ function circle(state: State, x: number, y: number): string[] {
 
 /** A value travels to the node that has never seen it. A removal travels to the node that still has the value. */
 function arrow(states: Write["states"], y: number): string[] {
-  const isCopied = states.includes("never heard of it");
+  const isCopied = states.includes("has not seen it");
   if (!states.includes("holds it") || states[0] === states[1]) return [];
   const isFromLeft = (states[0] === "holds it") === isCopied;
   const [from, to, back] = isFromLeft ? [LEFT + 18, RIGHT - 18, -8] : [RIGHT - 18, LEFT + 18, 8];
@@ -106,7 +106,7 @@ function legend(y: number): string[] {
   const states: readonly (readonly [State, string, number])[] = [
     ["holds it", "holds it", TEXT],
     ["had it", "had it: it was replaced or deleted", TEXT + 120],
-    ["never heard of it", "has never heard of it", TEXT + 380],
+    ["has not seen it", "has not seen it", TEXT + 380],
   ];
   return states.flatMap(([state, words, x]) => [
     ...circle(state, x + RADIUS, y),

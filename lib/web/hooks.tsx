@@ -1,7 +1,11 @@
 /** Shared hooks: the current route, polling, element width and the clock. */
+import { createContext } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { jsonOf, type ApiClient, type ApiFailure } from "./request.ts";
 import type { NodeReport } from "./status.ts";
+
+/** One client per node, if `concord up` serves the page. A node's own page can reach only that node. */
+export const AllClients = createContext<readonly ApiClient[]>([]);
 
 /** Default polling interval. */
 const POLL_MS = 2_000;

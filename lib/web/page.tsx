@@ -2,13 +2,13 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { createApiClient, jsonOf, type ApiClient } from "./request.ts";
-import { hrefOf, useNow, useRoute, useStatus, type Polled } from "./hooks.tsx";
+import { AllClients, hrefOf, useNow, useRoute, useStatus, type Polled } from "./hooks.tsx";
 import { KeysView } from "./keys/keys-view.tsx";
 import { HashBadge } from "./components.tsx";
 import { fingerprintsOf } from "./fingerprint.ts";
 import { RunView } from "./run/run-view.tsx";
 import { SeeView } from "./see/see-view.tsx";
-import type { ClusterSnapshot } from "./see/story.ts";
+import type { ClusterSnapshot } from "./see/cluster.ts";
 import { duration } from "./format.ts";
 
 const VIEWS = [
@@ -39,7 +39,11 @@ function ClusterPage({ client, cluster: { nodes } }: { readonly client: ApiClien
       ))}
     </select>
   );
-  return <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} />} />;
+  return (
+    <AllClients.Provider value={clients}>
+      <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} />} />
+    </AllClients.Provider>
+  );
 }
 
 interface FrameProps {

@@ -63,6 +63,7 @@ function viewWith(
   return {
     nodes: names.map((name) => ({ name, address: name, state: "up" })),
     why: async (key) => ({ key, because: "", writes: [], gone: [], holders: [], ...keys[key] }),
+    whyAt: () => Promise.reject(new Error("only the first node is known")),
     read: async (key) => read[key] && { ttl: undefined, ...read[key] },
     count: async () => 0,
     startedMs: () => NOW_MS - 10_000,
@@ -84,15 +85,15 @@ const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
   [
     THREE_NODES[0]!,
     viewWith({ me: { writes: [writeAt("node2")], holders: away } }),
-    "node2 cannot be reached: start stopped nodes and reconnect cut links",
+    "node2 cannot be reached: join the cut links and start the stopped nodes first",
   ],
   [THREE_NODES[1]!, viewWith({}), "user never existed: write it, then delete it"],
   [A_NODE_DIES[0]!, viewWith({ alone: { writes: [writeAt("node1")] } }), "no node has started since alone was written"],
-  [WRITTEN_APART[0]!, viewWith({}), "size does not exist: the deletion had seen the change, so it removed it"],
+  [WRITTEN_APART[0]!, viewWith({}), "size does not exist: write it again, then cut the link before you delete and change it"],
   [
     WRITTEN_APART[1]!,
     viewWith({ drink: { value: "tea", writes: [writeAt("node1")] } }),
-    "drink was written only once: write it on the other side too, before you join the link",
+    "drink has only one write: cut the link, write it on both sides, and then join the link",
   ],
   [
     CONFLICTS[1]!,

@@ -18,11 +18,11 @@ function isSame(one: Entry, other: Entry): boolean {
 const BROKEN: Readonly<Record<string, readonly [MergeRule, RegExp]>> = {
   "union of both sides": [
     starterRule,
-    /^node\d holds \w+ = \w+ again\. It was written in \d and (replaced|deleted) in \d, and node\d knew of that\.$/,
+    /^node\d holds \w+ = \w+ again\. It was written in step \d and (replaced|deleted) in step \d, and node\d had seen that\.$/,
   ],
   "local side only": [
     { ...starterRule, merge: (mine) => mine },
-    /^node\d has lost \w+ = \w+\. It was written in \d, and no later write replaced/,
+    /^node\d has lost \w+ = \w+\. It was written in step \d, and no later write replaced/,
   ],
   "remote side only": [{ ...starterRule, merge: (_, theirs) => theirs }, /^node\d has lost/],
   "highest counter wins": [
@@ -38,7 +38,7 @@ const BROKEN: Readonly<Record<string, readonly [MergeRule, RegExp]>> = {
   ],
   concatenation: [
     { ...starterRule, merge: (mine, theirs) => ({ entries: [...mine.entries, ...theirs.entries] }) },
-    /^node\d holds \w+ = \w+ twice\. It was written once, in \d\.$/,
+    /^node\d holds \w+ = \w+ twice\. It was written once, in step \d\.$/,
   ],
   "invents a value": [
     { ...starterRule, merge: (mine) => ({ entries: [...mine.entries, { key: "door", value: "open", dot: { by: "x", count: 1 } }] }) },

@@ -40,7 +40,7 @@ export async function openPage(t: ExecutionContext, url: string): Promise<Opened
   return { page, faults };
 }
 
-async function openBrowser(): Promise<BrowserContext> {
+export async function openBrowser(): Promise<BrowserContext> {
   // Chromium's sandbox does not work as root.
   const flags = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
   const started = await chromium.launch({ executablePath: findBrowser(), args: [...QUIET, "--no-first-run", ...flags], timeout: WAIT_MS });

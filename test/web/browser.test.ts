@@ -5,8 +5,6 @@ import { createServer } from "node:http";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import type { Page } from "playwright-core";
-import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
-import { startPageServer } from "../../cmd/commands/up/server.ts";
 import type { NodeStatus } from "../../lib/client/sdk/client.ts";
 import { createNode } from "../../lib/index.ts";
 import { freeRange, keepLines, plainEnvironment, waitFor } from "../e2e/support.ts";
@@ -375,23 +373,26 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
       return undefined;
     });
   const card = (name: string) => page.getByRole("region", { name, exact: true });
-  const words = () => page.locator(".node .word").allTextContents();
+  const words = () => page.locator(".hub .word").allTextContents();
   const put = async (value: string, at: string): Promise<void> => {
     await page.getByRole("textbox", { name: "Value" }).fill(value);
     await page.getByLabel("At", { exact: true }).selectOption(`at ${at}`);
     await button(page, "Write").click();
   };
-  await shows("Equal hashes: the nodes hold the same data.");
+  await shows("Same picture, same data: the nodes agree.");
   await reachByKeyboard(t, page, [
-    ...["Stop node1", "Pause node2", "Wipe disk", "Cut the link between node1 and node2", "Key", "Value", "At", "Write", "Delete"],
+    ...["Stop node1", "Pause node2", "Wipe disk", "Cut the link between node1 and node2", "Key", "Value", "At", "Write", "Delete", "Quiz"],
   ]);
   // Two writes in quick succession are shown as separate steps.
   await page.evaluate(RECORD_SENTENCES);
   for (const key of ["pear", "plum"])
     await fetch(`http://localhost:${port}/store`, { method: "POST", body: JSON.stringify({ key, value: 1 }) });
   await shows("node1 writes plum = 1.");
-  const sentences = ["Equal hashes: the nodes hold the same data.", "node1 writes pear = 1.", "node1 writes plum = 1."];
-  t.deepEqual(await page.evaluate<string[]>("window.sentences"), sentences);
+  const sentences = ["Same picture, same data: the nodes agree.", "node1 writes pear = 1.", "node1 writes plum = 1."];
+  // On a busy machine a repair may overtake a push, and is then shown too.
+  const said = await page.evaluate<string[]>("window.sentences");
+  t.deepEqual([said[0], ...said.filter((sentence) => sentence.includes(" writes "))], sentences);
+  await page.getByLabel("Quiz").check();
   await put("<b>1</b>", "node1");
   await advanceTo('node1 writes apple = "<b>1</b>".');
   await shows("sent to node2 at once");
@@ -418,12 +419,13 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await advanceTo("apple has 2 values");
   const [one, other] = await words();
   t.is(one, other);
+  t.is(await page.locator(".node .conflict").count(), 2);
 
   // Step back to when the nodes differed, then return to the present.
   for (let steps = 0; steps < 20 && !(await say.textContent())!.includes("apple = 8"); steps++) await button(page, "One step back").click();
   t.deepEqual(await words(), apart);
   await slider.press("Home");
-  await shows("Equal hashes: the nodes hold the same data.");
+  await shows("Same picture, same data: the nodes agree.");
   t.true(await button(page, "One step back").isDisabled());
   await button(page, "Play").click();
   await shows("node1 writes pear");
@@ -432,12 +434,19 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await slider.press("Home");
   await button(page, "One step forward").click();
   await shows("node1 writes pear");
-  await button(page, "One step forward").click();
-  await shows("node1 writes plum");
+  await advanceTo("node1 writes plum");
   await button(page, "Now").click();
   await shows("apple has 2 values");
   await button(page, "Replay").click();
   await shows("are connected again");
+
+  // Each node knows one branch of the history, and the page shows both.
+  await page.getByRole("link", { name: "Keys" }).click();
+  await page.getByRole("treeitem", { name: /^apple/ }).click();
+  await page.locator(".history .line").nth(1).waitFor({ state: "attached" });
+  await page.getByRole("link", { name: "See" }).click();
+  await page.getByLabel("Quiz").check();
+  await page.getByLabel("At", { exact: true }).selectOption("at node2");
 
   await button(page, "Stop node2").click();
   await button(page, "Just do it").click();
@@ -448,9 +457,9 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await button(page, "Delete").click();
   await advanceTo("node1 deletes apple.");
   await button(page, "Start node2").click();
-  await button(page, "apple is deleted on node2 too").click();
-  await button(page, "Now see it happen").click();
-  await advanceTo("Equal hashes again");
+  await page.getByText("node2 has missed some writes.").waitFor();
+  await button(page, "Just do it").click();
+  await advanceTo("Same picture again");
 
   await button(page, "Pause node2").click();
   await advanceTo("node2 is paused");
@@ -462,47 +471,14 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await button(page, "Now see it happen").click();
   // Wait for this step first, because the previous sentence was also "node2 is up."
   await advanceTo("node2 has lost its disk.");
+  await card("node2").getByText("empty").waitFor();
+  await advanceTo("node2 starts empty.");
   await advanceTo("node2 is up.");
+  await advanceTo("node2 asks node1: I have seen nothing.");
+  await advanceTo("node1 sends what node2 has not seen");
   await page.getByRole("link", { name: "Keys" }).click();
   await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
   await page.getByText("2 keys on this node").waitFor();
-  t.deepEqual(faults, []);
-});
-
-test.serial("with too many nodes to draw the links, one node's links are shown as a list", async (t) => {
-  const nodes = (await startCluster(t, 7)).toSorted((a, b) => a.port - b.port);
-  const plans = nodes.map(({ port, address }, at) => {
-    return { name: `node${at + 1}`, port, url: address, folder: undefined, argv: [], commandLine: "" };
-  });
-  const cuts = new Map<string, readonly number[]>();
-  // The nodes run in this process and never exit.
-  const stays = { pid: process.pid, listening: Promise.resolve(), ended: new Promise<never>(() => undefined), hasEnded: false };
-  const supervisor = createSupervisor({
-    plans,
-    start: (plan) => ({ ...stays, plan, kill: () => false, cut: (ports) => void cuts.set(plan.name, ports) }),
-    stop: () => Promise.resolve(),
-    onLost: () => undefined,
-  });
-  const server = await startPageServer(supervisor, 0, t.log);
-  t.teardown(() => server.close());
-  const { page, faults } = await openPage(t, server.url);
-  await page.getByLabel("Links of").selectOption("node7");
-  await button(page, "Cut node2").click();
-  await button(page, "Join node2").waitFor();
-  t.deepEqual([cuts.get("node7"), cuts.get("node2")], [[plans[1]!.port], [plans[6]!.port]]);
-  await button(page, "Join node2").click();
-  await button(page, "Cut node2").waitFor();
-  t.deepEqual([cuts.get("node7"), cuts.get("node2")], [[], []]);
-
-  // Overflow the step history. The view jumps to the end and continues step by step from there.
-  const toggleLink = (times: number): void => {
-    for (let i = 0; i < times; i++) supervisor.setWire("node1-node2", i % 2 === 0 ? "cut" : "join");
-  };
-  toggleLink(600);
-  await page.locator('input[max="499"]').waitFor();
-  await button(page, "Replay").waitFor();
-  toggleLink(4);
-  await button(page, "Pause").waitFor();
   t.deepEqual(faults, []);
 });
 

@@ -5,24 +5,12 @@ import test from "ava";
 import fc from "fast-check";
 import { curlOf } from "../../lib/web/curl.ts";
 import { differencesIn } from "../../lib/web/keys/difference.ts";
-import { drawingOf } from "../../lib/web/keys/history.ts";
+import { drawingOf, withHistoryOf } from "../../lib/web/keys/history.ts";
 import { jsonErrorIn, prettyPrint } from "../../lib/web/keys/json-format.ts";
 import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "../../lib/web/keys/rows.ts";
 import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
 import { findingsIn } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
-import { guessFor } from "../../lib/web/see/guesses.ts";
-import { edgeTowards, overlap, placeButtons, ringOf, type Place } from "../../lib/web/see/layout.ts";
-import { describeStep } from "../../lib/web/see/describe.ts";
-import {
-  beginStory,
-  differingKeys,
-  addEvent,
-  type ClusterEvent,
-  type ClusterSnapshot,
-  type NodeSnapshot,
-  type Story,
-} from "../../lib/web/see/story.ts";
 import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
@@ -149,6 +137,17 @@ test("the history graph infers a delete from a write that is neither current nor
   );
 });
 
+test("the histories of both sides of a partition combine into two branches", (t) => {
+  const write = (dot: string, second: number) => ({ dot, node: dot[0]!, time: `2026-12-01T12:00:0${second}.000Z` });
+  const replacedBy = (...by: string[]) => ({ because: "", holders: [], writes: [write("c:1", 3), write("a:2", 2)], gone: [{ ...write("a:1", 1), by }] });
+  const { lines } = drawingOf(withHistoryOf(replacedBy("a:2"), [replacedBy("c:1"), replacedBy("b:1")]));
+  t.deepEqual(
+    lines.map(({ from, to }) => `${from.dot} ${to.dot}`),
+    ["a:1 a:2", "a:1 c:1"],
+    "b:1 has not reached this node",
+  );
+});
+
 test("fingerprints are deterministic, and differ in colour and word when shown together", (t) => {
   holds(
     t,
@@ -236,179 +235,6 @@ test("findings include their cause, and serious ones come first", (t) => {
   t.regex(findings[1]!.text, /^Connection refused\. Start it again/);
   t.is(findings[2]!.text, "A repair is running: 41,200 of about 68,000 entries received, 6.6 MB.");
   t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
-});
-
-/** The state that `concord up` reports for a node with these keys. */
-function holding(name: string, keys: Readonly<Record<string, string>>, seen: string): Partial<NodeSnapshot> {
-  const shown = Object.entries(keys).map(([key, value]) => {
-    const values = value.split("|").map((one) => {
-      const [text = "", dot = ""] = one.split("/");
-      return { text, dot, node: "" };
-    });
-    return { key, values };
-  });
-  return { hash: JSON.stringify(keys), keys: shown.length, seen, shown, letter: name.slice(-1) };
-}
-
-function addEvents(story: Story, ...events: readonly (readonly [event: string, data: ClusterEvent["data"]])[]): Story {
-  return events.reduce((before, [event, data], at) => addEvent(before, { id: `${before.steps.length}-${at}`, event, data }), story);
-}
-
-const store = (name: string, keys: Readonly<Record<string, string>>, seen: string) =>
-  ["store", { node: name, changed: ["k"], change: { nodes: { [name]: holding(name, keys, seen) } } }] as const;
-
-test("events are grouped into steps: a write, a partition and a repair", (t) => {
-  const nodes = ["na", "nb"].map((name) => ({ name, api: "", url: "", state: "up", ours: true, ...holding(name, {}, "") }) as NodeSnapshot);
-  const between = ["na", "nb"] as const;
-  let story = beginStory({ nodes, wires: { "na-nb": { cut: false } } });
-  const push = { from: "na", to: "nb", arrives: true, puts: ["k"], deletes: [] };
-  story = addEvents(
-    story,
-    ["ping", { from: "na", to: "nb", quiet: true }],
-    ["push", push],
-    store("na", { k: "1/a1" }, "a1"),
-    store("nb", { k: "1/a1" }, "a1"),
-    ["push-ack", { from: "nb", to: "na" }],
-  );
-  story = addEvents(story, ["wire", { between, cut: true, change: { wires: { "na-nb": { cut: true } } } }]);
-  story = addEvents(story, store("na", { k: "2/a2" }, "a1–2"), ["push", { ...push, arrives: false }], store("nb", { k: "3/b1" }, "a1 b1"));
-  t.is(
-    guessFor({ wire: "na-nb", does: "join" }, story.steps.at(-1)!.after)!.question,
-    "k is 2 at na and 3 at nb. What happens when they reconnect?",
-  );
-  story = addEvents(
-    story,
-    ["wire", { between, cut: false }],
-    ["pong", { from: "nb", to: "na", same: false }],
-    ["repair-request", { from: "na", to: "nb", seen: "a1–2" }],
-  );
-  story = addEvents(
-    story,
-    ["repair-answer", { from: "nb", to: "na", entries: 1, puts: ["k"], deletes: [] }],
-    store("na", { k: "3/b1|2/a2" }, "a1–2 b1"),
-    store("nb", { k: "3/b1|2/a2" }, "a1–2 b1"),
-  );
-  t.deepEqual(
-    story.steps.map((step) => describeStep(step).what),
-    [
-      "Equal hashes: the nodes hold the same data.",
-      "na writes k = 1.",
-      "The link between na and nb is cut.",
-      "na writes k = 2.",
-      "nb writes k = 3.",
-      "na and nb are connected again.",
-      "nb and na ping each other: their hashes differ.",
-      "na asks nb: I have seen a1–2. What is new?",
-      "nb sends what na has not seen: k.",
-      "Equal hashes again: all running nodes hold the same data.",
-    ],
-  );
-  t.regex(describeStep(story.steps.at(-1)!).why, /^k has 2 values/);
-  t.deepEqual(
-    story.steps[1]!.messages.map(({ label }) => label),
-    ["+k", "✓"],
-  );
-  t.deepEqual(
-    story.steps[1]!.before.nodes.map(({ keys }) => keys),
-    [1, 0],
-    "at first only the writer has it",
-  );
-  t.deepEqual(
-    story.quiet.map(({ label }) => label),
-    ["="],
-  );
-});
-
-test("a write's description accounts for cut links and stopped nodes", (t) => {
-  const whyOf = (names: readonly string[], cut: boolean, state: NodeSnapshot["state"] = "up"): string => {
-    const nodes = names.map((name): NodeSnapshot => {
-      return { name, api: "", url: "", state: name === "nc" ? state : "up", ours: true, letter: name };
-    });
-    const after = { nodes, wires: { "na-nb": { cut: false }, "na-nc": { cut }, "nb-nc": { cut: true } } };
-    const message = { id: "1", from: "na", to: "nb", label: "+k", kind: "data", arrives: true, isAnswer: false } as const;
-    return describeStep({ id: "1", kind: "write", data: { from: "na", puts: ["k"] }, messages: [message], before: after, after }).why;
-  };
-  t.regex(whyOf(["na", "nb", "nc"], false), /sent to the others at once/);
-  t.regex(whyOf(["na", "nb", "nc"], true), /sent to the reachable nodes/);
-  t.regex(whyOf(["na", "nb", "nc"], false, "stopped"), /sent to the reachable nodes/);
-  t.regex(whyOf(["na", "nb"], false), /sent to nb at once/);
-  t.notRegex(whyOf(["na"], false), /No peer is reachable/, "there are no peers");
-});
-
-test("keys that differ between nodes are identified", (t) => {
-  const nodes = [
-    holding("na", { a: "1/a1", b: "2/a2", c: "3/a3" }, ""),
-    holding("nb", { a: "1/a1", b: "9/b1", d: "4/b2" }, ""),
-  ] as NodeSnapshot[];
-  t.deepEqual([...differingKeys({ nodes, wires: {} })].sort(), ["b", "c", "d"]);
-});
-
-test("with up to six nodes, link buttons do not overlap, and no link on a ring passes behind a node", (t) => {
-  const half = { w: 27, h: 17 };
-  const rows = [0, 1, 2, 3].map((i): Place => ({ x: 205 + 486 * (i % 2), y: 120 + 316 * Math.floor(i / 2), w: 183, h: 120 }));
-  const ring = (count: number): Place[] => ringOf(count).map(({ x, y }) => ({ x: 121 + 608 * x, y: 92 + 420 * y, w: 121, h: 92 }));
-  for (const cards of [rows.slice(0, 2), rows.slice(0, 3), rows, ring(5), ring(6)]) {
-    const pairs = cards.flatMap((one, i) => cards.slice(i + 1).map((other) => [one, other] as const));
-    const wires = pairs.map(([one, other]) => [edgeTowards(one, other), edgeTowards(other, one)] as const);
-    const buttons = placeButtons(wires, cards, half).map((at) => ({ ...at, ...half }));
-    const meeting = buttons.filter((one, i) => buttons.some((other, at) => at !== i && overlap(one, other)));
-    t.deepEqual(meeting, [], `${cards.length} nodes`);
-    if (cards.length < 5) continue;
-    for (const [i, [from, to]] of wires.entries()) {
-      const others = cards.filter((card) => !pairs[i]!.includes(card));
-      const points = [0.1, 0.3, 0.5, 0.7, 0.9].map((share) => ({
-        x: from.x + (to.x - from.x) * share,
-        y: from.y + (to.y - from.y) * share,
-        w: 0,
-        h: 0,
-      }));
-      t.false(
-        points.some((point) => others.some((card) => overlap(point, card))),
-        `wire ${i} of ${cards.length} nodes`,
-      );
-    }
-  }
-});
-
-test("a key missing from a truncated listing is not described as deleted", (t) => {
-  const descriptionOf = (keys: number, changed: readonly string[]): string => {
-    const writer = { ...holding("n", { a: "1/a1", b: "2/a2" }, "a1–9"), name: "n", state: "up", keys } as NodeSnapshot;
-    const after = { nodes: [writer], wires: {} };
-    return describeStep({ id: "1", kind: "write", data: { node: "n", changed }, messages: [], before: after, after }).what;
-  };
-  t.is(descriptionOf(2, ["b", "x"]), "n writes b = 2 and deletes x.");
-  t.is(descriptionOf(300, ["b", "x", "y"]), "n writes b = 2 and changes x and y.");
-});
-
-test("quiz questions appear for surprising outcomes and use the nodes' own keys", (t) => {
-  const nodes = [holding("na", { a: "1/a1" }, "a1"), holding("nb", { a: "1/a1", b: "2/b1" }, "")].map((held, at) => {
-    return { ...held, name: at === 0 ? "na" : "nb", state: at === 0 ? "stopped" : "up" } as NodeSnapshot;
-  });
-  const cluster = { nodes, wires: { "na-nb": { cut: false } } };
-  const questionFor = (does: "start" | "wipe" | "stop", its = "na", of: ClusterSnapshot = cluster) =>
-    guessFor({ node: its, does }, of)?.question;
-  t.is(questionFor("start"), "na has missed some writes. What must be sent when it is back?");
-  const without = { ...cluster, nodes: [nodes[0]!, { ...nodes[1]!, ...holding("nb", {}, "") }] };
-  t.is(questionFor("start", "na", without), "na still has a. The others have deleted it. What happens when na is back?");
-  t.is(questionFor("wipe"), "na will come back empty. What happens to the data of the others?");
-  t.is(questionFor("stop", "nb"), undefined, "no node would be left to accept a write");
-  t.is(guessFor({ wire: "na-nb", does: "cut" }, cluster), undefined);
-});
-
-test("long keys and values are truncated in descriptions", (t) => {
-  const [key, text] = ["k".repeat(500), `"${"v".repeat(5_000)}"`];
-  const writer = {
-    name: "n",
-    api: "n/",
-    url: "",
-    state: "up",
-    ours: true,
-    letter: "a",
-    shown: [{ key, values: [{ text, dot: "a1", node: "n" }] }],
-  } as const;
-  const state = { nodes: [writer], wires: {} };
-  const step = { id: "1", kind: "write", data: { from: "n", puts: [key] }, messages: [], before: state, after: state } as const;
-  t.is(describeStep(step).what, `n writes ${"k".repeat(28)}… = "${"v".repeat(27)}….`);
 });
 
 test("durations, sizes and names are formatted for display", (t) => {

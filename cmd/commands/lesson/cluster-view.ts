@@ -11,6 +11,8 @@ export interface ClusterView {
   /** The queried node comes first. */
   readonly nodes: readonly ClusterNode[];
   readonly why: (key: string) => Promise<Why>;
+  /** The same question, put to the node with this address. Each node knows only the replacements that it performed itself. */
+  readonly whyAt: (address: string, key: string) => Promise<Why>;
   /** The key's value and its remaining TTL in seconds. */
   readonly read: (key: string) => Promise<{ readonly value: unknown; readonly ttl: number | undefined } | undefined>;
   readonly count: (prefix: string) => Promise<number>;
@@ -18,12 +20,17 @@ export interface ClusterView {
   readonly startedMs: (node: ClusterNode) => number | undefined;
 }
 
-export async function viewOf(client: Client): Promise<ClusterView> {
-  const getJson = async (path: string): Promise<unknown> => JSON.parse((await client.request("GET", path)).text);
+/** Runs `use` with a client for another node. */
+type WithNode = <T>(address: string, use: (client: Client) => Promise<T>) => Promise<T>;
+
+export async function viewOf(client: Client, withNode: WithNode): Promise<ClusterView> {
+  const getJson = async (path: string, from = client): Promise<unknown> => JSON.parse((await from.request("GET", path)).text);
+  const why = (key: string, from = client) => getJson(`/v1/why/${encodeURIComponent(key)}`, from) as Promise<Why>;
   const { nowMs, nodes } = (await getJson("/v1/cluster")) as Cluster;
   return {
     nodes,
-    why: (key) => getJson(`/v1/why/${encodeURIComponent(key)}`) as Promise<Why>,
+    why,
+    whyAt: (address, key) => withNode(address, (other) => why(key, other)),
     async read(key) {
       const found = await client.read(key);
       return found && { value: found.contentType === undefined ? JSON.parse(found.text) : found.text, ttl: found.ttl };
@@ -36,10 +43,10 @@ export async function viewOf(client: Client): Promise<ClusterView> {
 /** Describes what is still missing for a goal. Undefined if the goal is reached. */
 export type Missing = string | undefined;
 
-/** Reports the nodes that disagree with the queried node about the key. */
+/** Reports the nodes that disagree with the queried node about the key. Check this first: until they agree, one node knows only a part. */
 export function differing({ key, holders }: Why): Missing {
   const unreachable = holders.filter(({ holds }) => holds === "away" || holds === "unknown").map(({ name }) => name);
-  if (unreachable.length > 0) return `${listed(unreachable)} cannot be reached: start stopped nodes and reconnect cut links`;
+  if (unreachable.length > 0) return `${listed(unreachable)} cannot be reached: join the cut links and start the stopped nodes first`;
   const other = holders.filter(({ holds }) => holds !== "here" && holds !== "same").map(({ name }) => name);
   return other.length > 0 ? `${listed(other)} has a different value for ${key}: check again in a moment` : undefined;
 }

@@ -13,90 +13,81 @@ export interface Exercise {
   readonly check: (view: ClusterView) => Promise<Missing>;
 }
 
-export const SEE_IT: readonly Exercise[] = [
-  { goal: "cherry has three values, one written at each node.", check: async ({ why }) => oneFromEach(await why("cherry")) },
-  {
-    goal: "pear was deleted while a node was stopped, and is gone there too.",
+/** An exercise about one key. It is judged only when all nodes agree on the key, because until then one node knows only a part. */
+function onAllNodes(goal: string, key: string, judge: (why: Why, view: ClusterView) => Missing | Promise<Missing>): Exercise {
+  return {
+    goal,
     async check(view) {
-      const pear = await view.why("pear");
+      const why = await view.why(key);
+      return differing(why) ?? judge(why, view);
+    },
+  };
+}
+
+export const SEE_IT: readonly Exercise[] = [
+  onAllNodes("cherry has three values, one written at each node.", "cherry", oneFromEach),
+  onAllNodes("pear was deleted while a node was stopped, and is gone there too.", "pear", (pear, view) => {
       if (pear.writes.length > 0) return "pear still exists: stop a node, and delete pear at another one";
       if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of pear: write it, and stop a different node`;
       if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
-      return differing(pear);
-    },
-  },
+      return undefined;
+  }),
 ];
 
 export const THREE_NODES: readonly Exercise[] = [
-  {
-    goal: "me is your name, node 2 accepted the write, and all nodes have it.",
-    async check({ why }) {
-      const me = await why("me");
+  onAllNodes("me is your name, node 2 accepted the write, and all nodes have it.", "me", (me) => {
       const [write] = me.writes;
       if (write === undefined) return "there is no key me yet";
-      return write.node === "node2" ? differing(me) : `me was written at ${write.node}`;
-    },
-  },
-  {
-    goal: "user was deleted, and no node has it.",
-    async check({ why }) {
-      const user = await why("user");
+      return write.node === "node2" ? undefined : `me was written at ${write.node}`;
+  }),
+  onAllNodes("user was deleted, and no node has it.", "user", (user) => {
       if (user.writes.length > 0) return `user is still ${JSON.stringify(user.value)}`;
-      return user.gone.length === 0 ? "user never existed: write it, then delete it" : differing(user);
-    },
-  },
+      return user.gone.length === 0 ? "user never existed: write it, then delete it" : undefined;
+  }),
 ];
 
 export const A_NODE_DIES: readonly Exercise[] = [
-  {
-    goal: "alone was written while two of three nodes were down, and all of them have it.",
-    async check(view) {
-      const alone = await view.why("alone");
+  onAllNodes("alone was written while two of three nodes were down, and all of them have it.", "alone", (alone, view) => {
       if (alone.writes.length === 0) return "there is no key alone yet";
       const since = startedSince(view, alone).length;
-      return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : differing(alone);
-    },
-  },
+      return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : undefined;
+  }),
   { goal: "A fourth node has the same data as the others.", check: async (view) => together(view, 4) },
 ];
 
 export const WRITTEN_APART: readonly Exercise[] = [
-  {
-    goal: "size was deleted at node 1 and changed at node 2 while the link was cut, and both show the same.",
-    async check({ why }) {
-      const size = await why("size");
-      if (size.writes.length === 0) return "size does not exist: the deletion had seen the change, so it removed it";
-      const living = size.writes.map(({ dot }) => dot);
-      const deleted = size.gone.some(({ by }) => by.some((dot) => !living.includes(dot)));
-      return deleted ? differing(size) : `size is ${JSON.stringify(size.value)}, but its previous value was not deleted`;
-    },
-  },
-  {
-    goal: "drink is tea on both sides, written on each while the link was cut.",
-    async check({ why }) {
-      const drink = await why("drink");
+  onAllNodes("size was deleted at node 1 and changed at node 2 while the link was cut, and both show the same.", "size", async (size, view) => {
+    const [write] = size.writes;
+    if (write === undefined) return "size does not exist: write it again, then cut the link before you delete and change it";
+    const addressOf = (name: string): string | undefined => size.holders.find((holder) => holder.name === name)?.address;
+    const [first, second] = [addressOf("node1"), addressOf("node2")];
+    if (first === undefined || second === undefined) return "the nodes must be called node1 and node2";
+    const [atFirst, atSecond] = await Promise.all([view.whyAt(first, "size"), view.whyAt(second, "size")]);
+    const deleted = deletedIn(atFirst);
+    if (deleted.length === 0) return `size is ${JSON.stringify(size.value)}, but its previous value was not deleted at node1`;
+    if (write.node !== "node2") return `size was last written at ${write.node}`;
+    // Behind a cut, node 2 still has the deleted value, so there a write removes it.
+    const isConcurrent = deleted.some((dot) => atSecond.gone.some((gone) => gone.dot === dot) && !deletedIn(atSecond).includes(dot));
+    return isConcurrent ? undefined : "node2 had already seen the deletion when size was changed: cut the link first, and repeat both";
+  }),
+  onAllNodes("drink is tea on both sides, written on each while the link was cut.", "drink", (drink) => {
       if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
       return drink.writes.length < 2
-        ? "drink was written only once: write it on the other side too, before you join the link"
-        : differing(drink);
-    },
-  },
+        ? "drink has only one write: cut the link, write it on both sides, and then join the link"
+        : undefined;
+  }),
 ];
 
 export const CONFLICTS: readonly Exercise[] = [
-  { goal: "party holds three values, one from each node.", check: async ({ why }) => oneFromEach(await why("party")) },
-  {
-    goal: "best:game shows the highest score, though a lower one came later.",
-    async check({ why }) {
-      const best = await why("best:game");
+  onAllNodes("party holds three values, one from each node.", "party", oneFromEach),
+  onAllNodes("best:game shows the highest score, though a lower one came later.", "best:game", (best) => {
       const scores = best.writes.map(({ time, value }) => ({ time, value: Number(value) }));
       if (scores.length === 0) return "there is no best:game yet";
       if (scores.length === 1) return "best:game holds only one score: the last write had seen the others and replaced them";
       const latest = scores.reduce((a, b) => (a.time > b.time ? a : b));
       if (best.value !== Math.max(...scores.map(({ value }) => value))) return `best:game shows ${JSON.stringify(best.value)}`;
-      return latest.value === best.value ? "the highest score was also the last one" : differing(best);
-    },
-  },
+      return latest.value === best.value ? "the highest score was also the last one" : undefined;
+  }),
 ];
 
 export const DELETES: readonly Exercise[] = [
@@ -111,25 +102,23 @@ export const DELETES: readonly Exercise[] = [
       return keys > 10 ? `there are ${keys} keys` : undefined;
     },
   },
-  {
-    goal: "memo was deleted, and did not come back with the backup of a node that still had it.",
-    async check(view) {
-      const memo = await view.why("memo");
+  onAllNodes("memo was deleted, and did not come back with the backup of a node that still had it.", "memo", (memo, view) => {
       if (memo.writes.length > 0) return "memo still exists";
       if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of memo: write it, and restore a different node`;
-      return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : differing(memo);
-    },
-  },
+      return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : undefined;
+  }),
 ];
 
 export const EXPIRY: readonly Exercise[] = [
   {
     goal: "invitation was written with a ttl of a minute, and now expires in an hour, without a second write.",
-    async check({ read }) {
+    async check({ read, why }) {
       const { ttl, value } = (await read("invitation")) ?? {};
       if (value === undefined) return "invitation does not exist, or has expired";
       if (ttl === undefined) return "invitation never expires";
-      return ttl > 60 && ttl <= 3_600 ? undefined : `invitation expires in ${Math.round(ttl)} s`;
+      if (ttl <= 60 || ttl > 3_600) return `invitation expires in ${Math.round(ttl)} s`;
+      const isChanged = (await why("invitation")).gone.length > 0;
+      return isChanged ? undefined : "invitation had this ttl from the start: write it with a ttl of 60, and then use touch";
     },
   },
   {
@@ -166,14 +155,10 @@ export const WATCH: readonly Exercise[] = [
 
 export const EMBEDDING: readonly Exercise[] = [
   { goal: "A third branch has the same prices.", check: async (view) => together(view, 3) },
-  {
-    goal: "coffee got its price while another branch was closed, and costs the same there.",
-    async check(view) {
-      const coffee = await view.why("price/coffee");
+  onAllNodes("coffee got its price while another branch was closed, and costs the same there.", "price/coffee", (coffee, view) => {
       if (coffee.writes.length === 0) return "coffee has no price yet";
-      return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : differing(coffee);
-    },
-  },
+      return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : undefined;
+  }),
 ];
 
 export const ONE_KEY: readonly Exercise[] = [
@@ -198,29 +183,32 @@ export const ONE_KEY: readonly Exercise[] = [
 ];
 
 export const NOT_PROMISED: readonly Exercise[] = [
-  {
-    goal: "seat/2 has one owner, though two wanted it at the same time.",
-    async check({ why }) {
-      const seat = await why("seat/2");
+  onAllNodes("seat/2 has one owner, though two wanted it at the same time.", "seat/2", (seat) => {
       if (seat.writes.length === 0) return "seat/2 has no owner yet";
-      return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : differing(seat);
-    },
-  },
+      return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : undefined;
+  }),
   {
     goal: "seat/1 has one owner again, and refund/seat/1 names the other one.",
     async check({ why, read }) {
       const [seat, refund] = [await why("seat/1"), await read("refund/seat/1")];
+      if (differing(seat) !== undefined) return differing(seat);
       if (seat.writes.length !== 1) return `seat/1 has ${seat.writes.length} owners`;
       if (refund === undefined) return "refund/seat/1 does not exist: one customer paid and got no seat";
       const isOwner = JSON.stringify(refund.value) === JSON.stringify(seat.value);
-      return isOwner ? `${JSON.stringify(refund.value)} has both the seat and the refund` : differing(seat);
+      return isOwner ? `${JSON.stringify(refund.value)} has both the seat and the refund` : undefined;
     },
   },
 ];
+
+/** The dots of the values that a deletion removed. A deletion is a dot that never had a value. */
+function deletedIn({ writes, gone }: Why): string[] {
+  const values = new Set([...writes, ...gone].map(({ dot }) => dot));
+  return gone.filter(({ by }) => by.some((dot) => !values.has(dot))).map(({ dot }) => dot);
+}
 
 function oneFromEach(why: Why): Missing {
   const writers = [...new Set(why.writes.map(({ node }) => node))].sort();
   if (writers.length === 0) return `there is no ${why.key} yet`;
   if (writers.length < 3) return `${why.key} only has values from ${listed(writers)}: each node must write before it sees the other writes`;
-  return differing(why);
+  return undefined;
 }

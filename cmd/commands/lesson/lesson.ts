@@ -1,5 +1,5 @@
 /** `concord lesson`: lists the lessons and checks their exercises. Checks are read-only, so they can be run at any time. */
-import { CLIENT_FLAGS, withClient } from "../../cli/client.ts";
+import { CLIENT_FLAGS, withClient, type ClientValues } from "../../cli/client.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
 import { LESSONS, type Lesson } from "./course.ts";
@@ -43,15 +43,17 @@ export const lesson = createCommand({
     }
     const { exercises } = chosen;
     const missing =
-      exercises === undefined ? await checkOwnRule(rule) : await withClient(connection, (client) => checkAll(exercises, client));
+      exercises === undefined ? await checkOwnRule(rule) : await checkAll(exercises, connection);
     stdout.write(`${results(goals, missing, paint).join("\n")}\n`);
     return missing.every((gap) => gap === undefined) ? EXIT.done : EXIT.checkFailed;
   },
 });
 
-async function checkAll(exercises: NonNullable<Lesson["exercises"]>, client: Parameters<typeof viewOf>[0]): Promise<Missing[]> {
-  const view = await viewOf(client);
-  return Promise.all(exercises.map(({ check }) => check(view)));
+function checkAll(exercises: NonNullable<Lesson["exercises"]>, connection: ClientValues): Promise<Missing[]> {
+  return withClient(connection, async (client) => {
+    const view = await viewOf(client, (node, use) => withClient({ ...connection, node }, use));
+    return Promise.all(exercises.map(({ check }) => check(view)));
+  });
 }
 
 function list(paint: Paint): string[] {

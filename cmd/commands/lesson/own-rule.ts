@@ -1,5 +1,6 @@
 /** The exercises of the merge rule lesson. They need no running node: the simulator tests the student's file. */
 import { judge, weigh } from "../../../lib/sim/rule/judge.ts";
+import type { MergeRule } from "../../../lib/sim/rule/rule.ts";
 import { loadRule, SCHEDULES } from "../simulate-rule.ts";
 import type { Missing } from "./cluster-view.ts";
 
@@ -15,14 +16,18 @@ export const OWN_RULE_GOALS = [
 export async function checkOwnRule(file: string): Promise<readonly Missing[]> {
   const rule = await loadRule(file);
   const { failed } = await judge(rule, 1, SCHEDULES);
-  if (failed !== undefined) {
-    return [`schedule ${failed.seed} breaks it; simulate --rule=${file} shows how`, "the rule must pass the first exercise"];
+  if (failed === undefined) return [undefined, checkSize(rule)];
+  const { seed, flaw } = failed;
+  const how = flaw.problem === undefined ? `; simulate --rule=${file} shows how` : `: ${flaw.problem}`;
+  return [`schedule ${seed} breaks it${how}`, "the rule must pass the first exercise"];
+}
+
+function checkSize(rule: MergeRule): Missing {
+  try {
+    const { writes, values, kept } = weigh(rule);
+    if (kept <= KEPT_MAX) return undefined;
+    return `after ${writes} writes and deletions a node has ${values} values, but its state is ${kept} characters long`;
+  } catch (error) {
+    return `the rule failed in a long run: ${String(error)}`;
   }
-  const { writes, values, kept } = weigh(rule);
-  return [
-    undefined,
-    kept <= KEPT_MAX
-      ? undefined
-      : `after ${writes} writes and deletions a node has ${values} values, but its state is ${kept} characters long`,
-  ];
 }

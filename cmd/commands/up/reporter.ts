@@ -38,6 +38,9 @@ const MESSAGES: ReadonlySet<string> = new Set([
   ...["ping", "pong", "push", "push-ack", "repair-request", "repair-answer", "read-request", "read-answer"],
 ]);
 
+/** A node whose disk was wiped, or that kept its data in memory and has stopped. */
+const NO_DATA: Partial<NodeView> = { hash: "", keys: 0, values: 0, seen: "", shown: [] };
+
 export function createReporter(supervisor: Supervisor): Reporter {
   const { plans } = supervisor;
   const letters = createLetters(plans.map(({ name }) => name));
@@ -59,8 +62,10 @@ export function createReporter(supervisor: Supervisor): Reporter {
       emit(() => {
         if (state === "starting") letters.renew(name);
         const data = { atMs, node: name, is: state, why };
-        if (state === "wiped") return { name: "node", data };
-        return { name: "node", data, change: { nodes: { [name]: { state, ours: true, letter: letters.of(name) } } } };
+        if (state === "wiped") return { name: "node", data, change: { nodes: { [name]: NO_DATA } } };
+        const isLost = state === "stopped" && plans.some((plan) => plan.name === name && plan.folder === undefined);
+        const node = { state, ours: true, letter: letters.of(name), ...(isLost && NO_DATA) };
+        return { name: "node", data, change: { nodes: { [name]: node } } };
       });
     },
     onWire(wire, cut) {
@@ -99,7 +104,7 @@ export function createReporter(supervisor: Supervisor): Reporter {
   return {
     async now() {
       startFollowing();
-      const allReported = (): boolean => timeline.now.nodes.every(({ state, hash }) => state !== "up" || hash !== undefined);
+      const allReported = (): boolean => timeline.now.nodes.every(({ state, hash }) => state !== "up" || Boolean(hash));
       for (const endMs = performance.now() + FIRST_REPORT_WAIT_MS; !allReported() && performance.now() < endMs;)
         await pause(REORDER_MS / 4);
       // Include everything that happened before this call.
@@ -159,7 +164,8 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
   /** Each node's last reported context. Kept because an identity may get its letter only later, when its own node reports. */
   const seenBy = new Map<string, Readonly<Record<string, string>>>();
   const newlyNamed = (): Record<string, Partial<NodeView>> => {
-    const nodes = now().nodes.map(({ name, seen }) => [name, { seen: letters.nameSeen(seenBy.get(name) ?? {}) }, seen] as const);
+    const withData = now().nodes.filter(({ hash }) => hash !== NO_DATA.hash);
+    const nodes = withData.map(({ name, seen }) => [name, { seen: letters.nameSeen(seenBy.get(name) ?? {}) }, seen] as const);
     return Object.fromEntries(
       nodes.filter(([name, { seen }, before]) => seenBy.has(name) && seen !== before).map(([name, node]) => [name, node]),
     );

@@ -28,15 +28,15 @@ export function formatStory(steps: readonly Step[], flaw: Flaw): Story {
       message.arrived = true;
       // The message arrives immediately, so merge the two lines.
       if (!arrived && line === lines.length)
-        lines[line - 1] = lines[line - 1]!.replace(" sends ", " tells ").replace(", which is late", "");
-      else lines.push(`what was sent in ${line} arrives at ${to}${arrived ? " once more" : ""}`);
+        lines[line - 1] = lines[line - 1]!.replace(", but the message is delayed", "");
+      else lines.push(`the message of step ${line} arrives at ${to}${arrived ? " once more" : ""}`);
     } else {
       lines.push(sentenceOf(step));
       if (step.kind === "send") sent.set(step.message, { line: lines.length, to: step.to, arrived: false });
     }
     lineOf.set(at, lines.length);
   }
-  return { lines, end: endOf(flaw, (step) => `in ${lineOf.get(step!)}`) };
+  return { lines, end: endOf(flaw, (step) => `in step ${lineOf.get(step!)}`) };
 }
 
 function sentenceOf(step: Exclude<Step, { readonly kind: "arrive" }>): string {
@@ -46,7 +46,7 @@ function sentenceOf(step: Exclude<Step, { readonly kind: "arrive" }>): string {
     case "delete":
       return `${step.node} deletes ${step.key}`;
     case "send":
-      return `${step.node} sends ${step.to} all that it holds, which is late`;
+      return `${step.node} sends its state to ${step.to}, but the message is delayed`;
     case "copy":
       return `the disk of ${step.node} is copied`;
     case "crash":
@@ -62,7 +62,7 @@ function endOf({ kind, node, entry, written, ended, problem }: Flaw, lineOf: (st
     case "back":
       return [
         `${node} holds ${what} again.`,
-        `It was written ${lineOf(written)} and ${ended?.how} ${lineOf(ended?.step)}, and ${node} knew of that.`,
+        `It was written ${lineOf(written)} and ${ended?.how} ${lineOf(ended?.step)}, and ${node} had seen that.`,
       ];
     case "twice":
       return [`${node} holds ${what} twice.`, `It was written once, ${lineOf(written)}.`];

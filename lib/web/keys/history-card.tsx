@@ -23,13 +23,23 @@ export function HistoryCard({ why }: { readonly why: Why }) {
     <section class="card" aria-label="History">
       <h2>History</h2>
       <p class="soft">
-        Each dot is a write, below the node that accepted it. A line leads to the write that replaced it
+        Each circle is a write, below the node that accepted it. A line leads to the write that replaced it
         {why.writes.length > 1 && "; loose ends are concurrent values"}.
       </p>
       <Graph {...drawing} />
+      {unexplainedIn(drawing).length > 0 && (
+        <p class="soft">A dotted line: this node does not know what that write replaced. The node that accepted the write may know.</p>
+      )}
       <Holders why={why} />
     </section>
   );
+}
+
+/** The siblings that no line leads to, although an earlier write was replaced. */
+function unexplainedIn({ writes, lines }: Drawing): DrawnWrite[] {
+  const siblings = writes.filter(({ is }) => is === "shown" || is === "held");
+  if (siblings.length < 2) return [];
+  return siblings.filter((write) => lines.every(({ to }) => to !== write) && lines.some(({ from }) => from.row < write.row));
 }
 
 function Graph(drawing: Drawing) {
@@ -60,6 +70,9 @@ function Graph(drawing: Drawing) {
           const middle = (y(from) + y(to)) / 2;
           return <path key={at} class="line" d={`M${x(from)} ${y(from)}C${x(from)} ${middle} ${x(to)} ${middle} ${x(to)} ${y(to)}`} />;
         })}
+        {unexplainedIn(drawing).map((write) => (
+          <path key={write.dot} class="unknown" d={`M${x(write)} ${y(write)}q0 -28 -40 -40`} />
+        ))}
         {writes.map((write) => (
           <Write key={write.dot} write={write} x={x(write)} y={y(write)} charsMax={Math.floor((columnWidth - 30) / LETTER)} />
         ))}

@@ -60,6 +60,22 @@ export function drawingOf({ writes, gone }: Why): Drawing {
   return { columns, writes: [...drawn.values()], lines };
 }
 
+/** A node knows only the replacements that it performed itself, so each side of a partition knows one branch. This joins the branches. */
+export function withHistoryOf(own: Why, others: readonly Why[]): Why {
+  const current = new Set(own.writes.map(({ dot }) => dot));
+  const known = new Set([...current, ...own.gone.map(({ dot }) => dot)]);
+  const theirs = others.flatMap(({ gone }) => gone).filter(({ dot }) => !current.has(dot));
+  const gone = new Map(own.gone.map((removal) => [removal.dot, removal]));
+  // Newest first, so that a chain of replacements is followed backwards. A write that this node has not received is left out.
+  for (const removal of theirs) {
+    const by = removal.by.filter((dot) => known.has(dot));
+    if (by.length === 0) continue;
+    known.add(removal.dot);
+    gone.set(removal.dot, { ...removal, by: [...new Set([...(gone.get(removal.dot)?.by ?? []), ...by])] });
+  }
+  return { ...own, gone: [...gone.values()] };
+}
+
 /** On a tie, the value that reads return sorts last. */
 function compareByTime(a: Ordered, b: Ordered): number {
   const [first, second] = [a.order ?? "", b.order ?? ""];

@@ -1,11 +1,12 @@
 /** The detail view of one key: its value, actions and history. */
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
-import { hrefOf, useNow } from "../hooks.tsx";
+import { AllClients, hrefOf, useNow } from "../hooks.tsx";
 import { ConfirmButton, Curl, ErrorMessage } from "../components.tsx";
 import { duration, size, visible } from "../format.ts";
 import { Editor } from "./editor.tsx";
 import { JSON_TYPE, pathOf, putOf, readKeyState, readWhy, type KeyState, type Why } from "./key-state.ts";
+import { withHistoryOf } from "./history.ts";
 import { HistoryCard } from "./history-card.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { ValueView } from "./value-view.tsx";
@@ -81,6 +82,7 @@ interface Known {
 function useKeyState(client: ApiClient, name: string, hash: string): Known & { readonly reload: () => void } {
   const [known, setKnown] = useState<Known>({});
   const [reloads, setReloads] = useState(0);
+  const others = useContext(AllClients).filter((other) => other !== client);
   useEffect(() => {
     let isStopped = false;
     const read = async (): Promise<void> => {
@@ -90,7 +92,11 @@ function useKeyState(client: ApiClient, name: string, hash: string): Known & { r
       setKnown(({ error: _, ...before }) => (held !== "missing" && "ok" in held ? { ...before, error: held } : { ...before, held }));
       // This queries the other nodes too, so it may be slow.
       const why = await readWhy(client, name);
-      if (!isStopped && why !== undefined) setKnown((before) => ({ ...before, why }));
+      if (isStopped || why === undefined) return;
+      setKnown((before) => ({ ...before, why }));
+      const histories = await Promise.all(others.map((other) => readWhy(other, name)));
+      const joined = withHistoryOf(why, histories.filter((one) => one !== undefined));
+      if (!isStopped) setKnown((before) => ({ ...before, why: joined }));
     };
     void read();
     return () => void (isStopped = true);

@@ -54,12 +54,16 @@ function DiskCard({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
           <div key={name} class="disk">
             <p>
               <strong>{name}</strong> <span class="soft">{size(disk.usedBytes)} of data</span>
-              <span class={share > 0.9 ? "warn" : "soft"}>{size(disk.freeBytes)} free</span>
+              <span class={share > 0.9 ? "bad" : "soft"}>{size(disk.freeBytes)} free</span>
             </p>
-            <div class="bar">
+            <div class="bar" aria-hidden="true">
               <div class={share > 0.9 ? "short" : ""} style={{ width: `${share * 100}%` }} />
             </div>
-            {fullMs !== undefined && fullMs < YEAR_MS && <p class="soft small">At this rate, full in {duration(fullMs)}</p>}
+            <p class="soft small">
+              The whole disk is {Math.round(share * 100)} % full
+              {disk.usedBytes < (disk.sizeBytes - disk.freeBytes) / 2 && ", mostly with other files"}.
+              {fullMs !== undefined && fullMs < YEAR_MS && ` At this rate it is full in ${duration(fullMs)}.`}
+            </p>
           </div>
         );
       })}

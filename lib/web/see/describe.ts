@@ -1,6 +1,7 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
 import { brief, listed } from "../format.ts";
-import { agree, namesIn, writerOf, type ClusterSnapshot, type NodeSnapshot, type Step } from "./story.ts";
+import { agree, isCutOff, linksOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
+import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
 
 export interface StepDescription {
   readonly what: string;
@@ -14,8 +15,8 @@ export function describeStep(step: Step): StepDescription {
     case "begin":
       if (after.nodes.length === 1) return { what: "A single node.", why: "Start two or more to see replication." };
       return {
-        what: agree(after) ? "Equal hashes: the nodes hold the same data." : "The hashes differ: the nodes hold different data.",
-        why: "Each node is a separate process. They regularly exchange a hash of their data.",
+        what: agree(after) ? "Same picture, same data: the nodes agree." : "The pictures differ: the nodes hold different data.",
+        why: "Each node is a real process. Its picture shows its hash, a fingerprint of all its data. Write something, or cut a link.",
       };
     case "node":
       return describeNode(step);
@@ -31,11 +32,11 @@ export function describeStep(step: Step): StepDescription {
     case "ask":
       return {
         what: `${from} asks ${to}: I have seen ${data.seen || "nothing"}. What is new?`,
-        why: "It sends only its version vector: which of each node's writes it has seen.",
+        why: "It sends no data, only the IDs of the writes that it has seen.",
       };
     case "answer":
       return {
-        what: `${from} sends what ${to} has not seen: ${someOf((data.puts ?? []).map((key) => brief(key))) || "no value"}.`,
+        what: `${from} sends what ${to} has not seen: ${someOf(namesSentIn(step))}.`,
         why: data.deletes?.length
           ? `${to} removes ${someOf(data.deletes.map((key) => brief(key)))}: ${from} has seen that write but no longer has it, so it was deleted.`
           : messages.length > 1
@@ -44,13 +45,13 @@ export function describeStep(step: Step): StepDescription {
       };
     case "same":
       return {
-        what: "Equal hashes again: all running nodes hold the same data.",
+        what: "Same picture again: all running nodes hold the same data.",
         why: describeSiblings(after) ?? "Checking this took one hash comparison, not one per key.",
       };
   }
 }
 
-function describeNode({ data: { node = "", is, why }, after }: Step): StepDescription {
+function describeNode({ data: { node = "", is, why }, before, after }: Step): StepDescription {
   const others = after.nodes.filter(({ name, state }) => name !== node && state === "up");
   const consequence =
     others.length === 0 ? "No node is left to serve requests." : "The others still serve reads and writes. There is no leader to lose.";
@@ -58,17 +59,30 @@ function describeNode({ data: { node = "", is, why }, after }: Step): StepDescri
   if (is === "paused")
     return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
   if (is === "wiped")
-    return { what: `${node} has lost its disk.`, why: "It restarts empty and has seen no writes. Will the others lose their data too?" };
-  if (is === "starting") return { what: `${node} starts.`, why: "It still has its data, but does not know what it missed." };
-  return { what: `${node} is up.`, why: "The next ping will show whether it is in sync." };
+    return { what: `${node} has lost its disk.`, why: "Its data is gone, and so is its record of the writes that it had seen." };
+  if (is !== "starting") return { what: `${node} is up.`, why: "A ping will show whether it has the same data as the others." };
+  if (nodeIn(before, node)?.hash === "") return { what: `${node} starts empty.`, why: "It has no data and has seen no writes." };
+  return { what: `${node} starts.`, why: "It loads what is on its disk, and does not know what it missed." };
 }
 
-function describeWire({ data: { between: [one, other] = ["", ""], cut } }: Step): StepDescription {
-  if (cut !== true) return { what: `${one} and ${other} are connected again.`, why: "They will ping each other now." };
-  return {
-    what: `The link between ${one} and ${other} is cut.`,
-    why: "Both are running. Neither can tell whether the other has crashed or is only unreachable.",
-  };
+function namesSentIn({ data: { puts = [], deletes = [] } }: Step): string[] {
+  return [...puts.map((key) => brief(key)), ...deletes.map((key) => `the deletion of ${brief(key)}`)];
+}
+
+function describeWire(step: Step): StepDescription {
+  const links = linksChangedIn(step);
+  const one = commonEndOf(links)!;
+  const others = links.flat().filter((name) => name !== one);
+  const named = others.length > NAMED_MAX ? `${others.length} nodes` : listed(others);
+  if (step.data.cut !== true) {
+    const what = others.length === 1 ? `${one} and ${others[0]} are connected again.` : `${one} is connected to ${named} again.`;
+    return { what, why: "The next ping will show whether they have the same data." };
+  }
+  const why = "A node cannot tell whether a silent peer has crashed or is only unreachable.";
+  const alone = step.after.nodes.length > 2 ? [one, ...others].find((name) => isCutOff(step.after, name)) : undefined;
+  if (alone !== undefined) return { what: `${alone} is cut off from all other nodes.`, why };
+  if (others.length > 1) return { what: `The links from ${one} to ${named} are cut.`, why };
+  return { what: `The link between ${one} and ${others[0]} is cut.`, why };
 }
 
 function describeWrite(step: Step): StepDescription {
@@ -95,19 +109,14 @@ function describeWrite(step: Step): StepDescription {
   return { what: `${writer} ${phrases.length === 0 ? "accepts a write" : listed(phrases)}.`, why: idText + describeDelivery(step, writer) };
 }
 
-function describeDelivery({ after: { nodes, wires }, messages }: Step, writer: string): string {
-  const others = nodes.filter(({ name }) => name !== writer);
-  const isReached = ({ name, state }: NodeSnapshot): boolean =>
-    state === "up" && Object.entries(wires).every(([wire, { cut }]) => !cut || !isBetween(wire, writer, name));
-  if (others.length > 0 && !others.some(isReached)) return "No peer is reachable, but the write is still accepted.";
+function describeDelivery({ before, messages }: Step, writer: string): string {
+  const links = linksOf(before, writer);
+  const working = links.filter(({ state }) => state !== "cut" && state !== "idle");
+  if (links.length > 0 && working.length === 0) return "No other node is reachable, but the write is still accepted.";
   // Under load, one message may carry the writes of several steps.
-  if (!messages.some(({ kind, arrives }) => kind === "data" && arrives)) return "It is saved to disk.";
-  const all = others.length === 1 ? others[0]!.name : "the others";
-  return `It is saved to disk and sent to ${others.every(isReached) ? all : "the reachable nodes"} at once.`;
-}
-
-function isBetween(wire: string, one: string, other: string): boolean {
-  return wire === `${one}-${other}` || wire === `${other}-${one}`;
+  if (!messages.some(({ kind, arrives }) => kind === "data" && arrives)) return "It is saved.";
+  const all = links.length === 1 ? links[0]!.between.find((name) => name !== writer) : "the others";
+  return `It is saved, and sent to ${working.length === links.length ? all : "the reachable nodes"} at once.`;
 }
 
 const NAMED_MAX = 3;
@@ -117,7 +126,7 @@ function someOf(names: readonly string[]): string {
 }
 
 function describeSiblings({ nodes }: ClusterSnapshot): string | undefined {
-  const key = nodes.flatMap(({ shown = [] }) => shown).find(({ values }) => values.length > 1);
+  const key = nodes.flatMap(({ state, shown = [] }) => (state === "up" ? shown : [])).find(({ values }) => values.length > 1);
   if (key === undefined) return undefined;
-  return `${brief(key.key)} has ${key.values.length} values on every node, because they were written concurrently. Reads return the later one, but all are kept until a client replaces them.`;
+  return `${brief(key.key)} has ${key.values.length} values, a conflict: no writer had seen the other values. All are kept until a new write replaces them.`;
 }

@@ -11,9 +11,8 @@ export function GuessCard({ guess, onDone }: { readonly guess: Guess; readonly o
     card.current?.scrollIntoView({ block: "nearest" });
   }, []);
   return (
-    <section ref={card} class="card guess" tabIndex={-1} aria-label="Guess first">
-      <h2>Guess first</h2>
-      <p>{question}</p>
+    <section ref={card} class="guess" tabIndex={-1} aria-label="Guess first">
+      <h2>Guess first: {question}</h2>
       {answers.map((answer, at) => (
         <button
           key={answer}
@@ -26,10 +25,10 @@ export function GuessCard({ guess, onDone }: { readonly guess: Guess; readonly o
           {answer}
         </button>
       ))}
-      <div role="status">{chosen !== undefined && <p>{because}</p>}</div>
       <button type="button" class="do" onClick={onDone}>
         {chosen === undefined ? "Just do it" : "Now see it happen"}
       </button>
+      <p role="status">{chosen !== undefined && because}</p>
     </section>
   );
 }

@@ -1,6 +1,6 @@
 /** The "Guess first" quiz: questions asked before actions whose outcome surprises most people. */
 import { brief } from "../format.ts";
-import type { ClusterSnapshot, NodeSnapshot } from "./story.ts";
+import type { ClusterSnapshot, NodeSnapshot } from "./cluster.ts";
 
 export interface Guess {
   /** Identifies the question, so that it is asked only once. */
@@ -13,10 +13,10 @@ export interface Guess {
 
 export type Action =
   | { readonly node: string; readonly does: "stop" | "pause" | "wipe" | "start" }
-  | { readonly wire: string; readonly does: "cut" | "join" };
+  | { readonly wires: readonly string[]; readonly does: "cut" | "join" };
 
 export function guessFor(action: Action, cluster: ClusterSnapshot): Guess | undefined {
-  if ("wire" in action) return action.does === "cut" ? undefined : guessForJoin(action.wire, cluster);
+  if ("wires" in action) return action.does === "cut" ? undefined : guessForJoin(action.wires[0]!, cluster);
   const node = cluster.nodes.find(({ name }) => name === action.node)!;
   const others = cluster.nodes.filter(({ name, state }) => name !== action.node && state === "up");
   if (others.length === 0) return undefined;

@@ -1,82 +1,172 @@
 /**
- * Positions the nodes and the buttons on their links so that nothing overlaps.
+ * The geometry of the stage, in rem: where the cards, the nodes' pictures, the links and the messages go.
  *
- * Up to four nodes are laid out in rows. Five or six form a ring, so that no link passes behind a node. Crossing links can share a
- * midpoint, so each button slides along its link to a free spot.
+ * The pictures form a convex ring, so no link passes behind one. On a wide stage the cards stand in two columns beside the ring, and
+ * messages stay between the columns. On a narrow stage, or with many nodes, the cards go below the ring.
  */
 export interface Point {
   readonly x: number;
   readonly y: number;
 }
 
-/** A rectangle, positioned by its centre. */
-export interface Place extends Point {
-  /** Half the width and half the height. */
+/** Half a width and half a height. */
+export interface Extent {
   readonly w: number;
   readonly h: number;
 }
 
-/** With fewer nodes, use rows. With more, the links are too dense to draw. */
-const [RING_FROM, RING_TO] = [5, 6];
+/** A rectangle, positioned by its centre. */
+export interface Place extends Point, Extent {}
 
-export function layoutOf(nodes: number): "rows" | "ring" | "crowd" {
-  return nodes < RING_FROM ? "rows" : nodes <= RING_TO ? "ring" : "crowd";
+export interface Layout {
+  /** Each node's picture, where its links meet. */
+  readonly hubs: readonly Place[];
+  /** Empty if the cards go below the stage. */
+  readonly cards: readonly Place[];
+  /** The number of key lines on a card. */
+  readonly lines: number;
+  /** The height of one line. */
+  readonly lineHeight: number;
+  /** The area for messages and link buttons. */
+  readonly field: Place;
 }
 
-/** Returns positions as fractions (0 to 1) of the available area, with one or two nodes at the top. */
-export function ringOf(nodes: number): Point[] {
-  const angles = Array.from({ length: nodes }, (_, i) => 2 * Math.PI * ((i + (nodes % 2 === 0 ? 0.5 : 0)) / nodes) - Math.PI / 2);
-  const [xs, ys] = [angles.map(Math.cos), angles.map(Math.sin)];
-  const shareOf = (all: readonly number[], at: number): number => (all[at]! - Math.min(...all)) / (Math.max(...all) - Math.min(...all));
-  return angles.map((_, i) => ({ x: shareOf(xs, i), y: shareOf(ys, i) }));
+/** `frame` matches style.css. A card's height is its frame (heading, buttons, padding) plus its lines. */
+const CARD = { width: 19, frame: 3.9, line: 1.25, gap: 0.4 };
+const [LINES_MIN, LINES_MAX] = [1, 4];
+/** With up to four nodes there is space for larger text. */
+const LARGE_LINE = 1.5;
+
+const BESIDE_NODES_MAX = 8;
+const BESIDE_WIDTH_MIN = 62;
+
+export function hasCardsBeside(nodes: number, width: number): boolean {
+  return nodes <= BESIDE_NODES_MAX && width >= BESIDE_WIDTH_MIN;
 }
 
-export type Wire = readonly [Point, Point];
-
-/** Candidate positions along a link, from the middle outwards. */
-const SHARES = [0.5, 0.42, 0.58, 0.34, 0.66, 0.26, 0.74, 0.18, 0.82, 0.12, 0.88];
-
-/** Returns the centre of each link's button. `size` is half a button's width and height. */
-export function placeButtons(wires: readonly Wire[], cards: readonly Place[], size: Pick<Place, "w" | "h">): Point[] {
-  const placed: Place[] = [];
-  for (const [i, wire] of wires.entries()) {
-    const spots = SHARES.map((share): Place => ({ ...along(wire, share), ...size }));
-    const isFree = (spot: Place): boolean => ![...cards, ...placed].some((other) => overlap(spot, other));
-    const isClear = (spot: Place): boolean => !wires.some((other, at) => at !== i && crosses(other, spot));
-    placed.push(spots.find((spot) => isFree(spot) && isClear(spot)) ?? spots.find(isFree) ?? spots[0]!);
-  }
-  return placed;
+/** The height that the stage needs. */
+export function heightMinOf(nodes: number, width: number): number {
+  if (!hasCardsBeside(nodes, width)) return nodes <= 4 ? 13 : nodes <= BESIDE_NODES_MAX ? 17 : 26;
+  return Math.max(20, Math.ceil(nodes / 2) * (CARD.frame + LINES_MIN * CARD.line + CARD.gap));
 }
 
-function along([from, to]: Wire, share: number): Point {
+export function layoutOf(nodes: number, width: number, height: number): Layout {
+  return hasCardsBeside(nodes, width) ? columnsOf(nodes, width, height) : ringOf(nodes, width, height);
+}
+
+function columnsOf(nodes: number, width: number, height: number): Layout {
+  const [left, rows] = [Math.max(1, Math.floor(nodes / 2)), Math.ceil(nodes / 2)];
+  const lineHeight = rows <= 2 ? LARGE_LINE : CARD.line;
+  // With three nodes, the button of a link stands between two cards.
+  const gap = nodes === 3 ? 2.2 : CARD.gap;
+  const lines = Math.max(LINES_MIN, Math.min(LINES_MAX, Math.floor((height / rows - CARD.frame - gap) / lineHeight)));
+  const card = { w: CARD.width / 2, h: (CARD.frame + lines * lineHeight) / 2 };
+  const hub = rows <= 2 ? { w: 2.7, h: 3.1 } : rows === 3 ? { w: 2.1, h: 2.4 } : { w: 1.8, h: 2 };
+  const field = { x: width / 2, y: height / 2, w: width / 2 - CARD.width, h: height / 2 };
+  const spots = Array.from({ length: nodes }, (_, at) => {
+    const [side, row, count] = at < left ? [-1, at, left] : [1, at - left, nodes - left];
+    // From -1 at the top to 1 at the bottom.
+    const level = count === 1 ? 0 : (2 * row) / (count - 1) - 1;
+    const y = field.y + level * (field.h - card.h) * (count < rows ? 0.8 : 1);
+    // The first and last of three or more pictures move inwards, so that the link between them clears the others.
+    const inset = count > 2 && Math.abs(level) === 1 ? field.w * 0.42 : 0;
+    return {
+      card: { ...card, x: field.x + side * (field.w + card.w), y },
+      hub: { ...hub, x: field.x + side * (field.w - hub.w - inset), y },
+    };
+  });
+  return { hubs: spots.map((spot) => spot.hub), cards: spots.map((spot) => spot.card), lines, lineHeight, field };
+}
+
+function ringOf(nodes: number, width: number, height: number): Layout {
+  const hub = { w: 1.7, h: 1.8 };
+  const field = { x: width / 2, y: height / 2, w: width / 2, h: height / 2 };
+  const angles = Array.from({ length: nodes }, (_, at) => 2 * Math.PI * (at / nodes) - (nodes % 2 === 0 ? Math.PI / nodes : 0));
+  const stretch = (all: readonly number[], at: number): number => {
+    const [low, high] = [Math.min(...all), Math.max(...all)];
+    return high - low < 0.01 ? 0 : (2 * (all[at]! - low)) / (high - low) - 1;
+  };
+  const [xs, ys] = [angles.map(Math.sin), angles.map((angle) => -Math.cos(angle))];
+  const reach = Math.min(field.w, 2 * field.h) - hub.w;
+  const hubs = angles.map((_, at) => ({ ...hub, x: field.x + stretch(xs, at) * reach, y: field.y + stretch(ys, at) * (field.h - hub.h) }));
+  return { hubs, cards: [], lines: 3, lineHeight: CARD.line, field };
+}
+
+export type Line = readonly [Point, Point];
+
+export function along([from, to]: Line, share: number): Point {
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }
 
-/** This much overlap is tolerated. */
-const TOUCH_PX = 4;
+export function lengthOf([from, to]: Line): number {
+  return Math.hypot(to.x - from.x, to.y - from.y);
+}
+
+/** The visible part of the link between two pictures. With `clearance`, the path of a box of that size that touches neither. */
+export function lineBetween(one: Place, other: Place, clearance: Extent = { w: 0, h: 0 }): Line {
+  const [dx, dy] = [Math.abs(other.x - one.x), Math.abs(other.y - one.y)];
+  const share = Math.min((one.w + clearance.w) / dx, (one.h + clearance.h) / dy, 0.45);
+  return [along([one, other], share), along([one, other], 1 - share)];
+}
 
 export function overlap(one: Place, other: Place): boolean {
-  return Math.abs(one.x - other.x) < one.w + other.w - TOUCH_PX && Math.abs(one.y - other.y) < one.h + other.h - TOUCH_PX;
+  return Math.abs(one.x - other.x) < one.w + other.w && Math.abs(one.y - other.y) < one.h + other.h;
 }
 
-/** Whether the line segment passes through the rectangle (Liang-Barsky clipping). */
-function crosses([from, to]: Wire, { x, y, w, h }: Place): boolean {
-  let [begin, end] = [0, 1];
-  for (const [start, delta, middle, half] of [
-    [from.x, to.x - from.x, x, w],
-    [from.y, to.y - from.y, y, h],
-  ] as const) {
-    if (delta === 0 && Math.abs(start - middle) > half) return false;
-    if (delta === 0) continue;
-    const [a, b] = [(middle - half - start) / delta, (middle + half - start) / delta];
-    [begin, end] = [Math.max(begin, Math.min(a, b)), Math.min(end, Math.max(a, b))];
-  }
-  return begin < end;
+const LABEL_HALF_HEIGHT = 0.85;
+const LABEL_CHARS_MAX = 20;
+
+/** The size of a message's label, which has a monospaced font. */
+export function extentOf(label: string): Extent {
+  return { w: 0.6 + 0.31 * Math.min(label.length, LABEL_CHARS_MAX), h: LABEL_HALF_HEIGHT };
 }
 
-/** The point where the line between the two centres leaves the card. */
-export function edgeTowards(from: Place, to: Point): Point {
-  const [dx, dy] = [to.x - from.x, to.y - from.y];
-  const share = Math.min(from.w / Math.max(Math.abs(dx), 1), from.h / Math.max(Math.abs(dy), 1), 0.5);
-  return { x: from.x + dx * share, y: from.y + dy * share };
+/** The button of a link stands outside the ring, clear of the messages on that link. This needs links that do not cross. */
+export function buttonBeside(line: Line, { field }: Layout): Point {
+  const middle = along(line, 0.5);
+  const isUpright = Math.abs(line[0].x - line[1].x) < 1;
+  if (isUpright) return { x: field.x + field.w + 3, y: middle.y };
+  return { x: middle.x, y: middle.y + (middle.y > field.y + 1 ? 1 : -1) * 5 };
+}
+
+export interface Trip {
+  readonly from: number;
+  readonly to: number;
+  readonly label: string;
+  readonly arrives: boolean;
+}
+
+export interface Route {
+  readonly start: Point;
+  readonly end: Point;
+  /** Where the message stands if it is not animated. Undefined if the stage has no free spot for it. */
+  readonly rest: Point | undefined;
+}
+
+/** Candidate resting positions along a route. */
+const SHARES = [0.5, 0.35, 0.65, 0.2, 0.8, 0.05, 0.95];
+
+/** Routes messages that are in flight together. A message that does not arrive stops halfway, at the cut. */
+export function routesOf(trips: readonly Trip[], { hubs, field }: Layout): Route[] {
+  const taken = [...hubs];
+  return trips.map(({ from, to, label, arrives }) => {
+    const size = extentOf(label);
+    const line = lineBetween(hubs[from]!, hubs[to]!, size);
+    // Messages that meet on one link each keep to their right.
+    const lane = trips.some((other) => other.from === to && other.to === from) ? (size.h + 0.1) / lengthOf(line) : 0;
+    const [dx, dy] = [(line[0].y - line[1].y) * lane, (line[1].x - line[0].x) * lane];
+    const inField = ({ x, y }: Point): Point => ({
+      x: clamp(x + dx, field.x, field.w - size.w),
+      y: clamp(y + dy, field.y, field.h - size.h),
+    });
+    const [start, end] = [inField(line[0]), inField(along(line, arrives ? 1 : 0.42))];
+    const spots = SHARES.map((share): Place => ({ ...along([start, end], share), ...size }));
+    const rest = spots.find((spot) => !taken.some((other) => overlap(spot, other)));
+    if (rest !== undefined) taken.push(rest);
+    return { start, end, rest };
+  });
+}
+
+function clamp(value: number, middle: number, reach: number): number {
+  return Math.max(middle - reach, Math.min(middle + reach, value));
 }

@@ -3,8 +3,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Step, Story } from "./story.ts";
 
 /** The time per step, and a shorter time for when many steps are queued. */
-const STEP_MS = 2_400;
-const FAST_STEP_MS = 900;
+const STEP_MS = 2_600;
+const FAST_STEP_MS = 1_600;
 const MANY = 8;
 
 /** A step's events arrive shortly after its first one, so always wait a little. */

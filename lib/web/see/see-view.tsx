@@ -10,6 +10,8 @@ import { ErrorMessage } from "../components.tsx";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";
+import type { ClusterSnapshot } from "./cluster.ts";
+import { Legend } from "./legend.tsx";
 import { Stage } from "./stage.tsx";
 import { usePlayer, type Player } from "./player.tsx";
 import { Timeline } from "./timeline.tsx";
@@ -26,49 +28,51 @@ export interface SeeViewProps {
 export function SeeView({ client, clients }: SeeViewProps) {
   const { story, isConnected } = useStory(client);
   const player = usePlayer(story);
-  const { guess, error, act, answer } = useActions(client, player);
-  if (story === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
+  const [hasQuiz, setQuiz] = useState(false);
+  const now = story?.steps.at(-1)!.after;
+  const { guess, error, act, answer } = useActions(client, player, hasQuiz ? now : undefined);
+  if (story === undefined || now === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
   const { step, at, isLast } = player;
   const { what, why } = describeStep(step);
   return (
     <div class="see">
-      {!isConnected && <ErrorMessage of={ENDED} />}
-      <div class="say" role="status">
-        <p>{what}</p>
-        <p>{why}</p>
+      <div class="top">
+        <ErrorMessage of={isConnected ? error : ENDED} />
+        {guess !== undefined && <GuessCard key={guess.name} guess={guess} onDone={answer} />}
+        <div class="say" role="status" hidden={guess !== undefined}>
+          <p>{what}</p>
+          <p>{why}</p>
+        </div>
       </div>
       <Stage step={step} before={story.steps[at - 1]} quiet={story.quiet} isNow={isLast} onAction={act} />
-      <div class="aside">
-        {guess !== undefined && <GuessCard key={guess.name} guess={guess} onDone={answer} />}
-        <ErrorMessage of={error} />
-        <WriteCard nodes={story.steps.at(-1)!.after.nodes} clients={clients} onWrite={player.toNow} />
-        <p class="soft small">
-          Equal hashes mean equal data. Stop a node, cut a link or write on both sides: the nodes will converge again. The processes and
-          messages are real.
-        </p>
-      </div>
+      <Legend />
+      <WriteCard nodes={now.nodes} clients={clients} onWrite={player.toNow} />
       <Timeline steps={story.steps} player={player} />
+      <label class="quiz" title="Asks you to predict the outcome before some actions">
+        <input type="checkbox" checked={hasQuiz} onChange={() => setQuiz(!hasQuiz)} /> Quiz
+      </label>
     </div>
   );
 }
 
 const ENDED: ApiFailure = { ok: false, code: "away", status: 0, message: "concord up is not responding. Is it still running?" };
 
-/** Runs the user's actions. If there is a quiz question for an action, the question comes first. */
-function useActions(client: ApiClient, player: Player) {
+/** Runs the user's actions. If there is a quiz question for an action, the question comes first. `quizAbout` is undefined if the quiz is off. */
+function useActions(client: ApiClient, player: Player, quizAbout: ClusterSnapshot | undefined) {
   const [pending, setPending] = useState<{ readonly guess: Guess; readonly action: Action }>();
   const [alreadyAsked, setAlreadyAsked] = useState<readonly string[]>([]);
   const [error, setError] = useState<ApiFailure>();
   const execute = (action: Action): void => {
     player.toNow();
-    const path = "wire" in action ? `up/wires/${action.wire}/${action.does}` : `up/nodes/${action.node}/${action.does}`;
-    void client.send({ method: "POST", path }).then((reply) => setError(reply.ok ? undefined : reply));
+    const targets = "wires" in action ? action.wires.map((wire) => `wires/${wire}`) : [`nodes/${action.node}`];
+    const replies = targets.map((target) => client.send({ method: "POST", path: `up/${target}/${action.does}` }));
+    void Promise.all(replies).then((all) => setError(all.find((reply) => !reply.ok)));
   };
   return {
     guess: pending?.guess,
     error,
     act: (action: Action): void => {
-      const guess = player.step && guessFor(action, player.step.after);
+      const guess = quizAbout && guessFor(action, quizAbout);
       if (guess === undefined || alreadyAsked.includes(guess.name)) return execute(action);
       setPending({ guess, action });
       setAlreadyAsked([...alreadyAsked, guess.name]);

@@ -1,26 +1,26 @@
 /**
  * Draws the nodes, the links between them and the messages in flight.
  *
- * CSS positions the cards, and the links are drawn from their measured positions. Messages are animated in CSS, and their effect is shown
- * when they arrive. With reduced motion, a message stays still on its link.
+ * layout.ts computes all positions from the size of the stage. Messages are animated in CSS, and their effect is shown when they arrive.
+ * With reduced motion, a message stays still on its link.
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { HashBadge } from "../components.tsx";
 import { remPx } from "../hooks.tsx";
 import { fingerprintsOf } from "../fingerprint.ts";
+import { differingKeys, isCutOff, linksIn, type Link } from "./cluster.ts";
 import type { Action } from "./guesses.ts";
-import { edgeTowards, layoutOf, placeButtons, ringOf, type Place, type Wire } from "./layout.ts";
+import { along, buttonBeside, heightMinOf, layoutOf, lengthOf, lineBetween, routesOf } from "./layout.ts";
+import type { Layout, Line, Place, Point } from "./layout.ts";
 import { NodeCard } from "./node-card.tsx";
 import { WireList } from "./wire-list.tsx";
-import { differingKeys, type Message, type Step } from "./story.ts";
+import type { Message, Step } from "./story.ts";
 
 /** The duration of a message's animation. It must match style.css. */
-const FLIGHT_MS = 1_100;
+const FLIGHT_MS = 1_500;
 
-/** In a window shorter than this, the cards are more compact so that all of them fit. */
-const LOW_REM = 44;
-
-/** A sideways offset that keeps messages in opposite directions apart. */
-const OFFSET_PX = 15;
+/** With more nodes the links cross, so their buttons are listed below the stage. */
+const BUTTONS_NODES_MAX = 3;
 
 export interface StageProps {
   readonly step: Step;
@@ -33,154 +33,176 @@ export interface StageProps {
 
 export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
   const stage = useRef<HTMLDivElement>(null);
-  const places = usePlaces(stage, step);
-  const shown = useArrived(step) ? step.after : step.before;
-  const prints = fingerprintsOf(shown.nodes.map(({ hash }) => hash));
-  const names = shown.nodes.map(({ name }) => name);
+  const { width, height } = useSize(stage);
+  const hasArrived = useArrived(step);
+  const shown = hasArrived ? step.after : step.before;
+  const { nodes } = shown;
+  const prints = fingerprintsOf(nodes.map(({ hash }) => hash || undefined));
   const odd = differingKeys(shown);
-  const fresh = useFresh(quiet);
-  const wireOf = (one: string, other: string): Wire | undefined => {
-    const [a, b] = [places[names.indexOf(one)], places[names.indexOf(other)]];
-    return a === undefined || b === undefined ? undefined : [edgeTowards(a, b), edgeTowards(b, a)];
-  };
-  const layout = layoutOf(names.length);
-  const isLow = layout === "rows" && innerHeight < LOW_REM * remPx();
-  const spots = layout === "ring" ? ringOf(names.length) : [];
-  const wires = layout === "crowd" ? [] : wiresOf(shown, wireOf);
-  const buttons = placeButtons(
-    wires.map(({ ends }) => ends),
-    places,
-    { w: 1.6 * remPx(), h: remPx() },
-  );
+  const fresh = useFresh(quiet, isNow && hasArrived);
+  const layout = layoutOf(nodes.length, width, height);
+  const { hubs, cards } = layout;
+  const isBeside = cards.length > 0;
+  const hasButtons = isBeside && nodes.length <= BUTTONS_NODES_MAX;
+  const links = linksIn(shown).map((link) => ({ link, line: lineBetween(hubs[link.ends[0]]!, hubs[link.ends[1]]!) }));
+  const toggle = ({ name, state }: Link): void => onAction({ wires: [name], does: state === "cut" ? "join" : "cut" });
+  const looks = nodes.map((node) => `${node.state === "up" ? "" : "off"} ${isCutOff(shown, node.name) ? "cut-off" : ""}`);
+  const names = nodes.map(({ name }) => name);
   return (
-    <div ref={stage} class={`stage ${layout} of-${names.length} ${names.length > 3 ? "many" : ""} ${isLow ? "low" : ""}`}>
-      <svg aria-hidden="true">
-        {wires.map(({ name, state, ends: [from, to] }) => (
-          <line key={name} class={state} x1={from.x} y1={from.y} x2={to.x} y2={to.y} />
+    <>
+      <div ref={stage} class={`stage ${nodes.length > 4 ? "many" : ""}`} style={{ minHeight: `${heightMinOf(nodes.length, width)}rem` }}>
+        <svg viewBox={`0 0 ${width} ${height}`} aria-hidden="true">
+          {cards.map((card, at) => (
+            <path key={at} class={`neck ${looks[at]}`} d={`M${card.x} ${card.y - 0.6}H${hubs[at]!.x}v1.2H${card.x}`} />
+          ))}
+          {links.map(({ link, line }) => (
+            <DrawnLink key={link.name} link={link} line={line} onClick={() => toggle(link)} />
+          ))}
+        </svg>
+        <Pings messages={[...step.messages.filter(({ kind }) => kind === "ping"), ...fresh]} names={names} layout={layout} />
+        {nodes.map(({ name, hash = "", state }, at) => (
+          <div key={name} class={`hub ${looks[at]}`} style={boxOf(hubs[at]!)} aria-hidden="true">
+            {hash === "" ? <span class="hash" /> : <HashBadge print={prints.get(hash)} isOld={state !== "up"} />}
+            {!isBeside && <b>{name}</b>}
+          </div>
         ))}
-      </svg>
-      {shown.nodes.map((node, at) => (
-        <NodeCard
-          key={node.name}
-          node={node}
-          before={before?.after.nodes[at]}
-          print={node.hash === undefined ? undefined : prints.get(node.hash)}
-          spot={spots[at]}
-          keysMax={layout !== "rows" ? 3 : isLow ? 4 : 5}
-          odd={odd}
-          onAction={onAction}
-        />
-      ))}
-      {wires.map(({ name, isCut, between: [one, other] }, at) => (
-        <button
-          key={name}
-          type="button"
-          class="wire"
-          style={{ left: `${buttons[at]!.x}px`, top: `${buttons[at]!.y}px` }}
-          aria-label={`${isCut ? "Join" : "Cut"} the link between ${one} and ${other}`}
-          onClick={() => onAction({ wire: name, does: isCut ? "join" : "cut" })}
-        >
-          {isCut ? "Join" : "Cut"}
-          <span>
-            {" "}
-            {one} – {other}
-          </span>
-        </button>
-      ))}
-      {layout === "crowd" && <WireList cluster={shown} onAction={onAction} />}
-      {[...step.messages, ...(isNow ? fresh : [])].map((message) => (
-        <Flight
-          // The key includes the step, so that returning to a step replays its animation.
-          key={message.label === "=" ? message.id : `${step.id} ${message.id}`}
-          message={message}
-          // Delay a response if its request is in the same step.
-          waits={message.isAnswer && step.kind !== "answer"}
-          ends={wireOf(message.from, message.to)}
-        />
-      ))}
-    </div>
+        {hasButtons &&
+          links.map(({ link, line }) => (
+            <LinkButton key={link.name} link={link} at={buttonBeside(line, layout)} onClick={() => toggle(link)} />
+          ))}
+        {/* The key replays the animation on returning to a step. */}
+        <Flights key={step.id} step={step} names={names} layout={layout} />
+      </div>
+      <div class={`nodes ${isBeside ? "beside" : ""}`} style={{ "--row": `${layout.lineHeight}rem` }}>
+        {nodes.map((node, at) => (
+          <NodeCard
+            key={node.name}
+            node={node}
+            before={before?.after.nodes[at]}
+            cluster={shown}
+            print={prints.get(node.hash ?? "")}
+            look={looks[at]!}
+            box={cards[at] && boxOf(cards[at])}
+            keysMax={layout.lines}
+            odd={odd}
+            onAction={onAction}
+          />
+        ))}
+      </div>
+      {!hasButtons && nodes.length > 1 && <WireList cluster={shown} onAction={onAction} />}
+    </>
   );
 }
 
-interface DrawnWire {
-  readonly name: string;
-  readonly between: readonly [string, string];
-  readonly ends: Wire;
-  readonly isCut: boolean;
-  readonly state: "off" | "equal" | "unequal";
+function boxOf({ x, y, w, h }: Place): Readonly<Record<string, string>> {
+  return { left: `${x - w}rem`, top: `${y - h}rem`, width: `${2 * w}rem`, height: `${2 * h}rem` };
 }
 
-/** Returns the links whose ends have been measured. */
-function wiresOf({ nodes, wires }: Step["after"], wireOf: (one: string, other: string) => Wire | undefined): DrawnWire[] {
-  return Object.entries(wires).flatMap(([name, { cut }]) => {
-    const [one, other] = nodes.filter((node) => name.split("-").includes(node.name));
-    const ends = wireOf(one!.name, other!.name);
-    if (ends === undefined) return [];
-    const isOn = one!.state === "up" && other!.state === "up" && !cut;
-    const state = !isOn ? "off" : one!.hash === other!.hash ? "equal" : "unequal";
-    return [{ name, between: [one!.name, other!.name], ends, isCut: cut, state }];
-  });
-}
+/** Half the gap in a cut link, in rem. */
+const GAP = 1.3;
 
-interface FlightProps {
-  readonly message: Message;
-  readonly waits: boolean;
-  readonly ends: Wire | undefined;
-}
-
-function Flight({ message, waits, ends }: FlightProps) {
-  if (ends === undefined) return null;
-  const { kind, label, arrives } = message;
-  const [{ x, y }, to] = ends;
-  const [dx, dy] = [to.x - x, to.y - y];
-  const offset = OFFSET_PX / (Math.hypot(dx, dy) || 1);
-  const style = { left: `${x - dy * offset}px`, top: `${y + dx * offset}px`, "--dx": `${dx}px`, "--dy": `${dy}px` };
+/** A click on a link is a shortcut for its button. */
+function DrawnLink({ link, line, onClick }: { readonly link: Link; readonly line: Line; readonly onClick: () => void }) {
+  const at = (share: number): string => {
+    const { x, y } = along(line, share);
+    return `${x} ${y}`;
+  };
+  const gap = Math.min(0.3, GAP / lengthOf(line));
+  const whole = `M${at(0)}L${at(1)}`;
   return (
-    <span class={`message ${kind} ${arrives ? "" : "lost"} ${waits ? "answer" : ""}`} style={style} aria-hidden="true">
-      {label}
-      {!arrives && " ✕"}
-    </span>
+    <g class={`link ${link.state}`} onClick={onClick}>
+      <title>{labelOf(link)}</title>
+      <path class="reach" d={whole} />
+      <path class="cable" d={link.state === "cut" ? `M${at(0.5 - gap)}L${at(0)}M${at(0.5 + gap)}L${at(1)}` : whole} />
+      {link.state === "cut" && <path class="cross" d={`M${at(0.5)}m-.5-.5l1 1m0-1l-1 1`} />}
+    </g>
   );
 }
 
-/** Returns the messages that have just arrived, so that a re-render does not replay old ones. */
-function useFresh(messages: readonly Message[]): readonly Message[] {
+function labelOf({ state, between: [one, other] }: Link): string {
+  return `${state === "cut" ? "Join" : "Cut"} the link between ${one} and ${other}`;
+}
+
+function LinkButton({ link, at, onClick }: { readonly link: Link; readonly at: Point; readonly onClick: () => void }) {
+  return (
+    <button type="button" class="wire" style={{ left: `${at.x}rem`, top: `${at.y}rem` }} aria-label={labelOf(link)} onClick={onClick}>
+      {link.state === "cut" ? "Join" : "Cut"} {link.ends[0] + 1}–{link.ends[1] + 1}
+    </button>
+  );
+}
+
+interface TrafficProps {
+  readonly names: readonly string[];
+  readonly layout: Layout;
+}
+
+function Flights({ step, names, layout }: TrafficProps & { readonly step: Step }) {
+  // Acknowledgements travel after the other messages have arrived, so the two groups do not compete for space.
+  const groups = [step.messages.filter(({ kind }) => kind !== "ping" && kind !== "ack"), step.messages.filter(({ kind }) => kind === "ack")];
+  const flights = groups.flatMap((messages) => {
+    const trips = tripsOf(messages, names);
+    return routesOf(trips, layout).map(({ start, end, rest }, at) => {
+      const { id, kind, label, arrives } = trips[at]!;
+      const style = { ...pointOf("from", start), ...pointOf("to", end), ...(rest && pointOf("rest", rest)) };
+      return (
+        <span key={id} class={`message ${kind} ${arrives ? "" : "lost"} ${rest ? "" : "crowded"}`} style={style} aria-hidden="true">
+          {label}
+        </span>
+      );
+    });
+  });
+  return <>{flights}</>;
+}
+
+function Pings({ messages, names, layout: { hubs } }: TrafficProps & { readonly messages: readonly Message[] }) {
+  const pings = tripsOf(messages, names).map(({ id, from, to, arrives }) => {
+    const line = lineBetween(hubs[from]!, hubs[to]!);
+    return <i key={id} class="ping" style={{ ...pointOf("from", line[0]), ...pointOf("to", along(line, arrives ? 1 : 0.45)) }} />;
+  });
+  return <>{pings}</>;
+}
+
+/** Leaves out messages to nodes that `concord up` did not start. */
+function tripsOf(messages: readonly Message[], names: readonly string[]) {
+  const trips = messages.map((message) => ({ ...message, from: names.indexOf(message.from), to: names.indexOf(message.to) }));
+  return trips.filter(({ from, to }) => from >= 0 && to >= 0);
+}
+
+function pointOf(name: string, { x, y }: Point): Readonly<Record<string, string>> {
+  return { [`--${name}`]: `${x}rem ${y}rem` };
+}
+
+/** Returns the pings that have just arrived. Those that arrive while `isShown` is false are never shown. */
+function useFresh(messages: readonly Message[], isShown: boolean): readonly Message[] {
   const receivedAt = useRef<ReadonlyMap<string, number>>(new Map(messages.map(({ id }) => [id, -Infinity])));
   const nowMs = performance.now();
-  receivedAt.current = new Map(messages.map(({ id }) => [id, receivedAt.current.get(id) ?? nowMs]));
+  receivedAt.current = new Map(messages.map(({ id }) => [id, isShown ? (receivedAt.current.get(id) ?? nowMs) : -Infinity]));
   return messages.filter(({ id }) => nowMs - receivedAt.current.get(id)! < FLIGHT_MS);
 }
 
 /** Whether the step's message animation has finished. */
 function useArrived(step: Step): boolean {
   const [arrived, setArrived] = useState("");
-  const flies = step.messages.length > 0 && !matchMedia("(prefers-reduced-motion: reduce)").matches;
+  const flies = step.messages.some(({ kind }) => kind !== "ping") && !matchMedia("(prefers-reduced-motion: reduce)").matches;
   useEffect(() => {
+    setArrived("");
     const timer = setTimeout(() => setArrived(step.id), FLIGHT_MS);
     return () => clearTimeout(timer);
-  }, [step.id]);
+  }, [step.id, flies]);
   return !flies || arrived === step.id;
 }
 
-/** Measures the cards after each layout change. */
-function usePlaces(stage: { readonly current: HTMLDivElement | null }, step: Step): readonly Place[] {
-  const [places, setPlaces] = useState<readonly Place[]>([]);
-  const measure = (): void => {
-    // The observer may fire once more after the view is unmounted.
-    if (stage.current === null) return;
-    const origin = stage.current.getBoundingClientRect();
-    const next = [...stage.current.querySelectorAll(".node")].map((card): Place => {
-      const { left, top, width, height } = card.getBoundingClientRect();
-      return { x: left - origin.left + width / 2, y: top - origin.top + height / 2, w: width / 2, h: height / 2 };
-    });
-    setPlaces((before) => (JSON.stringify(before) === JSON.stringify(next) ? before : next));
-  };
-  useLayoutEffect(measure, [step]);
-  useEffect(() => {
-    const observer = new ResizeObserver(measure);
-    observer.observe(stage.current!);
-    for (const card of stage.current!.querySelectorAll(".node")) observer.observe(card);
+/** The size of the stage in rem. */
+function useSize(stage: { readonly current: HTMLDivElement | null }): { readonly width: number; readonly height: number } {
+  const [size, setSize] = useState({ width: 80, height: 30 });
+  useLayoutEffect(() => {
+    const element = stage.current!;
+    const measure = (): void => setSize({ width: element.clientWidth / remPx(), height: element.clientHeight / remPx() });
+    measure();
+    // The new size changes the stage's minimum height, which must not happen inside the observer's callback.
+    const observer = new ResizeObserver(() => requestAnimationFrame(() => element.isConnected && measure()));
+    observer.observe(element);
     return () => observer.disconnect();
   }, []);
-  return places;
+  return size;
 }

@@ -4,34 +4,11 @@
  * `concord up` reports every message and state change as an event. One action causes about twenty: a write, its pushes, their
  * acknowledgements and the resulting states. A step starts with the first event of an action, and collects events until the next step
  * starts.
+ *
+ * A repair enters the story only when its response changes something, and then as a whole: ping, request, response. So the order is always
+ * causal, and a ping that merely crosses a write is no step.
  */
-export interface ShownKey {
-  readonly key: string;
-  /** The value that reads return comes first. */
-  readonly values: readonly { readonly text?: string; readonly dot: string; readonly node: string }[];
-}
-
-export interface NodeSnapshot {
-  readonly name: string;
-  /** The path prefix of this node's API. */
-  readonly api: string;
-  readonly url: string;
-  readonly state: "starting" | "up" | "paused" | "stopping" | "stopped";
-  /** Whether `concord up` can stop this node. */
-  readonly ours: boolean;
-  /** The prefix of its write IDs: a1, a2, … */
-  readonly letter: string;
-  readonly hash?: string;
-  readonly keys?: number;
-  /** Its version vector, such as "a1–3 b1". */
-  readonly seen?: string;
-  readonly shown?: readonly ShownKey[];
-}
-
-export interface ClusterSnapshot {
-  readonly nodes: readonly NodeSnapshot[];
-  readonly wires: Readonly<Record<string, { readonly cut: boolean }>>;
-}
+import { agree, nodeIn, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 
 export interface ClusterEvent {
   readonly id: string;
@@ -40,6 +17,7 @@ export interface ClusterEvent {
 }
 
 interface ClusterEventData {
+  readonly atMs?: number;
   readonly from?: string;
   readonly to?: string;
   readonly node?: string;
@@ -63,11 +41,9 @@ export interface Message {
   readonly from: string;
   readonly to: string;
   readonly label: string;
-  /** `differs`: the message reveals that the two nodes have different data. */
-  readonly kind: "data" | "asks" | "differs" | "same";
+  /** `differs`: a ping that reveals different data. `ack`: the acknowledgement of a write. */
+  readonly kind: "data" | "asks" | "differs" | "ack" | "ping";
   readonly arrives: boolean;
-  /** A response, which is animated after its request has arrived. */
-  readonly isAnswer: boolean;
 }
 
 export type StepKind = "begin" | "node" | "wire" | "write" | "differ" | "ask" | "answer" | "same";
@@ -81,84 +57,189 @@ export interface Step {
   /** The state before and after the messages arrive. */
   readonly before: ClusterSnapshot;
   readonly after: ClusterSnapshot;
+  /** For a write step: the writer has reported its new state. */
+  readonly isReported?: boolean;
+  /** For a wire step: further links of the same node that were cut or joined together with the first. */
+  readonly moreLinks?: readonly (readonly [string, string])[];
 }
 
 export interface Story {
   readonly steps: readonly Step[];
-  /** Recent pings between nodes that are in sync. They are shown live, and are not steps. */
+  /** Recent routine pings. They are shown live, and are not steps. */
   readonly quiet: readonly Message[];
+  /** Events that may yet lead to a step: for each pair of nodes, the last ping that differed and the last empty repair response. */
+  readonly pending: readonly ClusterEvent[];
 }
 
 const STEPS_MAX = 500;
-const MESSAGES_MAX = 12;
-const QUIET_MAX = 12;
+const MESSAGES_MAX = 30;
+const QUIET_MAX = 24;
+/** How far back a late push looks for its write. */
+const LATE_STEPS_MAX = 10;
+
+/** Link changes within this time are one action. */
+const TOGETHER_MS = 1_000;
 
 export function beginStory(state: ClusterSnapshot): Story {
-  return { steps: [{ id: "begin", kind: "begin", data: {}, messages: [], before: state, after: state }], quiet: [] };
+  return { steps: [{ id: "begin", kind: "begin", data: {}, messages: [], before: state, after: state }], quiet: [], pending: [] };
 }
 
 export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
-  const { steps, quiet } = story;
-  const last = steps.at(-1)!;
-  const after = changed(last.after, clusterEvent.data.change);
-  const message = messageOf(clusterEvent);
-  if (clusterEvent.data.quiet === true) {
-    const isPing = clusterEvent.event === "ping" && message !== undefined;
-    return isPing ? { steps, quiet: [...quiet, message].slice(-QUIET_MAX) } : story;
+  const { id, event, data } = clusterEvent;
+  // It would change the step before, in which the node was still up.
+  if (data.is === "stopping") return story;
+  const now = story.steps.at(-1)!.after;
+  // A node talks to its peers before `concord up` learns that it is up.
+  const early = [data.from, event === "repair-answer" ? data.to : undefined].find((name) => nodeIn(now, name)?.state === "starting");
+  if (early !== undefined) {
+    const up = { node: early, is: "up", change: { nodes: { [early]: { state: "up" } } } } as const;
+    return addEvent(addEvent(story, { id: `${id}-${early}`, event: "node", data: up }), clusterEvent);
   }
-  const kind = kindOf(clusterEvent, last, after);
-  if (kind !== undefined && !belongsTo(last, kind, clusterEvent.data)) {
-    const messages = message === undefined ? [] : [message];
-    const step: Step = {
-      id: clusterEvent.id,
-      kind,
-      data: clusterEvent.data,
-      messages,
-      before: beforeArrival(last.after, after, clusterEvent.data),
-      after,
-    };
+  if ((event === "ping" || event === "pong") && data.arrives !== false) return addPing(story, clusterEvent);
+  if (event === "repair-answer") return data.entries === 0 ? withPending(story, clusterEvent) : addRepair(story, clusterEvent);
+  if (event === "push") return addPush(story, clusterEvent);
+  return addChange(withSilentRepair(story, clusterEvent), clusterEvent);
+}
+
+/** A push may leave after later steps have begun, and may carry several writes. It is shown with the writes that it carries. */
+function addPush(story: Story, push: ClusterEvent): Story {
+  const recent = story.steps.slice(-LATE_STEPS_MAX);
+  const carried = namesIn(push.data).map((name) =>
+    recent.findLast(({ kind, data }) => kind === "write" && writerOf(data) === push.data.from && namesIn(data).includes(name)),
+  );
+  if (carried.every((step) => step === undefined)) return addChange(story, push);
+  return { ...story, steps: story.steps.map((step) => (carried.includes(step) ? withMessage(step, push) : step)) };
+}
+
+function addPing(story: Story, ping: ClusterEvent): Story {
+  if (ping.data.same === false) return withPending(story, ping);
+  const pending = ping.data.same === true ? story.pending.filter(({ data }) => !isSamePair(data, ping.data)) : story.pending;
+  return { ...story, pending, quiet: ping.event === "ping" ? [...story.quiet, messageOf(ping)!].slice(-QUIET_MAX) : story.quiet };
+}
+
+function withPending(story: Story, added: ClusterEvent): Story {
+  const isReplaced = ({ event, data }: ClusterEvent): boolean =>
+    event === added.event && data.from === added.data.from && data.to === added.data.to;
+  return { ...story, pending: [...story.pending.filter((one) => !isReplaced(one)), added] };
+}
+
+type Ends = Pick<ClusterEventData, "from" | "to">;
+
+function isSamePair(one: Ends, other: Ends): boolean {
+  return (one.from === other.from && one.to === other.to) || (one.from === other.to && one.to === other.from);
+}
+
+/** Adds the steps of a repair, given its response. */
+function addRepair(story: Story, answer: ClusterEvent): Story {
+  const { from = "", to = "" } = answer.data;
+  const { steps } = story;
+  const last = steps.at(-1)!;
+  const now = last.after;
+  // Another repair was faster.
+  if (nodeIn(now, from)?.hash === nodeIn(now, to)?.hash) return story;
+  const pending = story.pending.filter(({ data }) => !isSamePair(data, answer.data));
+  const data = { from: to, to: from, seen: nodeIn(now, to)?.seen ?? "" };
+  const request: ClusterEvent = { id: `${answer.id}-request`, event: "repair-request", data };
+  if (last.kind === "answer" && isConcurrent(last, answer.data)) {
+    return { ...story, pending, steps: [...steps.slice(0, -2), withMessage(steps.at(-2)!, request), withMessage(last, answer)] };
+  }
+  const ping = story.pending.findLast((one) => one.event === "pong" && isSamePair(one.data, answer.data));
+  const stepOf = (kind: StepKind, first: ClusterEvent): Step => startStep(kind, first, now, now);
+  const start = ping === undefined || last.kind === "answer" ? [] : [stepOf("differ", ping)];
+  return { ...story, pending, steps: [...steps, ...start, stepOf("ask", request), stepOf("answer", answer)].slice(-STEPS_MAX) };
+}
+
+/** Whether a repair response can be shown together with those of a step, because it does not depend on them. */
+function isConcurrent({ before, after, messages }: Step, { from, to }: Ends): boolean {
+  if (messages.some((message) => message.from === from && message.to === to)) return true;
+  const isUnchanged = (name: string | undefined): boolean => nodeIn(before, name)?.hash === nodeIn(after, name)?.hash;
+  return isUnchanged(to) && (isUnchanged(from) || messages.every((message) => message.to !== from || message.from === to));
+}
+
+/** A repair can remove values although its response lists no key. Only the node's next report shows that. */
+function withSilentRepair(story: Story, { event, data }: ClusterEvent): Story {
+  const answer = story.pending.findLast((one) => one.event === "repair-answer" && one.data.to === data.node);
+  if (event !== "store" || answer === undefined) return story;
+  const last = story.steps.at(-1)!;
+  const after = changed(last.after, data.change);
+  if (hasWritten(last.after, after, data.node!) || last.messages.some(({ kind, to }) => kind === "data" && to === data.node)) return story;
+  const [had, has] = [last.after, after].map((cluster) => (nodeIn(cluster, data.node)?.shown ?? []).map(({ key }) => key));
+  const deletes = had!.filter((key) => !has!.includes(key) && data.changed?.includes(key));
+  return deletes.length === 0 ? story : addRepair(story, { ...answer, data: { ...answer.data, deletes } });
+}
+
+/** Starts a step with the event, or adds the event to the last step. */
+function addChange(story: Story, clusterEvent: ClusterEvent): Story {
+  const { event, data } = clusterEvent;
+  const [earlier, last] = [story.steps.slice(0, -1), story.steps.at(-1)!];
+  const after = changed(last.after, data.change);
+  const kind = kindOf(clusterEvent, story.steps, after);
+  if (kind !== undefined && !belongsTo(last, kind, clusterEvent)) {
     // The change that brought the nodes into sync belongs to the previous step.
     const ended = kind === "same" ? { ...last, after } : last;
-    return { steps: [...steps.slice(0, -1), ended, step].slice(-STEPS_MAX), quiet };
+    const step = startStep(kind, clusterEvent, beforeArrival(last.after, after, data), after);
+    // After a cut, a stop or a completed repair, the pending events lead nowhere.
+    const pending = kind === "write" || data.is === "up" || data.cut === false ? story.pending : [];
+    return { ...story, pending, steps: [...earlier, ended, step].slice(-STEPS_MAX) };
   }
-  const isNew =
-    message !== undefined &&
-    !last.messages.some(({ from, to, label }) => from === message.from && to === message.to && label === message.label);
-  const messages = isNew && isPartOf(last, clusterEvent) ? [...last.messages, message].slice(0, MESSAGES_MAX) : last.messages;
-  const isWriterUpdate = last.kind === "write" && clusterEvent.event === "store" && clusterEvent.data.node === writerOf(last.data);
-  const before = isWriterUpdate ? beforeArrival(last.before, after, clusterEvent.data) : last.before;
-  return { steps: [...steps.slice(0, -1), { ...last, messages, before, after }], quiet };
+  const step = { ...(isPartOf(last, clusterEvent) ? withMessage(last, clusterEvent) : last), after };
+  if (kind === "wire") return { ...story, steps: [...earlier, { ...step, before: after, moreLinks: [...(last.moreLinks ?? []), data.between!] }] };
+  const isWriterUpdate = last.kind === "write" && event === "store" && data.node === writerOf(last.data);
+  return { ...story, steps: [...earlier, isWriterUpdate ? { ...step, isReported: true, before: beforeArrival(last.before, after, data) } : step] };
+}
+
+function startStep(kind: StepKind, first: ClusterEvent, before: ClusterSnapshot, after: ClusterSnapshot): Step {
+  return withMessage({ id: first.id, kind, data: first.data, messages: [], before, after, isReported: first.event === "store" }, first);
+}
+
+/** A step shows one message of each kind in each direction of a link. */
+function withMessage(step: Step, clusterEvent: ClusterEvent): Step {
+  const added = messageOf(clusterEvent);
+  if (added === undefined || step.messages.length >= MESSAGES_MAX) return step;
+  const isKnown = step.messages.some(({ from, to, kind }) => from === added.from && to === added.to && kind === added.kind);
+  return isKnown ? step : { ...step, messages: [...step.messages, added] };
 }
 
 /** The kind of step that an event starts, or undefined if it continues the current step. */
-function kindOf({ event, data }: ClusterEvent, last: Step, after: ClusterSnapshot): StepKind | undefined {
+function kindOf({ event, data }: ClusterEvent, steps: readonly Step[], after: ClusterSnapshot): StepKind | undefined {
+  const last = steps.at(-1)!;
   switch (event) {
     case "node":
-      return data.is === "stopping" ? undefined : "node";
+      return data.is === nodeIn(last.after, data.node)?.state ? undefined : "node";
     case "wire":
       return "wire";
     case "push":
       return "write";
     case "store":
       if (hasWritten(last.after, after, data.node!)) return "write";
-      return agree(after) && !agree(last.after) && last.kind !== "write" && last.kind !== "begin" ? "same" : undefined;
-    case "ping":
-    case "pong":
-      return data.same === false ? "differ" : undefined;
-    case "repair-request":
-      return agree(after) ? undefined : "ask";
-    case "repair-answer":
-      return data.entries === 0 ? undefined : "answer";
+      return agree(after) && !agree(last.after) && isRepairing(steps) ? "same" : undefined;
     default:
       return undefined;
   }
 }
 
-/** Whether an event repeats the last step, as when several messages or both sides report the same action. */
-function belongsTo(last: Step, kind: StepKind, data: ClusterEventData): boolean {
-  if (last.kind !== kind) return kind === "differ" && last.kind === "ask";
-  if (kind === "differ" || kind === "ask" || kind === "answer") return true;
-  return kind === "write" && writerOf(last.data) === writerOf(data) && String(namesIn(last.data)) === String(namesIn(data));
+function isRepairing(steps: readonly Step[]): boolean {
+  return steps.findLast(({ kind }) => kind === "answer" || kind === "write" || kind === "same")?.kind === "answer";
+}
+
+/** Whether an event continues the action of the last step. */
+function belongsTo(last: Step, kind: StepKind, { data }: ClusterEvent): boolean {
+  if (last.kind !== kind) return false;
+  if (kind === "wire") {
+    const isSoon = (data.atMs ?? Infinity) - (last.data.atMs ?? 0) < TOGETHER_MS;
+    return isSoon && data.cut === last.data.cut && commonEndOf([...linksChangedIn(last), data.between!]) !== undefined;
+  }
+  if (kind !== "write" || writerOf(last.data) !== writerOf(data) || String(namesIn(last.data)) !== String(namesIn(data))) return false;
+  // A node reports each write once. A second report is a second write of the same key.
+  return last.isReported !== true;
+}
+
+export function linksChangedIn({ data, moreLinks = [] }: Step): (readonly [string, string])[] {
+  return [data.between!, ...moreLinks];
+}
+
+export function commonEndOf(links: readonly (readonly string[])[]): string | undefined {
+  return links[0]?.find((name) => links.every((link) => link.includes(name)));
 }
 
 /** The node that accepted a write, from its push event or its store event. */
@@ -171,10 +252,9 @@ export function namesIn({ puts = [], deletes = [], changed: names }: ClusterEven
 }
 
 /** Whether a message is shown in this step. Lost pings recur constantly, so they appear only in node and link steps. */
-function isPartOf({ kind }: Step, { event, data }: ClusterEvent): boolean {
-  if (event.startsWith("push")) return kind === "write";
-  if (event.startsWith("repair")) return kind === "ask" || kind === "answer";
-  return data.arrives === false ? kind === "node" || kind === "wire" : kind === "differ";
+function isPartOf({ kind }: Step, { event }: ClusterEvent): boolean {
+  if (event === "push-ack") return kind === "write";
+  return event === "ping" && (kind === "node" || kind === "wire");
 }
 
 /** A local write increases the counter for the node's own letter. */
@@ -184,22 +264,6 @@ function hasWritten(before: ClusterSnapshot, after: ClusterSnapshot, name: strin
     return Number(new RegExp(`(?:^| )${letter}(?:\\d+–)?(\\d+)`).exec(seen)?.[1] ?? 0);
   };
   return writesOf(after) > writesOf(before) && before.nodes.some((node) => node.name === name && node.seen !== undefined);
-}
-
-/** Whether all running nodes have the same data. */
-export function agree({ nodes }: ClusterSnapshot): boolean {
-  return new Set(nodes.filter(({ state }) => state === "up").map(({ hash }) => hash)).size < 2;
-}
-
-export function dotsOf({ values }: ShownKey): string {
-  return values.map(({ dot }) => dot).join();
-}
-
-/** The reported keys that differ between nodes. */
-export function differingKeys({ nodes }: ClusterSnapshot): ReadonlySet<string> {
-  const held = nodes.map(({ shown = [] }) => new Map(shown.map((one) => [one.key, dotsOf(one)])));
-  const keys = held.flatMap((one) => [...one.keys()]);
-  return new Set(keys.filter((key) => held.some((one) => one.get(key) !== held[0]!.get(key))));
 }
 
 /** The state in which only the originating node has changed. */
@@ -222,13 +286,12 @@ function labelOf(names: string, count: number): string {
 }
 
 function messageOf({ id, event, data }: ClusterEvent): Message | undefined {
-  const { from, to, arrives = true, same, seen, puts = [], deletes = [], quiet } = data;
+  const { from, to, arrives = true, same, seen, puts = [], deletes = [] } = data;
   if (from === undefined || to === undefined) return undefined;
   const names = [...puts.map((key) => `+${key}`), ...deletes.map((key) => `−${key}`)].join(" ");
-  const common = { id, from, to, arrives, isAnswer: event === "pong" || event === "push-ack" || event === "repair-answer" };
-  if (event === "repair-request") return { ...common, kind: "asks", label: `seen ${seen || "nothing"}` };
+  const common = { id, from, to, arrives };
+  if (event === "repair-request") return { ...common, kind: "asks", label: labelOf(`seen ${seen || "nothing"}`, 1) };
   if (names !== "") return { ...common, kind: "data", label: labelOf(names, puts.length + deletes.length) };
-  if (event === "ping" || event === "pong")
-    return { ...common, kind: same === false ? "differs" : "same", label: same === false ? "≠" : quiet === true ? "=" : "?" };
-  return event === "push-ack" ? { ...common, kind: "same", label: "✓" } : undefined;
+  if (event === "ping" || event === "pong") return same === false ? { ...common, kind: "differs", label: "≠" } : { ...common, kind: "ping", label: "" };
+  return event === "push-ack" ? { ...common, kind: "ack", label: "✓" } : undefined;
 }

@@ -4,7 +4,7 @@ import { describeStep } from "./describe.ts";
 import type { Step } from "./story.ts";
 
 /** The minimum distance between markers, as a fraction of the slider. */
-const MARK_SHARE = 0.07;
+const MARK_SHARE = 0.14;
 
 export function Timeline({ steps, player }: { readonly steps: readonly Step[]; readonly player: Player }) {
   const { at, isLast, isPlaying, go } = player;

@@ -2,7 +2,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { readEvents, type StreamEvent } from "../../client/sdk/watch.ts";
 import type { ApiClient } from "../request.ts";
-import { beginStory, addEvent, type ClusterEvent, type ClusterSnapshot, type Story } from "./story.ts";
+import type { ClusterSnapshot } from "./cluster.ts";
+import { beginStory, addEvent, type ClusterEvent, type Story } from "./story.ts";
 
 const RECONNECT_MS = 1_000;
 const BATCH_MS = 60;

@@ -1,32 +1,32 @@
-/** Lists one node's links as buttons, for clusters with too many links to draw. */
+/** Lists one node's links as buttons, for stages that have no space for a button beside each link. */
 import { useState } from "preact/hooks";
+import { linksOf, type ClusterSnapshot } from "./cluster.ts";
 import type { Action } from "./guesses.ts";
-import type { ClusterSnapshot } from "./story.ts";
 
-export function WireList({
-  cluster: { nodes, wires },
-  onAction,
-}: {
-  readonly cluster: ClusterSnapshot;
-  readonly onAction: (action: Action) => void;
-}) {
-  const [name, setName] = useState(nodes[0]!.name);
-  const own = Object.entries(wires).filter(([wire]) => wire.split("-").includes(name));
+export function WireList({ cluster, onAction }: { readonly cluster: ClusterSnapshot; readonly onAction: (action: Action) => void }) {
+  const [name, setName] = useState(cluster.nodes[0]!.name);
   return (
     <section class="wires" aria-label="Links">
       <label>
         Links of{" "}
         <select value={name} onChange={({ currentTarget }) => setName(currentTarget.value)}>
-          {nodes.map((node) => (
+          {cluster.nodes.map((node) => (
             <option key={node.name}>{node.name}</option>
           ))}
         </select>
       </label>
-      {own.map(([wire, { cut }]) => {
-        const other = wire.split("-").find((end) => end !== name);
+      {linksOf(cluster, name).map(({ name: wire, between, state }) => {
+        const other = between.find((end) => end !== name)!;
+        const [verb, does] = state === "cut" ? (["Join", "join"] as const) : (["Cut", "cut"] as const);
         return (
-          <button key={wire} type="button" onClick={() => onAction({ wire, does: cut ? "join" : "cut" })}>
-            {cut ? "Join" : "Cut"} {other}
+          <button
+            key={wire}
+            type="button"
+            class={state === "cut" ? "danger" : ""}
+            aria-label={`${verb} ${other}`}
+            onClick={() => onAction({ wires: [wire], does })}
+          >
+            {verb} {other.replace("node", "")}
           </button>
         );
       })}

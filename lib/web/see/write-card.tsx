@@ -1,9 +1,9 @@
 /** A form that writes to one of the nodes, as any client would. */
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { jsonErrorIn } from "../keys/json-format.ts";
 import { Curl, ErrorMessage } from "../components.tsx";
-import type { NodeSnapshot } from "./story.ts";
+import type { NodeSnapshot } from "./cluster.ts";
 
 export interface WriteCardProps {
   readonly nodes: readonly NodeSnapshot[];
@@ -17,6 +17,7 @@ export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
   const [value, setValue] = useState("7");
   const [at, setAt] = useState(0);
   const [error, setError] = useState<ApiFailure>();
+  useEffect(() => setError(undefined), [key, value, at]);
   // Treat input that is not valid JSON as a string.
   const json = jsonErrorIn(value) === undefined ? value : JSON.stringify(value);
   const write: ApiRequest = { method: "POST", path: "store", body: `{"key":${JSON.stringify(key)},"value":${json}}` };
@@ -26,8 +27,7 @@ export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
     void clients[at]!.send(request).then((reply) => setError(reply.ok ? undefined : reply));
   };
   return (
-    <section class="card" aria-label="Write something">
-      <h2>Write something</h2>
+    <section class="writer" aria-label="Write something">
       <form
         class="write"
         onSubmit={(event) => {
@@ -43,6 +43,7 @@ export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
           value={key}
           onInput={({ currentTarget }) => setKey(currentTarget.value)}
         />
+        <span aria-hidden="true">=</span>
         <input
           aria-label="Value"
           spellcheck={false}
@@ -63,8 +64,7 @@ export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
           Delete
         </button>
       </form>
-      <ErrorMessage of={error} />
-      <Curl client={clients[at]!} request={write} />
+      {error === undefined ? <Curl client={clients[at]!} request={write} /> : <ErrorMessage of={error} />}
     </section>
   );
 }

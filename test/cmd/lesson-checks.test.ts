@@ -1,0 +1,101 @@
+/** `concord lesson --check` rejects wrong solutions on real nodes. test/examples/ runs the right ones. */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { LESSONS } from "../../cmd/commands/lesson/course.ts";
+import { lesson } from "../../cmd/commands/lesson/lesson.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { runCommand } from "./terminal.ts";
+
+/** A node's number, a key, and a value with an optional ttl in seconds. Without a value, the key is deleted. */
+type Write = readonly [node: 1 | 2, key: string, value?: unknown, ttl?: number];
+
+interface WrongSolution {
+  /** Each write reaches both nodes before the next one. */
+  readonly writes: readonly Write[];
+  /** What the check reports for each of the two exercises. */
+  readonly missing: readonly [string, string];
+}
+
+/** By lesson. */
+const WRONG: readonly WrongSolution[] = [
+  {
+    writes: [[1, "cherry", 1], [2, "cherry", 2], [1, "pear", 1], [1, "pear"]],
+    missing: ["cherry only has values from node2", "no node was stopped since it was written"],
+  },
+  { writes: [[1, "me", "x"], [1, "user", null]], missing: ["me was written at node1", "user is still null"] },
+  { writes: [[1, "alone", true]], missing: ["no node has started since alone was written", "but 4 are needed"] },
+  {
+    writes: [[1, "size", "large"], [1, "size"], [2, "size", "small"], [1, "drink", "tea"], [2, "drink", "tea"]],
+    missing: ["node2 had already seen the deletion", "drink has only one write: cut the link"],
+  },
+  {
+    writes: [[1, "party", "tea"], [2, "party", "juice"], [1, "best:game", 70], [2, "best:game", 90]],
+    missing: ["party only has values from node2", "best:game holds only one score"],
+  },
+  { writes: [[1, "last", 1], [1, "memo", 1], [1, "memo"]], missing: ["only 0 writes", "no node was started since memo"] },
+  { writes: [[1, "invitation", 1, 3_600], [1, "tries", 3]], missing: ["had this ttl from the start", "tries is 3, and never expires"] },
+  {
+    writes: [[1, "order/tea", 1], [1, "orders", 1], [1, "order/tea"]],
+    missing: ["orders is 1, but there are 0", "orders does not match"],
+  },
+  { writes: [[1, "price/coffee", 3]], missing: ["but 3 are needed", "no branch was opened since"] },
+  { writes: [[1, "key1", "changed"], [1, "key2", "old"]], missing: ['key2 is "old"', "there are 2 keys"] },
+  {
+    writes: [[1, "seat/3", "a"], [1, "seat/1", "b"], [1, "refund/seat/1", "b"]],
+    missing: ["seat/2 has no owner yet", '"b" has both the seat and the refund'],
+  },
+];
+
+async function startPair(t: ExecutionContext): Promise<TestNode[]> {
+  const ports = await freePorts(2);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const nodes = await Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, name: `node${at + 1}`, timeoutMs: 60_000 })));
+  await until(t, "they are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  return nodes;
+}
+
+async function assertMissing(t: ExecutionContext, argv: readonly string[], expected: readonly string[]): Promise<void> {
+  const { exitCode, stdout } = await runCommand(lesson, [...argv, "--check"]);
+  const missing = stdout.split("\n").filter((line) => line.startsWith("  Missing: "));
+  t.is(exitCode, 1, stdout);
+  t.is(missing.length, expected.length, stdout);
+  for (const [at, text] of expected.entries()) t.true(missing[at]!.includes(text), stdout);
+}
+
+test("every lesson with nodes has a wrong solution here", (t) => {
+  t.is(WRONG.length, LESSONS.filter(({ exercises }) => exercises !== undefined).length);
+});
+
+for (const [number, { writes, missing }] of WRONG.entries()) {
+  test.serial(`lesson ${number} rejects a wrong solution of each exercise`, async (t) => {
+    const nodes = await startPair(t);
+    for (const [at, key, value, ttl] of writes) {
+      const url = `${nodes[at - 1]!.url}/v1/kv/${key}?w=2${ttl === undefined ? "" : `&ttl=${ttl}`}`;
+      const put = { method: "PUT", headers: { "content-type": "application/json" }, body: JSON.stringify(value) };
+      t.is((await fetch(url, value === undefined ? { method: "DELETE" } : put)).status, 200);
+    }
+    await assertMissing(t, [String(number), `--node=${nodes[0]!.url}`], missing);
+  });
+}
+
+test.serial("while the other node is unreachable, lesson 3 asks to join the link first", async (t) => {
+  const [one, other] = (await startPair(t)) as [TestNode, TestNode];
+  await other.stop();
+  await one.kv.write([{ key: "drink", value: Buffer.from('"tea"') }]);
+  const advice = "node2 cannot be reached: join the cut links";
+  await assertMissing(t, ["3", `--node=${one.url}`], [advice, advice]);
+});
+
+test.serial("lesson 11 names the file and the line of an error in the rule", async (t) => {
+  const file = join(await temporaryFolder(t), "my rule.mjs");
+  const rule = [
+    "export const NOTHING = { entries: [] };",
+    "export const write = (held, entry) => ({ entries: [...held.entries.filter(({ key }) => key !== entry.key), entry] });",
+    "export const remove = (held, deleted) => ({ entries: held.entries.filter(({ key }) => key !== deleted) });",
+    "export const merge = (mine) => mine.seen.a;",
+  ];
+  await writeFile(file, rule.join("\n"));
+  await assertMissing(t, ["11", `--rule=${file}`], [`TypeError: Cannot read properties of undefined (reading 'a') (${file}, line 4)`, "first"]);
+});

@@ -1,0 +1,131 @@
+/** The See view on a projector and on a phone, in a real browser and with nodes in this process. */
+import test, { type ExecutionContext } from "ava";
+import type { Page } from "playwright-core";
+import { startPageServer } from "../../cmd/commands/up/server.ts";
+import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
+import { openPage } from "../support/browser.ts";
+import { freePorts, startTestNode, until } from "../support/nodes.ts";
+import { findCovered } from "./covered.ts";
+
+const [PROJECTOR, PHONE] = [
+  { width: 1280, height: 720 },
+  { width: 390, height: 844 },
+];
+
+/** Cuts are only recorded here. browser.test.ts cuts the links of real processes. */
+async function openStage(t: ExecutionContext, count: number) {
+  const ports = (await freePorts(count)).toSorted((a, b) => a - b);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const nodes = await Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, name: `node${at + 1}`, timeoutMs: 60_000 })));
+  const plans = ports.map((port, at) => ({ name: `node${at + 1}`, port, url: peers[at]!, folder: undefined, argv: [], commandLine: "" }));
+  const cuts = new Map<string, readonly number[]>();
+  const stays = { pid: process.pid, listening: Promise.resolve(), ended: new Promise<never>(() => undefined), hasEnded: false };
+  const supervisor = createSupervisor({
+    plans,
+    start: (plan) => ({ ...stays, plan, kill: () => false, cut: (cutPorts) => void cuts.set(plan.name, cutPorts) }),
+    stop: () => Promise.resolve(),
+    onLost: () => undefined,
+  });
+  const server = await startPageServer(supervisor, 0, t.log);
+  t.teardown(() => server.close());
+  await until(t, "all are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  const opened = await openPage(t, server.url);
+  await opened.page.setViewportSize(PROJECTOR);
+  await opened.page.locator(".node").first().waitFor();
+  return { ...opened, nodes, ports, cuts, supervisor };
+}
+
+const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+/** Skips the slow playback until the elements are there. */
+function showLatest(t: ExecutionContext, page: Page, selector: string, count: number): Promise<void> {
+  return until(t, `${count} of ${selector}`, async () => {
+    await page.getByRole("slider").press("End");
+    return (await page.locator(selector).count()) === count;
+  });
+}
+
+/** Stops the messages' animation at a fraction of its duration, and returns their positions. */
+const freezeAt = (share: number): string => `[...document.querySelectorAll(".message.data")].map((message) => {
+  message.style.animationPlayState = "paused";
+  for (const animation of message.getAnimations()) animation.currentTime = ${share} * animation.effect.getTiming().duration;
+  const { x, y } = message.getBoundingClientRect();
+  return { x, y };
+})`;
+
+for (const count of [3, 5, 7]) {
+  test.serial(`with ${count} nodes, everything fits a projector, and no control or message is covered`, async (t) => {
+    const { page, faults, nodes } = await openStage(t, count);
+    const { kv } = nodes[0]!;
+    await button(page, "Write").click();
+    await showLatest(t, page, ".message.data:visible", count - 1);
+    t.deepEqual(await findCovered(page, true), [], "a write");
+
+    const value = Buffer.from('"a value that is too long for a card"');
+    const { token } = kv.get("apple")!;
+    await kv.write(Array.from({ length: 10 }, (_, i) => ({ key: `a-key-with-a-long-name-${i}`, value })));
+    for (const text of ["8", "9"]) await kv.write([{ key: "apple", value: Buffer.from(text), token }]);
+    await showLatest(t, page, ".node .conflict", count);
+    t.deepEqual(await findCovered(page, true), [], "a conflict among eleven keys");
+
+    await button(page, "Isolate node1").click();
+    await showLatest(t, page, ".link.cut .cross", count - 1);
+    t.is(await page.locator(".say p").first().textContent(), "node1 is cut off from all other nodes.");
+    t.deepEqual(await page.locator(".node.cut-off h2").allTextContents(), ["node1"]);
+    await page.getByLabel("Quiz").check();
+    await button(page, "Stop node2").click();
+    await button(page, "Only at the leader").click();
+    t.deepEqual(await findCovered(page, true), [], "an isolated node and a question");
+
+    await page.reload();
+    await page.setViewportSize(PHONE);
+    await button(page, "Rejoin node1").click();
+    await showLatest(t, page, ".link.cut", 0);
+    await button(page, "Write").click();
+    await showLatest(t, page, ".message.data", count - 1);
+    t.deepEqual(await findCovered(page, false), [], "a phone");
+    const formEnd = await page.evaluate<number>('document.querySelector(".write").getBoundingClientRect().bottom + scrollY');
+    t.true(formEnd < PHONE.height, "the form and the links are on the first screen");
+    t.deepEqual(faults, []);
+  });
+}
+
+test.serial("a write travels far, and covers nothing on its way", async (t) => {
+  const { page, faults } = await openStage(t, 3);
+  await button(page, "Write").click();
+  await showLatest(t, page, ".message.data", 2);
+  await page.evaluate(freezeAt(0));
+  await page.emulateMedia({ reducedMotion: "no-preference" });
+  const positions: { readonly x: number }[][] = [];
+  for (const share of [0.3, 0.5, 0.7, 0.99]) {
+    positions.push(await page.evaluate(freezeAt(share)));
+    const covered = await findCovered(page, true);
+    // The acknowledgements are invisible until the write has arrived.
+    t.deepEqual(covered.filter((fault) => !fault.includes("✓")), [], `at ${share}`);
+  }
+  for (const at of [0, 1]) t.true(positions.at(-1)![at]!.x - positions[0]![at]!.x > 250);
+  t.deepEqual(faults, []);
+});
+
+test.serial("links that have no button of their own are cut by a click or from a list", async (t) => {
+  const { page, faults, ports, cuts, supervisor } = await openStage(t, 4);
+  await page.getByLabel("Links of").selectOption("node4");
+  await button(page, "Cut node2").click();
+  await button(page, "Join node2").waitFor();
+  t.deepEqual([cuts.get("node4"), cuts.get("node2")], [[ports[1]], [ports[3]]]);
+  const { x, y, width, height } = (await page.locator(".link.cut").boundingBox())!;
+  await page.mouse.click(x + width / 2, y + height / 2);
+  await button(page, "Cut node2").waitFor();
+  t.deepEqual([cuts.get("node4"), cuts.get("node2")], [[], []]);
+
+  // Overflow the step history. The view jumps to the end and continues step by step from there.
+  const toggleLink = (times: number): void => {
+    for (let i = 0; i < times; i++) supervisor.setWire("node1-node2", i % 2 === 0 ? "cut" : "join");
+  };
+  toggleLink(600);
+  await page.locator('input[max="499"]').waitFor();
+  await button(page, "Replay").waitFor();
+  toggleLink(4);
+  await button(page, "Pause").waitFor();
+  t.deepEqual(faults, []);
+});
