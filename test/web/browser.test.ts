@@ -349,6 +349,10 @@ const RECORD_SENTENCES = `(() => {
   new MutationObserver(note).observe(say, { subtree: true, childList: true, characterData: true });
 })()`;
 
+/** Playback is slow, so this advances by one step. It checks and clicks in one task, so that playback cannot advance in between. */
+const stepUnlessShown = (text: string): string =>
+  `document.querySelector(".say").textContent.includes(${JSON.stringify(text)}) || document.querySelector('[aria-label="One step forward"]').click()`;
+
 test.serial("the See view shows a partition, concurrent writes and the repair", async (t) => {
   const port = await freeRange(2);
   const argv = ["up", "--nodes=2", "--memory", "--pingfreq=1", "--timeout=3", `--port=${port}`, "--page-port=0"];
@@ -365,13 +369,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   const { page, faults } = await openPage(t, url);
   const [say, slider] = [page.locator(".say"), page.getByRole("slider", { name: "Step" })];
   const shows = (text: string): Promise<void> => say.filter({ hasText: text }).waitFor();
-  /** Playback is slow, so advance the slider until the text appears. */
-  const advanceTo = (text: string): Promise<true> =>
-    waitFor(text, async () => {
-      if ((await say.textContent())!.includes(text)) return true;
-      await slider.press("ArrowRight");
-      return undefined;
-    });
+  const advanceTo = (text: string): Promise<true> => waitFor(text, () => page.evaluate<true | undefined>(stepUnlessShown(text)));
   const card = (name: string) => page.getByRole("region", { name, exact: true });
   const words = () => page.locator(".hub .word").allTextContents();
   const put = async (value: string, at: string): Promise<void> => {
@@ -474,8 +472,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await card("node2").getByText("empty").waitFor();
   await advanceTo("node2 starts empty.");
   await advanceTo("node2 is up.");
-  await advanceTo("node2 asks node1: I have seen nothing.");
-  await advanceTo("node1 sends what node2 has not seen");
+  await advanceTo("Same picture again");
   await page.getByRole("link", { name: "Keys" }).click();
   await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
   await page.getByText("2 keys on this node").waitFor();

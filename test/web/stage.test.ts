@@ -64,6 +64,7 @@ for (const count of [3, 5, 7]) {
     const value = Buffer.from('"a value that is too long for a card"');
     const { token } = kv.get("apple")!;
     await kv.write(Array.from({ length: 10 }, (_, i) => ({ key: `a-key-with-a-long-name-${i}`, value })));
+    await showLatest(t, page, '.node:has-text("more keys")', count);
     for (const text of ["8", "9"]) await kv.write([{ key: "apple", value: Buffer.from(text), token }]);
     await showLatest(t, page, ".node .conflict", count);
     t.deepEqual(await findCovered(page, true), [], "a conflict among eleven keys");

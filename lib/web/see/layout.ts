@@ -61,7 +61,7 @@ function columnsOf(nodes: number, width: number, height: number): Layout {
   const gap = nodes === 3 ? 2.2 : CARD.gap;
   const lines = Math.max(LINES_MIN, Math.min(LINES_MAX, Math.floor((height / rows - CARD.frame - gap) / lineHeight)));
   const card = { w: CARD.width / 2, h: (CARD.frame + lines * lineHeight) / 2 };
-  const hub = rows <= 2 ? { w: 2.7, h: 3.1 } : rows === 3 ? { w: 2.1, h: 2.4 } : { w: 1.8, h: 2 };
+  const hub = rows <= 2 ? { w: 2.7, h: 3.1 } : rows === 3 && width > 75 && height > 26 ? { w: 2.1, h: 2.4 } : { w: 1.8, h: 2 };
   const field = { x: width / 2, y: height / 2, w: width / 2 - CARD.width, h: height / 2 };
   const spots = Array.from({ length: nodes }, (_, at) => {
     const [side, row, count] = at < left ? [-1, at, left] : [1, at - left, nodes - left];
@@ -69,7 +69,7 @@ function columnsOf(nodes: number, width: number, height: number): Layout {
     const level = count === 1 ? 0 : (2 * row) / (count - 1) - 1;
     const y = field.y + level * (field.h - card.h) * (count < rows ? 0.8 : 1);
     // The first and last of three or more pictures move inwards, so that the link between them clears the others.
-    const inset = count > 2 && Math.abs(level) === 1 ? field.w * 0.42 : 0;
+    const inset = count > 2 && Math.abs(level) === 1 ? Math.max(6, field.w * 0.42) : 0;
     return {
       card: { ...card, x: field.x + side * (field.w + card.w), y },
       hub: { ...hub, x: field.x + side * (field.w - hub.w - inset), y },
@@ -114,7 +114,10 @@ export function overlap(one: Place, other: Place): boolean {
 }
 
 const LABEL_HALF_HEIGHT = 0.85;
-const LABEL_CHARS_MAX = 20;
+const LABEL_CHARS_MAX = 19;
+const BUTTON: Extent = { w: 2.6, h: 0.9 };
+/** How far messages that meet on a link keep to their right. */
+const LANE = 0.95;
 
 /** The size of a message's label, which has a monospaced font. */
 export function extentOf(label: string): Extent {
@@ -126,7 +129,12 @@ export function buttonBeside(line: Line, { field }: Layout): Point {
   const middle = along(line, 0.5);
   const isUpright = Math.abs(line[0].x - line[1].x) < 1;
   if (isUpright) return { x: field.x + field.w + 3, y: middle.y };
-  return { x: middle.x, y: middle.y + (middle.y > field.y + 1 ? 1 : -1) * 5 };
+  const [left, right] = line[0].x < line[1].x ? line : [line[1], line[0]];
+  const [cos, sin] = [(right.x - left.x) / lengthOf(line), (right.y - left.y) / lengthOf(line)];
+  const message = extentOf("x".repeat(LABEL_CHARS_MAX));
+  const distance = (message.w + BUTTON.w) * Math.abs(sin) + (message.h + BUTTON.h) * cos + LANE;
+  const outwards = sin > 0 ? distance : -distance;
+  return { x: middle.x - sin * outwards, y: middle.y + cos * outwards };
 }
 
 export interface Trip {
@@ -152,8 +160,7 @@ export function routesOf(trips: readonly Trip[], { hubs, field }: Layout): Route
   return trips.map(({ from, to, label, arrives }) => {
     const size = extentOf(label);
     const line = lineBetween(hubs[from]!, hubs[to]!, size);
-    // Messages that meet on one link each keep to their right.
-    const lane = trips.some((other) => other.from === to && other.to === from) ? (size.h + 0.1) / lengthOf(line) : 0;
+    const lane = trips.some((other) => other.from === to && other.to === from) ? LANE / lengthOf(line) : 0;
     const [dx, dy] = [(line[0].y - line[1].y) * lane, (line[1].x - line[0].x) * lane];
     const inField = ({ x, y }: Point): Point => ({
       x: clamp(x + dx, field.x, field.w - size.w),

@@ -115,6 +115,6 @@ function linesOf(now: readonly ShownKey[], before: readonly ShownKey[], { keysMa
   const gone = before.filter(({ key }) => !now.some((shown) => shown.key === key)).map((shown): Line => ({ ...shown, is: "gone" }));
   const lines = [...held, ...gone].sort((a, b) => (a.key < b.key ? -1 : 1));
   if (lines.length <= keysMax) return lines;
-  const rankOf = ({ key, values, is }: Line): number => (is !== "" ? 0 : values.length > 1 || odd.has(key) ? 1 : 2);
+  const rankOf = ({ key, values, is }: Line): number => (is === "" ? 3 : 0) + (values.length > 1 ? 0 : odd.has(key) ? 1 : 2);
   return lines.sort((a, b) => rankOf(a) - rankOf(b));
 }

@@ -212,14 +212,17 @@ function kindOf({ event, data }: ClusterEvent, steps: readonly Step[], after: Cl
       return "write";
     case "store":
       if (hasWritten(last.after, after, data.node!)) return "write";
-      return agree(after) && !agree(last.after) && isRepairing(steps) ? "same" : undefined;
+      return agree(after) && !agree(last.after) && !isWriteArriving(steps, data.node) ? "same" : undefined;
     default:
       return undefined;
   }
 }
 
-function isRepairing(steps: readonly Step[]): boolean {
-  return steps.findLast(({ kind }) => kind === "answer" || kind === "write" || kind === "same")?.kind === "answer";
+/** Whether the latest write, and not a repair, explains a change at this node. */
+function isWriteArriving(steps: readonly Step[], name: string | undefined): boolean {
+  const latest = steps.findLast(({ kind }) => kind === "begin" || kind === "answer" || kind === "write" || kind === "same");
+  if (latest === steps.at(-1)) return latest?.kind !== "answer";
+  return latest?.kind === "write" && latest.messages.some(({ kind, to, arrives }) => kind === "data" && to === name && arrives);
 }
 
 /** Whether an event continues the action of the last step. */
