@@ -39,7 +39,9 @@ function withLocations(rule: MergeRule, file: string): MergeRule {
 /** The innermost stack frame in the file, such as " (data/rule.ts, line 38)". A frame names a file by its path or its URL. */
 function locationIn({ stack = "" }: Error, file: string): string {
   const path = existsSync(file) ? realpathSync(file) : resolve(file);
-  const frames = stack.split("\n").filter((line) => /^\s+at /.test(line) && (line.includes(path) || line.includes(pathToFileURL(path).href)));
+  const frames = stack
+    .split("\n")
+    .filter((line) => /^\s+at /.test(line) && (line.includes(path) || line.includes(pathToFileURL(path).href)));
   const line = /:(\d+):\d+\)?$/.exec(frames[0] ?? "")?.[1];
   return line === undefined ? "" : ` (${file}, line ${line})`;
 }

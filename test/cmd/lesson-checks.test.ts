@@ -21,29 +21,78 @@ interface WrongSolution {
 /** By lesson. */
 const WRONG: readonly WrongSolution[] = [
   {
-    writes: [[1, "cherry", 1], [2, "cherry", 2], [1, "pear", 1], [1, "pear"]],
+    writes: [
+      [1, "cherry", 1],
+      [2, "cherry", 2],
+      [1, "pear", 1],
+      [1, "pear"],
+    ],
     missing: ["cherry only has values from node2", "no node was stopped since it was written"],
   },
-  { writes: [[1, "me", "x"], [1, "user", null]], missing: ["me was written at node1", "user is still null"] },
+  {
+    writes: [
+      [1, "me", "x"],
+      [1, "user", null],
+    ],
+    missing: ["me was written at node1", "user is still null"],
+  },
   { writes: [[1, "alone", true]], missing: ["no node has started since alone was written", "but 4 are needed"] },
   {
-    writes: [[1, "size", "large"], [1, "size"], [2, "size", "small"], [1, "drink", "tea"], [2, "drink", "tea"]],
+    writes: [
+      [1, "size", "large"],
+      [1, "size"],
+      [2, "size", "small"],
+      [1, "drink", "tea"],
+      [2, "drink", "tea"],
+    ],
     missing: ["node2 had already seen the deletion", "drink has only one write: cut the link"],
   },
   {
-    writes: [[1, "party", "tea"], [2, "party", "juice"], [1, "best:game", 70], [2, "best:game", 90]],
+    writes: [
+      [1, "party", "tea"],
+      [2, "party", "juice"],
+      [1, "best:game", 70],
+      [2, "best:game", 90],
+    ],
     missing: ["party only has values from node2", "best:game holds only one score"],
   },
-  { writes: [[1, "last", 1], [1, "memo", 1], [1, "memo"]], missing: ["only 0 writes", "no node was started since memo"] },
-  { writes: [[1, "invitation", 1, 3_600], [1, "tries", 3]], missing: ["had this ttl from the start", "tries is 3, and never expires"] },
   {
-    writes: [[1, "order/tea", 1], [1, "orders", 1], [1, "order/tea"]],
+    writes: [
+      [1, "last", 1],
+      [1, "memo", 1],
+      [1, "memo"],
+    ],
+    missing: ["only 0 writes", "no node was started since memo"],
+  },
+  {
+    writes: [
+      [1, "invitation", 1, 3_600],
+      [1, "tries", 3],
+    ],
+    missing: ["had this ttl from the start", "tries is 3, and never expires"],
+  },
+  {
+    writes: [
+      [1, "order/tea", 1],
+      [1, "orders", 1],
+      [1, "order/tea"],
+    ],
     missing: ["orders is 1, but there are 0", "orders does not match"],
   },
   { writes: [[1, "price/coffee", 3]], missing: ["but 3 are needed", "no branch was opened since"] },
-  { writes: [[1, "key1", "changed"], [1, "key2", "old"]], missing: ['key2 is "old"', "there are 2 keys"] },
   {
-    writes: [[1, "seat/3", "a"], [1, "seat/1", "b"], [1, "refund/seat/1", "b"]],
+    writes: [
+      [1, "key1", "changed"],
+      [1, "key2", "old"],
+    ],
+    missing: ['key2 is "old"', "there are 2 keys"],
+  },
+  {
+    writes: [
+      [1, "seat/3", "a"],
+      [1, "seat/1", "b"],
+      [1, "refund/seat/1", "b"],
+    ],
     missing: ["seat/2 has no owner yet", '"b" has both the seat and the refund'],
   },
 ];
@@ -97,5 +146,9 @@ test.serial("lesson 11 names the file and the line of an error in the rule", asy
     "export const merge = (mine) => mine.seen.a;",
   ];
   await writeFile(file, rule.join("\n"));
-  await assertMissing(t, ["11", `--rule=${file}`], [`TypeError: Cannot read properties of undefined (reading 'a') (${file}, line 4)`, "first"]);
+  await assertMissing(
+    t,
+    ["11", `--rule=${file}`],
+    [`TypeError: Cannot read properties of undefined (reading 'a') (${file}, line 4)`, "first"],
+  );
 });

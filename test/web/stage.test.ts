@@ -102,7 +102,11 @@ test.serial("a write travels far, and covers nothing on its way", async (t) => {
     positions.push(await page.evaluate(freezeAt(share)));
     const covered = await findCovered(page, true);
     // The acknowledgements are invisible until the write has arrived.
-    t.deepEqual(covered.filter((fault) => !fault.includes("✓")), [], `at ${share}`);
+    t.deepEqual(
+      covered.filter((fault) => !fault.includes("✓")),
+      [],
+      `at ${share}`,
+    );
   }
   for (const at of [0, 1]) t.true(positions.at(-1)![at]!.x - positions[0]![at]!.x > 250);
   t.deepEqual(faults, []);

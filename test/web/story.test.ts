@@ -122,10 +122,16 @@ test("at any size, cards and pictures do not overlap, and no link passes behind 
         // Shrink the boxes a little, because a picture touches its card.
         const boxes = [...hubs, ...cards].map((box) => ({ ...box, w: box.w - 0.01 }));
         const about = `${count} nodes, ${width} wide, ${extra} higher`;
-        t.false(boxes.some((one, at) => boxes.slice(at + 1).some((other) => overlap(one, other))), about);
+        t.false(
+          boxes.some((one, at) => boxes.slice(at + 1).some((other) => overlap(one, other))),
+          about,
+        );
         const lines = hubs.flatMap((one, at) => hubs.slice(at + 1).map((other) => lineBetween(one, other)));
         const points = lines.flatMap((line) => Array.from({ length: 19 }, (_, i) => ({ ...along(line, (i + 1) / 20), w: 0, h: 0 })));
-        t.false(points.some((point) => boxes.some((box) => overlap(point, box))), about);
+        t.false(
+          points.some((point) => boxes.some((box) => overlap(point, box))),
+          about,
+        );
       }
     }
   }
@@ -158,7 +164,8 @@ function startPair(keys: Readonly<Record<string, string>> = {}, seen = ""): Stor
   return beginStory({ nodes, wires: { "na-nb": { cut: false } } });
 }
 
-const state = (name: string, is: NodeSnapshot["state"]) => ["node", { node: name, is, change: { nodes: { [name]: { state: is } } } }] as const;
+const state = (name: string, is: NodeSnapshot["state"]) =>
+  ["node", { node: name, is, change: { nodes: { [name]: { state: is } } } }] as const;
 const captionsOf = ({ steps }: Story): string[] => steps.slice(1).map((step) => describeStep(step).what);
 
 test("a repair is told in causal order, however late its request and the node's start are reported", (t) => {
@@ -244,12 +251,14 @@ test("long keys and values are truncated in descriptions", (t) => {
   t.is(describeStep(step).what, `n writes ${"k".repeat(28)}… = "${"v".repeat(27)}….`);
 });
 
-
 test("a late push is shown with its writes, and is not told as a new write", (t) => {
   const report = (key: string, keys: Readonly<Record<string, string>>, seen: string) =>
     ["store", { ...store("na", keys, seen)[1], changed: [key] }] as const;
   const written = addEvents(startPair(), report("j", { j: "1/a1" }, "a1"), report("k", { j: "1/a1", k: "2/a2" }, "a1–2"));
   const story = addEvents(written, ["push", { from: "na", to: "nb", puts: ["j", "k"] }]);
   t.deepEqual(captionsOf(story), ["na writes j = 1.", "na writes k = 2."]);
-  t.deepEqual(story.steps.map(({ messages }) => messages.length), [0, 1, 1]);
+  t.deepEqual(
+    story.steps.map(({ messages }) => messages.length),
+    [0, 1, 1],
+  );
 });

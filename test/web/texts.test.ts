@@ -139,7 +139,12 @@ test("the history graph infers a delete from a write that is neither current nor
 
 test("the histories of both sides of a partition combine into two branches", (t) => {
   const write = (dot: string, second: number) => ({ dot, node: dot[0]!, time: `2026-12-01T12:00:0${second}.000Z` });
-  const replacedBy = (...by: string[]) => ({ because: "", holders: [], writes: [write("c:1", 3), write("a:2", 2)], gone: [{ ...write("a:1", 1), by }] });
+  const replacedBy = (...by: string[]) => ({
+    because: "",
+    holders: [],
+    writes: [write("c:1", 3), write("a:2", 2)],
+    gone: [{ ...write("a:1", 1), by }],
+  });
   const { lines } = drawingOf(withHistoryOf(replacedBy("a:2"), [replacedBy("c:1"), replacedBy("b:1")]));
   t.deepEqual(
     lines.map(({ from, to }) => `${from.dot} ${to.dot}`),

@@ -27,66 +27,68 @@ function onAllNodes(goal: string, key: string, judge: (why: Why, view: ClusterVi
 export const SEE_IT: readonly Exercise[] = [
   onAllNodes("cherry has three values, one written at each node.", "cherry", oneFromEach),
   onAllNodes("pear was deleted while a node was stopped, and is gone there too.", "pear", (pear, view) => {
-      if (pear.writes.length > 0) return "pear still exists: stop a node, and delete pear at another one";
-      if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of pear: write it, and stop a different node`;
-      if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
-      return undefined;
+    if (pear.writes.length > 0) return "pear still exists: stop a node, and delete pear at another one";
+    if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of pear: write it, and stop a different node`;
+    if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
+    return undefined;
   }),
 ];
 
 export const THREE_NODES: readonly Exercise[] = [
   onAllNodes("me is your name, node 2 accepted the write, and all nodes have it.", "me", (me) => {
-      const [write] = me.writes;
-      if (write === undefined) return "there is no key me yet";
-      return write.node === "node2" ? undefined : `me was written at ${write.node}`;
+    const [write] = me.writes;
+    if (write === undefined) return "there is no key me yet";
+    return write.node === "node2" ? undefined : `me was written at ${write.node}`;
   }),
   onAllNodes("user was deleted, and no node has it.", "user", (user) => {
-      if (user.writes.length > 0) return `user is still ${JSON.stringify(user.value)}`;
-      return user.gone.length === 0 ? "user never existed: write it, then delete it" : undefined;
+    if (user.writes.length > 0) return `user is still ${JSON.stringify(user.value)}`;
+    return user.gone.length === 0 ? "user never existed: write it, then delete it" : undefined;
   }),
 ];
 
 export const A_NODE_DIES: readonly Exercise[] = [
   onAllNodes("alone was written while two of three nodes were down, and all of them have it.", "alone", (alone, view) => {
-      if (alone.writes.length === 0) return "there is no key alone yet";
-      const since = startedSince(view, alone).length;
-      return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : undefined;
+    if (alone.writes.length === 0) return "there is no key alone yet";
+    const since = startedSince(view, alone).length;
+    return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : undefined;
   }),
   { goal: "A fourth node has the same data as the others.", check: async (view) => together(view, 4) },
 ];
 
 export const WRITTEN_APART: readonly Exercise[] = [
-  onAllNodes("size was deleted at node 1 and changed at node 2 while the link was cut, and both show the same.", "size", async (size, view) => {
-    const [write] = size.writes;
-    if (write === undefined) return "size does not exist: write it again, then cut the link before you delete and change it";
-    const addressOf = (name: string): string | undefined => size.holders.find((holder) => holder.name === name)?.address;
-    const [first, second] = [addressOf("node1"), addressOf("node2")];
-    if (first === undefined || second === undefined) return "the nodes must be called node1 and node2";
-    const [atFirst, atSecond] = await Promise.all([view.whyAt(first, "size"), view.whyAt(second, "size")]);
-    const deleted = deletedIn(atFirst);
-    if (deleted.length === 0) return `size is ${JSON.stringify(size.value)}, but its previous value was not deleted at node1`;
-    if (write.node !== "node2") return `size was last written at ${write.node}`;
-    // Behind a cut, node 2 still has the deleted value, so there a write removes it.
-    const isConcurrent = deleted.some((dot) => atSecond.gone.some((gone) => gone.dot === dot) && !deletedIn(atSecond).includes(dot));
-    return isConcurrent ? undefined : "node2 had already seen the deletion when size was changed: cut the link first, and repeat both";
-  }),
+  onAllNodes(
+    "size was deleted at node 1 and changed at node 2 while the link was cut, and both show the same.",
+    "size",
+    async (size, view) => {
+      const [write] = size.writes;
+      if (write === undefined) return "size does not exist: write it again, then cut the link before you delete and change it";
+      const addressOf = (name: string): string | undefined => size.holders.find((holder) => holder.name === name)?.address;
+      const [first, second] = [addressOf("node1"), addressOf("node2")];
+      if (first === undefined || second === undefined) return "the nodes must be called node1 and node2";
+      const [atFirst, atSecond] = await Promise.all([view.whyAt(first, "size"), view.whyAt(second, "size")]);
+      const deleted = deletedIn(atFirst);
+      if (deleted.length === 0) return `size is ${JSON.stringify(size.value)}, but its previous value was not deleted at node1`;
+      if (write.node !== "node2") return `size was last written at ${write.node}`;
+      // Behind a cut, node 2 still has the deleted value, so there a write removes it.
+      const isConcurrent = deleted.some((dot) => atSecond.gone.some((gone) => gone.dot === dot) && !deletedIn(atSecond).includes(dot));
+      return isConcurrent ? undefined : "node2 had already seen the deletion when size was changed: cut the link first, and repeat both";
+    },
+  ),
   onAllNodes("drink is tea on both sides, written on each while the link was cut.", "drink", (drink) => {
-      if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
-      return drink.writes.length < 2
-        ? "drink has only one write: cut the link, write it on both sides, and then join the link"
-        : undefined;
+    if (drink.value !== "tea") return drink.value === undefined ? "there is no drink yet" : `drink is ${JSON.stringify(drink.value)}`;
+    return drink.writes.length < 2 ? "drink has only one write: cut the link, write it on both sides, and then join the link" : undefined;
   }),
 ];
 
 export const CONFLICTS: readonly Exercise[] = [
   onAllNodes("party holds three values, one from each node.", "party", oneFromEach),
   onAllNodes("best:game shows the highest score, though a lower one came later.", "best:game", (best) => {
-      const scores = best.writes.map(({ time, value }) => ({ time, value: Number(value) }));
-      if (scores.length === 0) return "there is no best:game yet";
-      if (scores.length === 1) return "best:game holds only one score: the last write had seen the others and replaced them";
-      const latest = scores.reduce((a, b) => (a.time > b.time ? a : b));
-      if (best.value !== Math.max(...scores.map(({ value }) => value))) return `best:game shows ${JSON.stringify(best.value)}`;
-      return latest.value === best.value ? "the highest score was also the last one" : undefined;
+    const scores = best.writes.map(({ time, value }) => ({ time, value: Number(value) }));
+    if (scores.length === 0) return "there is no best:game yet";
+    if (scores.length === 1) return "best:game holds only one score: the last write had seen the others and replaced them";
+    const latest = scores.reduce((a, b) => (a.time > b.time ? a : b));
+    if (best.value !== Math.max(...scores.map(({ value }) => value))) return `best:game shows ${JSON.stringify(best.value)}`;
+    return latest.value === best.value ? "the highest score was also the last one" : undefined;
   }),
 ];
 
@@ -103,9 +105,9 @@ export const DELETES: readonly Exercise[] = [
     },
   },
   onAllNodes("memo was deleted, and did not come back with the backup of a node that still had it.", "memo", (memo, view) => {
-      if (memo.writes.length > 0) return "memo still exists";
-      if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of memo: write it, and restore a different node`;
-      return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : undefined;
+    if (memo.writes.length > 0) return "memo still exists";
+    if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of memo: write it, and restore a different node`;
+    return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : undefined;
   }),
 ];
 
@@ -156,8 +158,8 @@ export const WATCH: readonly Exercise[] = [
 export const EMBEDDING: readonly Exercise[] = [
   { goal: "A third branch has the same prices.", check: async (view) => together(view, 3) },
   onAllNodes("coffee got its price while another branch was closed, and costs the same there.", "price/coffee", (coffee, view) => {
-      if (coffee.writes.length === 0) return "coffee has no price yet";
-      return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : undefined;
+    if (coffee.writes.length === 0) return "coffee has no price yet";
+    return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : undefined;
   }),
 ];
 
@@ -184,8 +186,8 @@ export const ONE_KEY: readonly Exercise[] = [
 
 export const NOT_PROMISED: readonly Exercise[] = [
   onAllNodes("seat/2 has one owner, though two wanted it at the same time.", "seat/2", (seat) => {
-      if (seat.writes.length === 0) return "seat/2 has no owner yet";
-      return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : undefined;
+    if (seat.writes.length === 0) return "seat/2 has no owner yet";
+    return seat.writes.length > 1 ? "seat/2 has several owners: the requests went to different nodes" : undefined;
   }),
   {
     goal: "seat/1 has one owner again, and refund/seat/1 names the other one.",

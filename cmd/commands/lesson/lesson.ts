@@ -42,8 +42,7 @@ export const lesson = createCommand({
       return EXIT.done;
     }
     const { exercises } = chosen;
-    const missing =
-      exercises === undefined ? await checkOwnRule(rule) : await checkAll(exercises, connection);
+    const missing = exercises === undefined ? await checkOwnRule(rule) : await checkAll(exercises, connection);
     stdout.write(`${results(goals, missing, paint).join("\n")}\n`);
     return missing.every((gap) => gap === undefined) ? EXIT.done : EXIT.checkFailed;
   },

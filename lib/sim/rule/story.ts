@@ -27,8 +27,7 @@ export function formatStory(steps: readonly Step[], flaw: Flaw): Story {
       const { line, to, arrived } = message;
       message.arrived = true;
       // The message arrives immediately, so merge the two lines.
-      if (!arrived && line === lines.length)
-        lines[line - 1] = lines[line - 1]!.replace(", but the message is delayed", "");
+      if (!arrived && line === lines.length) lines[line - 1] = lines[line - 1]!.replace(", but the message is delayed", "");
       else lines.push(`the message of step ${line} arrives at ${to}${arrived ? " once more" : ""}`);
     } else {
       lines.push(sentenceOf(step));

@@ -95,7 +95,10 @@ function useKeyState(client: ApiClient, name: string, hash: string): Known & { r
       if (isStopped || why === undefined) return;
       setKnown((before) => ({ ...before, why }));
       const histories = await Promise.all(others.map((other) => readWhy(other, name)));
-      const joined = withHistoryOf(why, histories.filter((one) => one !== undefined));
+      const joined = withHistoryOf(
+        why,
+        histories.filter((one) => one !== undefined),
+      );
       if (!isStopped) setKnown((before) => ({ ...before, why: joined }));
     };
     void read();

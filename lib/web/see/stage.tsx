@@ -138,7 +138,10 @@ interface TrafficProps {
 
 function Flights({ step, names, layout }: TrafficProps & { readonly step: Step }) {
   // Acknowledgements travel after the other messages have arrived, so the two groups do not compete for space.
-  const groups = [step.messages.filter(({ kind }) => kind !== "ping" && kind !== "ack"), step.messages.filter(({ kind }) => kind === "ack")];
+  const groups = [
+    step.messages.filter(({ kind }) => kind !== "ping" && kind !== "ack"),
+    step.messages.filter(({ kind }) => kind === "ack"),
+  ];
   const flights = groups.flatMap((messages) => {
     const trips = tripsOf(messages, names);
     return routesOf(trips, layout).map(({ start, end, rest }, at) => {

@@ -183,9 +183,13 @@ function addChange(story: Story, clusterEvent: ClusterEvent): Story {
     return { ...story, pending, steps: [...earlier, ended, step].slice(-STEPS_MAX) };
   }
   const step = { ...(isPartOf(last, clusterEvent) ? withMessage(last, clusterEvent) : last), after };
-  if (kind === "wire") return { ...story, steps: [...earlier, { ...step, before: after, moreLinks: [...(last.moreLinks ?? []), data.between!] }] };
+  if (kind === "wire")
+    return { ...story, steps: [...earlier, { ...step, before: after, moreLinks: [...(last.moreLinks ?? []), data.between!] }] };
   const isWriterUpdate = last.kind === "write" && event === "store" && data.node === writerOf(last.data);
-  return { ...story, steps: [...earlier, isWriterUpdate ? { ...step, isReported: true, before: beforeArrival(last.before, after, data) } : step] };
+  return {
+    ...story,
+    steps: [...earlier, isWriterUpdate ? { ...step, isReported: true, before: beforeArrival(last.before, after, data) } : step],
+  };
 }
 
 function startStep(kind: StepKind, first: ClusterEvent, before: ClusterSnapshot, after: ClusterSnapshot): Step {
@@ -295,6 +299,7 @@ function messageOf({ id, event, data }: ClusterEvent): Message | undefined {
   const common = { id, from, to, arrives };
   if (event === "repair-request") return { ...common, kind: "asks", label: labelOf(`seen ${seen || "nothing"}`, 1) };
   if (names !== "") return { ...common, kind: "data", label: labelOf(names, puts.length + deletes.length) };
-  if (event === "ping" || event === "pong") return same === false ? { ...common, kind: "differs", label: "≠" } : { ...common, kind: "ping", label: "" };
+  if (event === "ping" || event === "pong")
+    return same === false ? { ...common, kind: "differs", label: "≠" } : { ...common, kind: "ping", label: "" };
   return event === "push-ack" ? { ...common, kind: "ack", label: "✓" } : undefined;
 }
