@@ -164,20 +164,20 @@ function startPair(keys: Readonly<Record<string, string>> = {}, seen = ""): Stor
   return beginStory({ nodes, wires: { "na-nb": { cut: false } } });
 }
 
-const state = (name: string, is: NodeSnapshot["state"]) =>
+const becomes = (name: string, is: NodeSnapshot["state"]) =>
   ["node", { node: name, is, change: { nodes: { [name]: { state: is } } } }] as const;
 const captionsOf = ({ steps }: Story): string[] => steps.slice(1).map((step) => describeStep(step).what);
 
 test("a repair is told in causal order, however late its request and the node's start are reported", (t) => {
   const request = ["repair-request", { from: "nb", to: "na", seen: "" }] as const;
   const answer = ["repair-answer", { from: "na", to: "nb", entries: 1, puts: ["k"] }] as const;
-  const [up, filled] = [state("nb", "up"), store("nb", { k: "1/a1" }, "a1")];
+  const [up, filled] = [becomes("nb", "up"), store("nb", { k: "1/a1" }, "a1")];
   for (const events of [
     [up, request, answer, filled],
     [request, answer, filled, up],
     [answer, up, request, filled],
   ]) {
-    const started = addEvents(startPair(), state("nb", "stopped"), store("na", { k: "1/a1" }, "a1"), state("nb", "starting"));
+    const started = addEvents(startPair(), becomes("nb", "stopped"), store("na", { k: "1/a1" }, "a1"), becomes("nb", "starting"));
     t.deepEqual(captionsOf(addEvents(started, ...events)).slice(2), [
       "nb starts.",
       "nb is up.",
