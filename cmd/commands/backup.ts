@@ -12,7 +12,8 @@ export const backup = createCommand({
   details: [
     "The backup is a consistent snapshot of everything that the node had acknowledged when the command started. Clients can keep " +
       "writing. The file is written on this machine, has a checksum for each chunk, and gets its name only when it is complete.",
-    "Every node stores all the data, so a backup of one node is enough. The file is not encrypted.",
+    "One backup holds the whole cluster. In a partitioned cluster, the node fetches each partition from a holder, each as a snapshot " +
+      "of its own, and the backup fails if one is unavailable. The file is not encrypted.",
     "For scheduled backups, use concord serve … --every=1d --keep=7.",
   ],
   args: {

@@ -13,12 +13,19 @@ export const restore = createCommand({
     "The whole backup is verified before anything is written.",
     "With --data, the backup is restored into a new or empty folder. A node started on that folder gets a new identity, so it can " +
       "run alongside the original node. It then catches up with its peers, including the deletions made since the backup.",
+    "A backup of a partitioned cluster holds all partitions. Restore it into one folder and let new nodes join, or, if it does not " +
+      "fit on one machine, restore one --share on each and start the nodes together.",
     "With --node, missing keys are written to a running node, which replicates them. Existing keys are unchanged unless you pass " +
       "--overwrite. Keys that have expired since the backup are not restored.",
   ],
   args: {
     file: { type: "positional", required: true, description: "A file written by concord backup or by a scheduled backup." },
     data: { type: "string", required: true, valueHint: "DIR", description: "The folder to restore into. It must be new or empty." },
+    share: {
+      type: "string",
+      valueHint: "2/5",
+      description: "With --data, for a partitioned cluster: restores only the second of five shares.",
+    },
     node: { type: "string", valueHint: "http://localhost:8001", description: "Restores into this running node instead of a folder." },
     prefix: { type: "string", valueHint: "user/", description: "With --node: only keys with this prefix." },
     overwrite: { type: "boolean", description: "With --node: also restores keys that have changed since the backup." },
@@ -27,9 +34,10 @@ export const restore = createCommand({
     json: { type: "boolean", description: "Prints the result as JSON." },
   },
   unless: { data: ["node"] },
-  typed: ["data", "node", "prefix", "overwrite"],
+  typed: ["data", "share", "node", "prefix", "overwrite"],
   conflicts: [
     ["data", "node"],
+    ["share", "node"],
     ["data", "prefix"],
     ["data", "overwrite"],
   ],
@@ -38,7 +46,7 @@ export const restore = createCommand({
     ["concord serve --port=8001 --id=node1 --peers=http://localhost:8002", "start a node on that folder"],
     ["concord restore monday.backup --node=http://localhost:8001 --prefix=user/", "bring back deleted keys under user/ on all nodes"],
   ],
-  async run({ file, data, node, prefix = "", overwrite, json, ...connection }, { stdout, stderr }) {
+  async run({ file, data, share, node, prefix = "", overwrite, json, ...connection }, { stdout, stderr }) {
     if (node !== undefined) {
       const { restoreInto } = await import("./restore-into.ts");
       const onWait = (why: string): void => void stderr.write(`concord restore: ${why}; waiting\n`);
@@ -54,18 +62,25 @@ export const restore = createCommand({
       );
     }
     if (data === "") throw usageFailure("--data must be the name of a folder");
+    const part = share === undefined ? undefined : readShare(share);
     const { restoreBackup } = await import("../../lib/storage/backup/restore.ts");
     const restored = await untilInterrupted(`${data} is unchanged`, (stopping) =>
-      restoreBackup({ file, folder: data, stopping }).catch((error: unknown) => {
+      restoreBackup({ file, folder: data, stopping, share: part }).catch((error: unknown) => {
         throw filesFailure(error);
       }),
     );
     const { node: from, begun } = restored;
-    const text = `${data}: restored the backup of ${from} from ${begun.slice(0, 19).replace("T", " ")} UTC\n`;
+    const text = `${data}: restored ${share === undefined ? "" : `share ${share} of `}the backup of ${from} from ${begun.slice(0, 19).replace("T", " ")} UTC\n`;
     stdout.write(json ? `${JSON.stringify({ ...restored, data })}\n` : text);
     return EXIT.done;
   },
 });
+
+function readShare(text: string): { readonly number: number; readonly of: number } {
+  const [number = 0, of = 0] = /^(\d{1,3})\/(\d{1,3})$/.exec(text)?.slice(1).map(Number) ?? [];
+  if (number >= 1 && number <= of) return { number, of };
+  throw usageFailure(`--share must be a number and the number of shares, such as 2/5, not ${JSON.stringify(text)}`);
+}
 
 function writtenText({ new: added, changed, equal, kept }: Tally): string {
   const parts = [`${counted(added + changed, "key")} restored`, `${equal} unchanged`];

@@ -64,3 +64,10 @@ export function compareKeys(a: string, b: string): number {
   if (at > 0 && /[\ud800-\udbff]/.test(a[at - 1]!)) at--;
   return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
 }
+
+/** Ascending numbers with runs shortened, such as "0-3, 7, 9". */
+export function rangesText(numbers: readonly number[]): string {
+  const starts = numbers.flatMap((number, at) => (numbers[at - 1] === number - 1 ? [] : [at]));
+  const lastOf = (run: number): number => numbers[(starts[run + 1] ?? numbers.length) - 1]!;
+  return starts.map((at, run) => (lastOf(run) === numbers[at] ? String(numbers[at]) : `${numbers[at]}-${lastOf(run)}`)).join(", ");
+}

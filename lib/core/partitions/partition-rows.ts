@@ -37,8 +37,16 @@ export function kindOfKey(key: StorageKey): number {
   return key.charCodeAt(prefixBytesOf(key));
 }
 
+/** The partition that a row belongs to, as part of its store or as its state. */
+export function partitionOfRow(key: StorageKey): Partition | undefined {
+  if (prefixBytesOf(key) > 0) return key.charCodeAt(PARTITIONED.length);
+  return key.startsWith(COPY) ? key.charCodeAt(COPY.length) : undefined;
+}
+
+const COPY = "Rc";
+
 export function copyAt(partition: Partition): StorageKey {
-  return "Rc" + String.fromCharCode(partition);
+  return COPY + String.fromCharCode(partition);
 }
 
 /** The position of a state in this list is its stored value. */

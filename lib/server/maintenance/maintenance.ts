@@ -4,6 +4,7 @@ import type { Clock, Log } from "../../core/ports.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
+import type { BackupOptions } from "../../storage/backup/backup.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
 import { createBackups, type BackupPlan } from "./backups.ts";
 import { createCompactions } from "./compactions.ts";
@@ -17,6 +18,7 @@ export interface MaintenanceDeps {
   readonly log: Log;
   readonly stopping: AbortSignal;
   readonly node: () => Node;
+  readonly clusterRows?: BackupOptions["clusterRows"];
 }
 
 export interface NodeMaintenance extends Maintenance {
@@ -32,14 +34,16 @@ export interface NodeMaintenance extends Maintenance {
 const HEAL_MS_MAX = 2_000;
 const POLL_EVERY_MS = 50;
 
+/** Starts a scrub, and resolves when it may have repaired a damaged record. */
+export async function healDamage(node: Node): Promise<void> {
+  node.scrub("damage");
+  const endMs = performance.now() + HEAL_MS_MAX;
+  do await new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS));
+  while (node.replica.scrubber.isRunning && performance.now() < endMs);
+}
+
 export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): NodeMaintenance {
-  const heal = async (): Promise<void> => {
-    const { scrubber } = node().replica;
-    node().scrub("damage");
-    const endMs = performance.now() + HEAL_MS_MAX;
-    do await new Promise((resolve) => setTimeout(resolve, POLL_EVERY_MS));
-    while (scrubber.isRunning && performance.now() < endMs);
-  };
+  const heal = (): Promise<void> => healDamage(node());
   const backups = createBackups({ ...deps, plan, heal });
   const compactions = createCompactions({ ...deps, disk, scrub: () => void node().scrub("damage") });
   return {

@@ -4,9 +4,10 @@
  * It pauses between pieces and uses at most a third of the main thread, unless clients write so much that it would never finish. A slow
  * consumer slows it down further.
  */
+import type { StorageChange } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { PieceWriter } from "./backup-format.ts";
-import { STORAGE_FORMAT } from "../folder.ts";
+import { PARTITIONED_FORMAT, STORAGE_FORMAT } from "../folder.ts";
 import { rest, type CopiedStorage, type RunningCopy } from "./online-copy.ts";
 
 export interface BackupOptions {
@@ -18,6 +19,8 @@ export interface BackupOptions {
   readonly stopping: AbortSignal;
   /** Called for an unreadable row. Resolves when the row may have been repaired. */
   readonly heal: () => Promise<void>;
+  /** Set on a partitioned node: the rows of all partitions, which replace those of `storage`. */
+  readonly clusterRows?: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
 }
 
 /** The number of repair attempts before the backup fails. */
@@ -25,19 +28,28 @@ const HEALED_MAX = 3;
 
 /** Throws ConcordError, or the storage's error. */
 export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, void, void> {
-  const { storage, name, nowMs, stopping, heal } = options;
-  const copy = storage.beginCopy();
+  const { name, nowMs, stopping, clusterRows } = options;
   const writer = new PieceWriter();
+  const format = clusterRows === undefined ? STORAGE_FORMAT : PARTITIONED_FORMAT;
+  yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format });
+  if (clusterRows === undefined) yield* ownPieces(options, writer);
+  for await (const rows of clusterRows?.() ?? []) {
+    stopping.throwIfAborted();
+    yield await writer.rows(rows);
+  }
+  yield writer.end();
+}
+
+async function* ownPieces({ storage, stopping, heal }: BackupOptions, writer: PieceWriter): AsyncGenerator<Buffer, void, void> {
+  const copy = storage.beginCopy();
   try {
-    yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format: STORAGE_FORMAT });
     for (let isLast = false; !isLast;) {
       stopping.throwIfAborted();
-      const part = await packNext(copy, writer, heal);
-      yield await part.packing;
+      const part = await readNextPart(copy, heal, (rows) => writer.rows(rows));
+      yield await part.encoded;
       ({ isLast } = part);
-      if (!isLast) await rest(part.isHurried ? 0 : part.tookMs);
+      if (!isLast) await rest(part.restMs);
     }
-    yield writer.end();
   } finally {
     storage.endCopy(copy);
   }
@@ -55,20 +67,24 @@ export async function* backupWithErrorReport(
   }
 }
 
-interface PackedPart {
-  readonly packing: Promise<Buffer>;
+export interface EncodedPart<T> {
+  readonly encoded: T;
   readonly isLast: boolean;
-  readonly isHurried: boolean;
-  /** Main thread time. */
-  readonly tookMs: number;
+  /** The argument for `rest` before the next part. */
+  readonly restMs: number;
 }
 
-async function packNext(copy: RunningCopy, writer: PieceWriter, heal: () => Promise<void>): Promise<PackedPart> {
+/** `encode` must read the rows synchronously. */
+export async function readNextPart<T>(
+  copy: RunningCopy,
+  heal: () => Promise<void>,
+  encode: (rows: readonly StorageChange[]) => T,
+): Promise<EncodedPart<T>> {
   for (let healed = 0; ; healed++) {
     const begunMs = performance.now();
     try {
       const { rows, isLast, isHurried } = copy.next();
-      return { packing: writer.rows(rows), isLast, isHurried, tookMs: performance.now() - begunMs };
+      return { encoded: encode(rows), isLast, restMs: isHurried ? 0 : performance.now() - begunMs };
     } catch (error) {
       if (!(error instanceof DamagedRecordError) || healed === HEALED_MAX) throw error;
       await heal();

@@ -44,6 +44,12 @@ export interface CopyPart {
   readonly isHurried: boolean;
 }
 
+/** The keys that a copy covers; `to` is exclusive. */
+export interface CopiedRange {
+  readonly from: StorageKey;
+  readonly to: StorageKey;
+}
+
 interface Written {
   readonly batch: StorageBatch;
 }
@@ -52,7 +58,8 @@ export class RunningCopy {
   readonly #storage: Storage;
   readonly #inFlight: ReadonlySet<Written>;
   /** The first unread key; undefined after the first pass. */
-  #next: StorageKey | undefined = "";
+  #next: StorageKey | undefined;
+  readonly #range: CopiedRange;
   readonly #noted = new Set<StorageKey>();
   /** Rows written since the last part. Each adds one row to read. */
   #written = 0;
@@ -60,7 +67,9 @@ export class RunningCopy {
   /** The number of in-flight rows that the last part may include. It grows with each attempt, so that a copy can finish during a bulk load. */
   #inFlightMax = PART_ROWS;
 
-  constructor(storage: Storage, inFlight: ReadonlySet<Written>) {
+  constructor(storage: Storage, inFlight: ReadonlySet<Written>, range: CopiedRange = { from: "", to: BEYOND }) {
+    this.#range = range;
+    this.#next = range.from;
     this.#storage = storage;
     this.#inFlight = inFlight;
   }
@@ -72,8 +81,15 @@ export class RunningCopy {
 
   /** Call when a batch is readable. */
   note(batch: StorageBatch): void {
-    this.#written += batch.length;
-    for (const { key } of batch) if (this.#next === undefined || key < this.#next) this.#noted.add(key);
+    for (const { key } of batch) {
+      if (!this.#covers(key)) continue;
+      this.#written++;
+      if (this.#next === undefined || key < this.#next) this.#noted.add(key);
+    }
+  }
+
+  #covers(key: StorageKey): boolean {
+    return key >= this.#range.from && key < this.#range.to;
   }
 
   /** Throws `damaged` for an unreadable row, and retries that row on the next call. Do not call after the last part. */
@@ -93,7 +109,7 @@ export class RunningCopy {
     const rows: StorageChange[] = [];
     let next: StorageKey | undefined = from;
     for (let bytes = 0; next !== undefined && bytes < larger * PART_BYTES && rows.length < larger * PART_ROWS;) {
-      const page: StoragePage = this.#storage.range(next, BEYOND, this.#pageRows);
+      const page: StoragePage = this.#storage.range(next, this.#range.to, this.#pageRows);
       const pageBytes = page.rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
       rows.push(...page.rows);
       bytes += pageBytes;
@@ -129,7 +145,7 @@ export class RunningCopy {
       this.#inFlightMax *= 2;
       return false;
     }
-    for (const batch of batches) for (const { key } of batch) read(key);
+    for (const batch of batches) for (const { key } of batch) if (this.#covers(key)) read(key);
     return true;
   }
 }
@@ -143,7 +159,7 @@ function pageRowsAfter(rows: number, bytes: number): number {
 /** A storage that supports online copies. */
 export interface CopiedStorage extends Storage, Bounded {
   /** Pass the result to `endCopy` when done, even after a failure. */
-  beginCopy(): RunningCopy;
+  beginCopy(range?: CopiedRange): RunningCopy;
   endCopy(copy: RunningCopy): void;
 }
 
@@ -167,8 +183,8 @@ export function withCopies(storage: Storage): CopiedStorage {
       }
     },
     close: () => storage.close(),
-    beginCopy() {
-      const copy = new RunningCopy(storage, inFlight);
+    beginCopy(range) {
+      const copy = new RunningCopy(storage, inFlight, range);
       copies.add(copy);
       return copy;
     },

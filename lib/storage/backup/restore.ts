@@ -10,9 +10,10 @@ import { createReadStream } from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
+import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { piecesIn, type About, type Piece } from "./backup-format.ts";
-import { MARKER_FILE, STORAGE_FORMAT } from "../folder.ts";
+import { MARKER_FILE, markPartitioned, PARTITIONED_FORMAT } from "../folder.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -25,6 +26,14 @@ export interface RestoreOptions {
   readonly folder: string;
   /** Aborting it ends the restore with the signal's reason. */
   readonly stopping: AbortSignal;
+  /** Restores only a part of a partitioned cluster. */
+  readonly share?: Share | undefined;
+}
+
+/** Every `of`-th partition. `number` counts from 1. */
+export interface Share {
+  readonly number: number;
+  readonly of: number;
 }
 
 export interface Restored extends About {
@@ -43,14 +52,18 @@ const LARGER_SHARE = 1.3;
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /** Rejects with ConcordError, and then leaves the folder unchanged. */
-export async function restoreBackup({ file, folder, stopping }: RestoreOptions): Promise<Restored> {
+export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
   const wasThere = await checkEmpty(folder);
-  const { bytes, ...restored } = await checkBackup(file, stopping);
+  const { bytes, ...restored } = await checkBackup(file, stopping, share);
+  const isPartitioned = restored.format === PARTITIONED_FORMAT;
+  if (share !== undefined && !isPartitioned)
+    throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
   const unfinished = join(folder, UNFINISHED);
   try {
     await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
-    await writeRows(piecesOf(file, stopping), unfinished);
+    await writeRows(piecesOf(file, stopping, share), unfinished);
+    if (isPartitioned) await markPartitioned(unfinished, true);
     await moveInto(folder, unfinished);
     return restored;
   } catch (error) {
@@ -60,15 +73,15 @@ export async function restoreBackup({ file, folder, stopping }: RestoreOptions):
 }
 
 /** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
-export async function checkBackup(file: string, stopping: AbortSignal): Promise<Restored & { readonly bytes: number }> {
+export async function checkBackup(file: string, stopping: AbortSignal, share?: Share): Promise<Restored & { readonly bytes: number }> {
   let about: About | undefined;
   let [rows, bytes] = [0, 0];
-  for await (const piece of piecesOf(file, stopping)) {
+  for await (const piece of piecesOf(file, stopping, share)) {
     about ??= piece.about;
     rows += piece.rows.length;
     for (const { key, value } of piece.rows) bytes += key.length + (value?.length ?? 0);
   }
-  if (about!.format > STORAGE_FORMAT)
+  if (about!.format > PARTITIONED_FORMAT)
     throw new ConcordError(
       "newer-format",
       `${file} was made by a newer Concord (storage format ${about!.format}): restore it with that version`,
@@ -91,11 +104,15 @@ async function checkEmpty(folder: string): Promise<boolean> {
   return true;
 }
 
-async function* piecesOf(file: string, stopping: AbortSignal): AsyncGenerator<Piece, void, void> {
+async function* piecesOf(file: string, stopping: AbortSignal, share: Share | undefined): AsyncGenerator<Piece, void, void> {
+  const isInShare = ({ key }: StorageChange): boolean => {
+    const partition = partitionOfRow(key);
+    return partition === undefined || partition % share!.of === share!.number - 1;
+  };
   try {
     for await (const piece of piecesIn(createReadStream(file, { highWaterMark: 1024 * 1024 }))) {
       stopping.throwIfAborted();
-      yield piece;
+      yield share === undefined ? piece : { ...piece, rows: piece.rows.filter(isInShare) };
     }
   } catch (error) {
     throw readError(file, error);

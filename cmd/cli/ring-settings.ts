@@ -1,0 +1,55 @@
+/** The flags of a partitioned cluster, which `concord serve` and `concord up` share. */
+import { isPartitionCount, PARTITIONS_DEFAULT, PARTITIONS_MAX } from "../../lib/core/partitions/slots.ts";
+import { usageFailure } from "./exit.ts";
+import { readCount } from "./settings.ts";
+
+const COPIES_MAX = 255;
+
+export const RING_ARGS = {
+  copies: {
+    type: "string",
+    valueHint: "3",
+    description:
+      "Divides the keys among the nodes, and keeps each key on this many. Existing data is converted, and stays partitioned. Default: every node holds all keys.",
+  },
+  partitions: {
+    type: "string",
+    valueHint: "256",
+    description: `With --copies: the number of partitions of a new cluster, a power of two. Choose ${PARTITIONS_MAX} for more than 26 nodes. Default: ${PARTITIONS_DEFAULT}.`,
+  },
+} as const;
+
+export interface RingSettings {
+  readonly copies: number | undefined;
+  readonly partitions: number | undefined;
+}
+
+export function readRing({ copies, partitions }: { readonly [Flag in keyof typeof RING_ARGS]: string | undefined }): RingSettings {
+  return {
+    copies: copies === undefined || copies === "" ? undefined : readCopies("copies", copies),
+    partitions: partitions === undefined || partitions === "" ? undefined : readPartitions(partitions),
+  };
+}
+
+export function readCopies(flag: string, text: string): number {
+  return readCount(flag, text, 1, COPIES_MAX);
+}
+
+function readPartitions(text: string): number {
+  if (/^\d+$/.test(text) && isPartitionCount(Number(text))) return Number(text);
+  throw usageFailure(`--partitions must be a power of two up to ${PARTITIONS_MAX}, such as 64 or 256, not ${JSON.stringify(text)}`);
+}
+
+/** The flags that give a node these settings. */
+export function ringFlags({ copies, partitions }: RingSettings): string[] {
+  return [...(copies === undefined ? [] : [`--copies=${copies}`]), ...(partitions === undefined ? [] : [`--partitions=${partitions}`])];
+}
+
+/**
+ * The number of partitions for a count of virtual nodes. Both say how finely the keys are divided, so it is the next power of two, within
+ * the range that balances well. Other text is passed through, and the flag's own validation rejects it.
+ */
+export function partitionsForVirtualNodes(text: string): string {
+  if (!/^[1-9]\d*$/.test(text)) return text;
+  return String(Math.min(PARTITIONS_MAX, Math.max(PARTITIONS_DEFAULT, 2 ** Math.ceil(Math.log2(Number(text))))));
+}

@@ -1,0 +1,75 @@
+/** What a partitioned cluster reports to operators. Nodes are given by name, or by address if the name is unknown. */
+
+/** The body of GET /v1/ring. */
+export interface RingReport {
+  /** The version of the layout table; 0 until the node has one. */
+  readonly version: number;
+  /** The wanted number of copies of each key. */
+  readonly copies: number;
+  /** The number of keys in the partitions that are available. */
+  readonly keys: number;
+  readonly nodes: readonly RingNode[];
+  readonly partitions: readonly RingPartition[];
+  readonly moves: readonly RingMove[];
+}
+
+export interface RingNode {
+  readonly name: string;
+  readonly address: string;
+  /** False if the node is down, or has not reported its copies. */
+  readonly isUp: boolean;
+  /** The partitions that the layout table gives it. */
+  readonly partitions: readonly number[];
+  /** The number of keys stored there; undefined if it is not up. */
+  readonly keysHere: number | undefined;
+}
+
+export interface RingPartition {
+  readonly partition: number;
+  /** The first and the last Redis Cluster slot. */
+  readonly slots: readonly [number, number];
+  /** Undefined if no complete copy is in reach. */
+  readonly keys: number | undefined;
+  /** The number of complete copies on nodes that are up. */
+  readonly complete: number;
+  /** The holders, then other nodes that still have a copy. */
+  readonly copies: readonly RingCopy[];
+}
+
+export interface RingCopy {
+  readonly node: string;
+  /** `waiting`: a holder that has not begun its copy. `away`: a holder that is down. */
+  readonly state: "ready" | "filling" | "closed" | "dropping" | "waiting" | "away";
+  /** False for a copy that its node is giving up. */
+  readonly isHolder: boolean;
+}
+
+/** A partition on its way to a new holder, or off an old one. */
+export interface RingMove {
+  readonly partition: number;
+  readonly node: string;
+  readonly way: "in" | "out";
+  readonly state: RingCopy["state"];
+  /** For a move in: the values that have arrived, and those of a complete copy, if one is in reach. */
+  readonly values?: number;
+  readonly valuesExpected?: number | undefined;
+}
+
+/** The fields that a partitioned node adds to GET /status. They are as fresh as the last pings. */
+export interface RingStatus {
+  readonly partitions: {
+    readonly total: number;
+    readonly copies: number;
+    readonly version: number;
+    /** The number of nodes in the layout table. */
+    readonly nodes: number;
+    /** The partitions that serve clients on this node. */
+    readonly here: readonly number[];
+    /** The partitions with fewer complete copies in reach than the table assigns. */
+    readonly short: readonly number[];
+    /** Those of them with none. */
+    readonly unavailable: readonly number[];
+  };
+  /** The moves to and from this node. */
+  readonly moves: readonly RingMove[];
+}

@@ -1,0 +1,121 @@
+/** Compares the layout table with the copies that the nodes report: who holds what, what is moving, and what is short of copies. */
+import { seatsOf, type NodeId, type Table } from "../../cluster/ring/table.ts";
+import { Digest, storeHash } from "../../core/data/digest.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import type { RingCopy, RingMove, RingPartition, RingReport } from "../../core/interface/ring-status.ts";
+import type { RingMode } from "../../core/partitions/partition-rows.ts";
+import type { CopyState } from "../../core/partitions/partition-stores.ts";
+import { allPartitions, slotsOf } from "../../core/partitions/slots.ts";
+
+/** One copy, as its node reports it. */
+export interface CopyTotals {
+  readonly partition: Partition;
+  readonly state: CopyState;
+  /** The digest of its values, one byte per character. */
+  readonly root: string;
+  readonly count: number;
+  readonly keys: number;
+}
+
+export interface NodeCopies {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly address: string;
+  /** Undefined if the node is down, or has not reported them. */
+  readonly copies: readonly CopyTotals[] | undefined;
+}
+
+/** `nodes`: the members, starting with this node. `mode` applies until there is a table. */
+export function describeRing(table: Table | undefined, mode: RingMode, nodes: readonly NodeCopies[]): RingReport {
+  const all = withSeatedNodes(table, nodes);
+  const copiesOf = byPartition(all, mode.partitions);
+  const moves: RingMove[] = [];
+  const partitions = allPartitions(mode.partitions).map((partition): RingPartition => {
+    const found = copiesOf[partition]!;
+    const holders = table?.holders[partition] ?? [...found.keys()].map(({ id }) => id);
+    const complete = [...found.values()].filter(isComplete);
+    const seated = holders.map((id) => all.find((node) => node.id === id)!);
+    const copies = [...new Set([...seated, ...found.keys()])].map((node): RingCopy => {
+      const copy = found.get(node);
+      const state = copy?.state ?? (node.copies === undefined ? "away" : "waiting");
+      const isHolder = seated.includes(node);
+      const move = { partition, node: node.name, state } as const;
+      if (!isHolder) moves.push({ ...move, way: "out" });
+      else if (state !== "ready" && state !== "away")
+        moves.push({ ...move, way: "in", values: copy?.count ?? 0, valuesExpected: complete[0]?.count });
+      return { node: node.name, state, isHolder };
+    });
+    const { first, last } = slotsOf(partition, mode.partitions);
+    return { partition, slots: [first, last], keys: complete[0]?.keys, complete: complete.length, copies };
+  });
+  return {
+    version: table?.version ?? 0,
+    copies: table?.copies ?? mode.copies,
+    keys: sum(partitions.map(({ keys = 0 }) => keys)),
+    nodes: all.map(({ id, name, address, copies }) => ({
+      name,
+      address,
+      isUp: copies !== undefined,
+      partitions: table === undefined ? [] : seatsOf(table, id),
+      keysHere: copies && sum(copies.map(({ keys }) => keys)),
+    })),
+    partitions,
+    moves,
+  };
+}
+
+export interface ClusterTotals {
+  readonly keys: number;
+  readonly count: number;
+  /** Equal to the hash of a single store with the same data. */
+  readonly hash: string;
+  /** The partitions that are left out, because none of the nodes has a complete copy. */
+  readonly missing: readonly Partition[];
+}
+
+/** Adds up one complete copy of each partition: that of the first node which has one. */
+export function clusterTotals(nodes: readonly NodeCopies[], partitions: number): ClusterTotals {
+  const chosen = byPartition(nodes, partitions).map((found) => [...found.values()].find(isComplete));
+  const copies = chosen.filter((copy) => copy !== undefined);
+  const root = new Digest();
+  for (const copy of copies) root.add(copy.root);
+  const count = sum(copies.map((copy) => copy.count));
+  const missing = allPartitions(partitions).filter((partition) => chosen[partition] === undefined);
+  return { keys: sum(copies.map(({ keys }) => keys)), count, hash: storeHash(root, count), missing };
+}
+
+/** A closed copy serves no clients, but still has all its data. */
+export function isComplete({ state }: Pick<CopyTotals, "state">): boolean {
+  return state === "ready" || state === "closed";
+}
+
+/** The partitions with fewer complete copies in reach than they have holders. */
+export function shortOfCopies({ partitions }: RingReport): RingPartition[] {
+  return partitions.filter(({ complete, copies }) => complete < Math.max(1, copies.filter(({ isHolder }) => isHolder).length));
+}
+
+/** Names the holders of these partitions, such as "node2, node3". */
+export function holdersText(partitions: readonly RingPartition[]): string {
+  const names = new Set(partitions.flatMap(({ copies }) => copies.flatMap(({ node, isHolder }) => (isHolder ? [node] : []))));
+  return names.size === 0 ? "none yet" : [...names].join(", ");
+}
+
+/** A node may have a seat although this node does not list it as a member. */
+function withSeatedNodes(table: Table | undefined, nodes: readonly NodeCopies[]): NodeCopies[] {
+  const unlisted = (table?.nodes ?? []).filter(({ id }) => !nodes.some((node) => node.id === id));
+  const isSame = (node: NodeCopies): boolean => node.copies === undefined && unlisted.some(({ address }) => address === node.address);
+  return [
+    ...nodes.filter((node) => !isSame(node)),
+    ...unlisted.map(({ id, address }) => ({ id, name: address, address, copies: undefined })),
+  ];
+}
+
+function byPartition(nodes: readonly NodeCopies[], partitions: number): Map<NodeCopies, CopyTotals>[] {
+  const found = allPartitions(partitions).map(() => new Map<NodeCopies, CopyTotals>());
+  for (const node of nodes) for (const copy of node.copies ?? []) found[copy.partition]?.set(node, copy);
+  return found;
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, number) => total + number, 0);
+}
