@@ -81,6 +81,10 @@ export class Comparer {
     this.#nextExchange = nextExchange;
   }
 
+  get isRunning(): boolean {
+    return this.#run !== undefined;
+  }
+
   start(peer: string, ticket: number, now: Now): Output[] {
     const request = { peer, ticket };
     if (this.#run !== undefined) return [failed(request, `a comparison with ${this.#run.peer} is under way; try again in a moment`)];

@@ -126,6 +126,11 @@ export class Puller {
     return this.#scheduled.size;
   }
 
+  /** Whether the running repair waits for the response to this request. */
+  awaits(exchange: number): boolean {
+    return this.#session?.isAwaited === true && this.#session.exchange === exchange;
+  }
+
   /** Whether a repair from this peer is running or can be expected soon. */
   willRepairFrom(peer: string): boolean {
     if (this.#isPaused) return false;

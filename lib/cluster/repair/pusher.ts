@@ -131,12 +131,17 @@ export class Pusher {
     return undefined;
   }
 
+  /** Gives the changes since the last call their time. */
+  stampChanges({ monotonicMs }: Now): void {
+    if (this.#changedMs === Infinity) this.#changedMs = monotonicMs;
+    for (const queue of this.#queues.values()) if (queue.lostMs === Infinity) queue.lostMs = monotonicMs;
+  }
+
   /** Returns the batches that are due, and a `wake` output for the next ones. `mayPush` can hold back the batches for a peer. */
   flush(now: Now, mayPush?: (peer: string) => boolean): Output[] {
     const outputs: Output[] = [];
     for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
-    if (this.#changedMs === Infinity) this.#changedMs = now.monotonicMs;
-    for (const queue of this.#queues.values()) if (queue.lostMs === Infinity) queue.lostMs = now.monotonicMs;
+    this.stampChanges(now);
     const recordOf = memoised(recordsOf(this.#store));
     let nextMs = Infinity;
     const members = this.#peers.members();

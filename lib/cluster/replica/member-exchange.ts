@@ -175,6 +175,11 @@ export class MemberExchange implements GossipView {
     return this.#isWaiting;
   }
 
+  /** Undefined if the member list has no row for this other node. */
+  stateOf(id: string): GossipMember["belongs"] | undefined {
+    return this.#memberList.find(id)?.belongs;
+  }
+
   get rows(): readonly GossipMember[] {
     return this.#memberList.list();
   }

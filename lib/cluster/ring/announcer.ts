@@ -1,0 +1,40 @@
+/** Pings the members when this node's report has changed, so that a move does not wait for the next round of pings at each step. */
+import type { Output } from "../../core/interface/output.ts";
+import type { Now } from "../../core/ports.ts";
+import type { Member } from "../membership/member.ts";
+import type { NodeParts } from "../replica/placement.ts";
+import type { Alarm } from "./alarm.ts";
+
+/** The pause between two announcements grows with the cluster, which limits them to 200 pings a second. */
+const PAUSE_MS_PER_MEMBER = 5;
+const PAUSE_MS_MIN = 20;
+
+export class Announcer {
+  readonly #node: NodeParts;
+  readonly #alarm: Alarm;
+  /** The members that have been sent the current report. */
+  #informed = new WeakSet<Member>();
+  #nextMs = -Infinity;
+
+  constructor(node: NodeParts, alarm: Alarm) {
+    this.#node = node;
+    this.#alarm = alarm;
+  }
+
+  /** The report has changed. With a member, only that member needs a new one. */
+  renew(member?: Member): void {
+    if (member === undefined) this.#informed = new WeakSet();
+    else this.#informed.delete(member);
+  }
+
+  /** A member with an unanswered ping is pinged after its pong, which is a step of its own. */
+  announce(now: Now): Output[] {
+    const { membership, pings } = this.#node;
+    const due = membership.members().filter((member) => member.isUp && member.ping === undefined && !this.#informed.has(member));
+    if (due.length === 0) return [];
+    if (now.monotonicMs < this.#nextMs) return this.#alarm.at(this.#nextMs, now);
+    this.#nextMs = now.monotonicMs + Math.max(PAUSE_MS_MIN, PAUSE_MS_PER_MEMBER * due.length);
+    for (const member of due) this.#informed.add(member);
+    return pings.pingIdle(due, now);
+  }
+}

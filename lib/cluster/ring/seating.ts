@@ -1,0 +1,84 @@
+/**
+ * Decides this node's edits of the layout table. An edit may lose to another node's, so each is derived from lasting facts (the member
+ * list, the wanted number of copies, and whether this node is leaving) and is repeated until the table agrees with them.
+ *
+ * Whether a member is up is never a reason for an edit.
+ */
+import type { Now } from "../../core/ports.ts";
+import type { NodeParts } from "../replica/placement.ts";
+import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, type NodeId, type Table, type TableNode } from "./table.ts";
+
+/** How long the seats of a replaced member are kept for the new node at its address. */
+const HEIR_MS = 30_000;
+
+/** How long a new node waits to learn whether the holder that advertises the same address is another running node. */
+const SAME_ADDRESS_MS = 3_000;
+
+/** Two nodes on copies of one folder share an id until they meet, and would otherwise overwrite each other's address without a pause. */
+const ADDRESS_EVERY_MS = 10_000;
+
+type Standing = "member" | "replaced" | "gone";
+
+export class Seating {
+  readonly #node: NodeParts;
+  /** When each seated node was first seen to be replaced. */
+  readonly #replacedMs = new Map<NodeId, number>();
+  #unseatedSinceMs: number | undefined;
+  #addressMs = -Infinity;
+
+  constructor(node: NodeParts) {
+    this.#node = node;
+  }
+
+  /** Returns the same table if it needs no edit. A table always keeps one node. */
+  next(table: Table, copies: number, isLeaving: boolean, now: Now): Table {
+    const { id: ownId } = this.#node.self;
+    let next = isLeaving ? table : this.#withSelf(table, now);
+    const gone = next.nodes.filter((node) => node.id !== ownId && this.#mustGo(node, now)).map(({ id }) => id);
+    for (const id of isLeaving && hasNode(next, ownId) ? [...gone, ownId] : gone) if (next.nodes.length > 1) next = withoutNode(next, id);
+    for (const id of this.#replacedMs.keys()) if (!hasNode(next, id)) this.#replacedMs.delete(id);
+    return withCopies(next, copies);
+  }
+
+  /** The seated nodes that the member list does not know, as after the loss of its file. */
+  unknown({ nodes }: Table): TableNode[] {
+    const { self, membership, members } = this.#node;
+    const known = new Set(members.rows.map(({ id }) => id));
+    return nodes.filter(({ id, address }) => !known.has(id) && address !== self.address && membership.find(address) === undefined);
+  }
+
+  #withSelf(table: Table, { monotonicMs }: Now): Table {
+    const self = { id: this.#node.self.id, address: this.#node.self.address };
+    const seated = table.nodes.find(({ id }) => id === self.id);
+    if (seated !== undefined) {
+      this.#unseatedSinceMs = undefined;
+      if (seated.address === self.address || monotonicMs - this.#addressMs < ADDRESS_EVERY_MS) return table;
+      this.#addressMs = monotonicMs;
+      return withReplacedNode(table, self.id, self);
+    }
+    const former = table.nodes.find(({ id, address }) => address === self.address && !this.#isUp(id));
+    if (former === undefined) return withNode(table, self);
+    this.#unseatedSinceMs ??= monotonicMs;
+    const isSure = this.#standingOf(former) !== "member" || monotonicMs - this.#unseatedSinceMs >= SAME_ADDRESS_MS;
+    return isSure ? withReplacedNode(table, former.id, self) : table;
+  }
+
+  #mustGo(node: TableNode, { monotonicMs }: Now): boolean {
+    const standing = this.#standingOf(node);
+    if (standing !== "replaced") this.#replacedMs.delete(node.id);
+    else if (!this.#replacedMs.has(node.id)) this.#replacedMs.set(node.id, monotonicMs);
+    return standing === "gone" || monotonicMs - (this.#replacedMs.get(node.id) ?? Infinity) >= HEIR_MS;
+  }
+
+  #standingOf({ id, address }: TableNode): Standing {
+    const { self, membership, members } = this.#node;
+    if (this.#isUp(id)) return "member";
+    const belongs = members.stateOf(id);
+    if (belongs !== undefined) return belongs === "here" ? "member" : belongs === "replaced" ? "replaced" : "gone";
+    return address === self.address || membership.find(address)?.isUp === true ? "replaced" : "member";
+  }
+
+  #isUp(id: NodeId): boolean {
+    return this.#node.membership.findNode({ id, instance: "" })?.isUp === true;
+  }
+}

@@ -1,0 +1,100 @@
+/** What a node knows about its ring, for routing and for the status. The figures of other nodes are those of their last ping. */
+import type { Hash128 } from "../../core/data/digest.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import type { RepairProgress } from "../../core/interface/output.ts";
+import type { CopyState } from "../../core/partitions/partition-stores.ts";
+import type { Member } from "../membership/member.ts";
+import type { NodeParts } from "../replica/placement.ts";
+import type { Copies } from "./copies.ts";
+import type { RingPeer } from "./peers.ts";
+import { isHolder, type NodeId, type Table } from "./table.ts";
+
+/** A node that has a seat in a partition, or a copy of it, or both. */
+export interface CopyView {
+  readonly id: NodeId;
+  /** "" if the node has not answered since this one started. */
+  readonly name: string;
+  readonly address: string;
+  readonly isSelf: boolean;
+  readonly isUp: boolean;
+  readonly isSeated: boolean;
+  /** Undefined if the node has no copy yet, or has not reported since this one started. */
+  readonly state: CopyState | undefined;
+  readonly root: Hash128 | undefined;
+  /** The number of values. */
+  readonly count: number;
+  readonly keyCount: number;
+}
+
+export interface PartitionView {
+  readonly partition: Partition;
+  /** The holders in the order of the table, then the nodes that are giving up a copy. */
+  readonly copies: readonly CopyView[];
+  /** Some node that is up has a `ready` copy. */
+  readonly isServed: boolean;
+}
+
+/** A copy that is arriving at this node, or leaving it. */
+export interface MoveView {
+  readonly partition: Partition;
+  readonly direction: "in" | "out";
+  readonly state: CopyState;
+  /** In: the source, while its repair runs. Out: the holders that are not ready, or whose receipts are missing. */
+  readonly peers: readonly string[];
+  /** The values that the emptiest receiver has, and the values of the fullest complete copy. */
+  readonly done: number;
+  readonly total: number;
+}
+
+export interface RingView {
+  readonly partitions: number;
+  /** The wanted number of copies. */
+  readonly copies: number;
+  /** Undefined until this node has founded or joined a ring. */
+  readonly table: Table | undefined;
+  /** Why there is no table yet, as a clause about this node. */
+  readonly waiting: string | undefined;
+  /** Empty without a table. */
+  readonly all: readonly PartitionView[];
+  readonly moves: readonly MoveView[];
+  readonly isLeaving: boolean;
+}
+
+/** `known`: the peers of this ring, including those that are down. */
+export function viewPartition(node: NodeParts, own: Copies, table: Table, known: readonly RingPeer[], partition: Partition): PartitionView {
+  const { self, membership } = node;
+  const viewOf = (id: NodeId): CopyView => {
+    const isSeated = isHolder(table, partition, id);
+    if (id === self.id) {
+      const { root, count = 0, keyCount = 0 } = own.stores.get(partition)?.durable ?? {};
+      const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount };
+      return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isSeated, ...figures };
+    }
+    const peer = known.find((one) => one.id === id);
+    const member: Member | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
+    const { state, root, count = 0, keyCount = 0 } = peer?.copies[partition] ?? {};
+    const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
+    return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isSeated, state, root, count, keyCount };
+  };
+  const others = known.flatMap(({ id, copies }) => (copies[partition] === undefined ? [] : id));
+  const ids = new Set([...table.holders[partition]!, ...(own.stores.stateOf(partition) === undefined ? [] : [self.id]), ...others]);
+  const copies = Array.from(ids, viewOf);
+  return { partition, copies, isServed: copies.some(({ isUp, state }) => isUp && state === "ready") };
+}
+
+/** `repair`: the running repair of this partition. `awaited`: the holders whose receipts are missing, if the copy is frozen. */
+export function viewMove(
+  { partition, copies }: PartitionView,
+  repair: RepairProgress | undefined,
+  awaited: readonly NodeId[] | undefined,
+): MoveView | undefined {
+  const own = copies.find(({ isSelf }) => isSelf);
+  if (own?.state === undefined || (own.isSeated && own.state === "ready")) return undefined;
+  const { state } = own;
+  const total = Math.max(own.count, ...copies.map((copy) => (copy.state === "ready" || copy.state === "closed" ? copy.count : 0)));
+  if (own.isSeated) return { partition, direction: "in", state, peers: repair === undefined ? [] : [repair.peer], done: own.count, total };
+  const isAwaited = (copy: CopyView) => awaited?.includes(copy.id) ?? (copy.isSeated && (copy.state !== "ready" || !copy.isUp));
+  const holders = state === "dropping" ? [] : copies.filter(isAwaited);
+  const done = Math.min(total, ...holders.map(({ count }) => count));
+  return { partition, direction: "out", state, peers: holders.map(({ address }) => address), done, total };
+}
