@@ -87,6 +87,8 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
 
 async function main(argv: readonly string[]): Promise<void> {
   const [first, ...rest] = argv;
+  // Other stores are started without arguments, and take their settings from these variables.
+  if (first === undefined && Boolean(env["NODE_ID"]) && Boolean(env["PORT"])) return dispatch("serve", []);
   if (first === undefined) {
     exitCode = EXIT.usage;
     return void stderr.write(await rootHelp(stderr));

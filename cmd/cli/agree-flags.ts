@@ -38,6 +38,11 @@ export function isAgreeOn(text: string | undefined): text is string {
   return text !== undefined && !/^(?:|false|0|no|off)$/i.test(text);
 }
 
+/** Whether the value asks for an own etcd member rather than naming URLs. */
+export function runsMember(text: string): boolean {
+  return /^(?:true|1|yes|on)$/i.test(text);
+}
+
 export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agree"] {
   const { agree, "agree-election": election } = values;
   if (!isAgreeOn(agree)) {
@@ -46,11 +51,10 @@ export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agre
     if (dependent !== undefined) throw usageFailure(`--${dependent} requires --agree`);
     return undefined;
   }
-  const runsMember = /^(?:true|1|yes|on)$/i.test(agree);
   return {
-    endpoints: runsMember ? undefined : agree.split(",").map((url) => url.trim()),
+    endpoints: runsMember(agree) ? undefined : agree.split(",").map((url) => url.trim()),
     // CONCORD_ETCD may be set for a whole machine.
-    program: runsMember ? values.etcd : undefined,
+    program: runsMember(agree) ? values.etcd : undefined,
     ...readListen(values["agree-listen"]),
     electionMs: election === undefined ? undefined : readCount("agree-election", election, 100, 50_000),
     recover: values["agree-recover"],
@@ -61,7 +65,7 @@ export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agre
   };
 }
 
-function readListen(text: string | undefined): { readonly hostname?: string | undefined; readonly port?: number } {
+export function readListen(text: string | undefined): { readonly hostname?: string | undefined; readonly port?: number } {
   if (text === undefined) return {};
   const at = text.lastIndexOf(":");
   // The node checks that a public interface has a cluster key.

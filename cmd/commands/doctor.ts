@@ -10,6 +10,7 @@ import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
+import { agreementLines } from "../cli/agreement-text.ts";
 import { CLIENT_FLAGS, readCa, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -186,7 +187,8 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   ]);
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
-  lines.push("", ...wrap("Reading and writing were tested without a token, from this machine.", width), "");
+  lines.push("", ...wrap("Reading and writing were tested without a token, from this machine.", width));
+  lines.push(...agreementLines(examination.cluster.nodes[0]?.status?.agreement, paint), "");
   if (findings.length === 0) lines.push(paint("green", "No problems found."));
   for (const { what, text, isBad } of findings) {
     const mark = isBad ? "! " : "- ";

@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { LogFormat } from "../../lib/runtime/log.ts";
-import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
 import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../cli/command.ts";
@@ -217,9 +217,9 @@ export const serve = createCommand({
   run: runNode,
 });
 
-async function runNode(values: Values<typeof SERVE_ARGS>, { exit, stdout, stderr }: Terminal): Promise<number> {
+async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, stderr }: Terminal): Promise<number> {
   const logOptions = { form: readLogFormat(values.log, stdout), stream: stdout };
-  const options = { ...readOptions(values), log: logOptions };
+  const given = { ...readOptions(values), log: logOptions };
   const stop = listenForStop(() => {
     stderr.write("concord serve: forced to stop; acknowledged writes are safe\n");
     exit(EXIT.interrupted);
@@ -227,7 +227,8 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { exit, stdout, stderr
   // Imported lazily, so that --help and usage errors do not load the storage engine.
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
-  const node: RunningNode = await startNode(options).catch((error: unknown) => {
+  const { startWithRaftVariables } = await import("../cli/raft-variables.ts");
+  const { node, options, warnings } = await startWithRaftVariables(given, { env, flags: values, start: startNode }).catch((error: unknown) => {
     throw nodeFailure(error);
   });
   const removePidFile = options.folder === undefined ? undefined : writePidFile(options.folder);
@@ -239,6 +240,7 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { exit, stdout, stderr
   // Under `concord up` with default settings, every node would print the same line, so skip it.
   const isDefaultLocalCluster = process.connected && options.clusterKeyFile === undefined;
   if (!isDefaultLocalCluster) for (const line of accessLines(options)) logInfo(line);
+  for (const line of warnings) log.write("warn", line);
   if (process.connected) process.send?.({ listening: node.port });
   const end = await Promise.race([node.failed, stop.requested, node.left.then(() => "it has left the cluster")]);
   // Remove the pid file before releasing the folder, or we might delete the file of the next process.

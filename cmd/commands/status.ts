@@ -1,5 +1,6 @@
 /** `concord status`: a one-screen summary of a node and its peers. */
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
+import { agreementLines } from "../cli/agreement-text.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -50,6 +51,7 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
   for (const sentence of node.attention ?? []) lines.push(paint("red", escaped(sentence)));
   for (const line of clockLines(node)) lines.push(paint("yellow", escaped(line)));
   if (node.stopped !== undefined) lines.push(paint("red", `not accepting writes: ${escaped(node.stopped)}`));
+  lines.push(...agreementLines(node.agreement, paint));
   if (node.peers.length === 0) return `${[...lines, "", "no peers"].join("\n")}\n`;
   const heading = ["PEER", "ADDRESS", "STATE", "FOR", "ROUND TRIP", "DATA"];
   const [first = "", ...rows] = table([heading, ...node.peers.map((peer) => rowOf(peer, nowMs))]);

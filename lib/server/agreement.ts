@@ -4,6 +4,7 @@ import type { EtcdClient } from "../agree/client/client.ts";
 import type { Backend, Nodes } from "../agree/member/backend.ts";
 import { openExternal } from "../agree/member/external.ts";
 import { hasMemberFolder } from "../agree/member/folder.ts";
+import { VOTERS_MAX } from "../agree/member/group-change.ts";
 import { Member } from "../agree/member/member.ts";
 import { checkMemberHost, openMember, type HostNode } from "../agree/member/open.ts";
 import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../agree/member/program.ts";
@@ -43,6 +44,10 @@ export interface Agreement {
   stay(): void;
   /** Removes the member of a node that is down. Returns false if there is no such member. */
   forget(name: string): boolean;
+  /** The name of the node whose etcd member listens at this address. */
+  nameAt(address: string): string | undefined;
+  /** Whether the node of this name can use the group, is still joining it, or uses another one. */
+  seatOf(name: string): "has" | "joining" | "apart";
   stop(): Promise<void>;
 }
 
@@ -135,6 +140,16 @@ export function createAgreement(deps: AgreementDeps): Agreement {
     resign: async () => member && resign(member, view),
     stay: () => void (member && (member.isLeaving = false)),
     forget: (name) => member?.evict(name, nodes) === true,
+    nameAt(address) {
+      const own = { name: deps.name, report: { member: { peerUrl: view().url } } };
+      return [own, ...nodes.peers()].find(({ report }) => hostOf(report.member?.peerUrl) === hostOf(address))?.name;
+    },
+    seatOf(name) {
+      if (backend?.rivals(nodes).includes(name) === true) return "apart";
+      const { members, voters } = view();
+      const isVoter = members.some((one) => one.name === name && one.role !== "learner");
+      return member === undefined || isVoter || voters >= VOTERS_MAX ? "has" : "joining";
+    },
     async stop() {
       stopping.abort();
       // Closing the client ends the calls of the current round.
@@ -142,6 +157,10 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       await backend?.close();
     },
   };
+}
+
+function hostOf(url: string | undefined): string | undefined {
+  return url === undefined ? undefined : new URL(url).host.replace(/^localhost:/, "127.0.0.1:");
 }
 
 const ALONE: AgreementView = { mode: "alone", hasMajority: true, voters: 0, needed: 0, members: [] };

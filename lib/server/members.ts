@@ -8,15 +8,16 @@ import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { Member, Replica } from "../cluster/replica/replica.ts";
 import type { Agreement } from "./agreement.ts";
+import { joinNode } from "./join.ts";
 import type { Links } from "./links.ts";
 
 export interface MembersDeps {
   readonly name: string;
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly node: () => Pick<Node, "operate">;
+  readonly node: () => Pick<Node, "operate" | "discovered">;
   readonly links: Pick<Links, "request">;
-  readonly agreement?: Pick<Agreement, "resign" | "stay" | "forget"> | undefined;
+  readonly agreement?: Pick<Agreement, "resign" | "stay" | "forget" | "nameAt" | "seatOf"> | undefined;
 }
 
 export interface MemberRow {
@@ -38,6 +39,8 @@ export interface Members {
   leave(name: string | undefined): Promise<boolean>;
   /** Throws ConcordError. */
   forget(name: string): void;
+  /** Adds the running node at this address. Resolves with its name, or rejects with ConcordError. */
+  join(address: string): Promise<string>;
   onEvent(event: ReplicaEvent): void;
   /** Resolves when this node has left. The caller must still stop it. */
   readonly left: Promise<void>;
@@ -156,6 +159,7 @@ export function createMembers(deps: MembersDeps): Members {
         throw new ConcordError("invalid", `${memberName} is up: use concord leave, which first copies its data to another member`);
       deps.node().operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
     },
+    join: (address) => joinNode(address, deps),
     onEvent: own.onEvent,
     left: own.left,
   };

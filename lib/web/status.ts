@@ -16,6 +16,18 @@ export interface NodeReport {
   /** Missing when the data is in memory. */
   readonly disk?: { readonly usedBytes: number; readonly freeBytes: number; readonly sizeBytes: number; readonly grownBytes: number };
   readonly history?: History;
+  /** Missing without --agree. */
+  readonly agreement?: EtcdGroup;
+}
+
+export interface EtcdGroup {
+  readonly mode: "member" | "client" | "external" | "alone";
+  readonly hasMajority: boolean;
+  readonly why?: string | undefined;
+  readonly leader?: string | undefined;
+  readonly voters: number;
+  readonly needed: number;
+  readonly members: readonly { readonly name: string; readonly url: string; readonly role: string; readonly isUp?: boolean }[];
 }
 
 export interface Repairing {

@@ -82,6 +82,8 @@ const layers: Readonly<Record<string, Layer>> = {
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
+      // Settings are checked against the data folder and the installed etcd before a node starts.
+      ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
     ],

@@ -50,6 +50,7 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
       description: `write on one node and read on another (w=${children.length} waits until every node has the write)`,
       commands: [writeCommand(here, "hello", "world", `?w=${children.length}`), readCommand(there, "hello")],
     },
+    ...lockSteps(first.plan.argv, here, there),
     {
       description: `stop ${second.plan.name} and write while it is down`,
       commands: [`kill ${second.pid}`, writeCommand(here, "missed", "while away")],
@@ -60,6 +61,13 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
     },
     { description: "check which nodes are up and in sync", commands: [`${shown} status --node=http://${here}`] },
   ];
+}
+
+/** Only for a cluster whose keys under lock: are agreed. */
+function lockSteps(argv: readonly string[], here: string, there: string): Step[] {
+  if (!argv.some((flag) => /^--merge=(?:.*,)?lock:=agreed(?:,|$)/.test(flag))) return [];
+  const commands = [here, there].map((at, i) => `curl ${at}/key -d '{"lock:report":"worker${i + 1}"}'`);
+  return [{ description: "create an agreed key on two nodes: only the first succeeds", commands }];
 }
 
 function writeCommand(at: string, key: string, value: string, query = ""): string {

@@ -6,6 +6,8 @@
  */
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { createClient, type NodeStatus } from "../../../lib/client/sdk/client.ts";
+import { checkProgram } from "../../../lib/agree/member/program.ts";
+import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { DATA_FOLDER } from "../serve.ts";
@@ -62,6 +64,11 @@ const args = {
     default: "",
     description: "Merge policies for concurrent writes, by key prefix, as in concord serve.",
   },
+  agree: {
+    ...AGREE_ARGS.agree,
+    description: "Runs an etcd member beside each node, or uses the etcd at these URLs. Keys under lock: are agreed, unless --merge names others.",
+  },
+  etcd: AGREE_ARGS.etcd,
   "page-port": {
     type: "string",
     valueHint: "8000",
@@ -89,6 +96,7 @@ export const up = createCommand({
   examples: [
     ["npm start", "start three nodes on ports 8001 to 8003"],
     ["npm start -- --nodes=5 --port=9001", "start five nodes on ports 9001 to 9005"],
+    ["npm start -- --agree", "start three nodes whose keys under lock: are linearizable"],
     ["concord up --memory", "start three nodes that write nothing to disk"],
     ["concord keygen cluster.key && concord up --cluster-key-file=cluster.key", "start three nodes that sign their messages"],
   ],
@@ -101,6 +109,7 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const plans = readPlans(values, program);
   const pagePort = values["page-port"] === undefined ? undefined : readPort("page-port", values["page-port"], 0);
   await checkPorts(plans, pagePort);
+  await checkEtcd(values);
   const paint = createPaint(stdout);
   const print = (line: string): void => void stdout.write(`${line}\n`);
   const logError = (line: string): void => void stderr.write(`concord up: ${line}\n`);
@@ -177,8 +186,18 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const folder = values.memory ? undefined : values.data;
   const clusterKeyFile = readKeyFile(values["cluster-key-file"]);
   // Validate here, so that the error appears once instead of once per node.
-  readMerge("merge", values.merge);
-  return planCluster({ nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge: values.merge }, program);
+  const rules = readMerge("merge", values.merge);
+  const { agree: source, etcd } = values;
+  const agree = isAgreeOn(source) ? [runsMember(source) ? "--agree" : `--agree=${source}`, ...(etcd === undefined ? [] : [`--etcd=${etcd}`])] : [];
+  const isChosen = agree.length === 0 || rules.some(({ prefix, policy }) => policy === "agreed" || prefix === "lock:");
+  const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
+  return planCluster({ nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
+}
+
+/** A lone node runs without etcd. */
+async function checkEtcd({ agree, etcd, nodes }: Values<typeof args>): Promise<void> {
+  if (!isAgreeOn(agree) || !runsMember(agree) || (Number(nodes) === 1 && etcd === undefined)) return;
+  await checkProgram(etcd).catch((error: unknown) => Promise.reject(nodeFailure(error)));
 }
 
 /** Validates the key file here, so that an error appears once instead of once per node. */
@@ -229,8 +248,9 @@ async function waitUntilConnected(children: readonly ChildNode[]): Promise<boole
       const states = await Promise.all(clients.map((client) => client.status().catch(() => undefined)));
       const peers = states.flatMap((state): readonly (Peer | undefined)[] => state?.peers ?? [undefined]);
       if (peers.every((peer) => peer?.status === "alive")) connectedMs = Math.min(connectedMs, performance.now());
-      if (performance.now() - connectedMs > SYNC_WITHIN_MS || peers.every((peer) => peer?.status === "alive" && peer.inSync === true))
-        return true;
+      const isInSync = peers.every((peer) => peer?.status === "alive" && peer.inSync === true);
+      const canAgree = states.every((state) => state?.agreement === undefined || (state.ready && state.agreement.hasMajority));
+      if (canAgree && (performance.now() - connectedMs > SYNC_WITHIN_MS || isInSync)) return true;
       if (children.some((child) => child.hasEnded)) return false;
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

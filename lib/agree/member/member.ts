@@ -24,6 +24,8 @@ export interface MemberSettings extends RunnerSettings {
 
 const ROUND_MS = { busy: 100, idle: 500 };
 const CALL = { timeoutMs: 1_000 };
+/** Finds one agreed key (lib/agree/keys/record.ts). */
+const KEYS = { key: "concord/keys/", end: "concord/keys0", limit: 1, keysOnly: true };
 /** A member that is changing state is polled quickly for this long. */
 const BUSY_MS = 10_000;
 
@@ -40,6 +42,7 @@ export class Member implements Backend {
   #servedMs = performance.now();
   /** Undefined until the node has listened at its port, which it does only before it would found a group. */
   #isExpected: boolean | undefined;
+  #hasKeys: boolean | undefined;
   #evicts: readonly string[] = [];
   /** Makes the leader remove this member, and keeps it from asking for a new seat. */
   isLeaving = false;
@@ -165,7 +168,17 @@ export class Member implements Backend {
       // Before anybody can join: a restart with --force-new-cluster would drop them again.
       await this.#folder.save({ pending: undefined });
     }
+    if (status !== undefined) this.#hasKeys = await this.#checkKeys(nodes);
     this.#status = status?.isLearner === false && list === undefined ? undefined : status;
+  }
+
+  async #checkKeys(nodes: Nodes): Promise<boolean | undefined> {
+    const { group, members } = this.#folder.state;
+    if (members.length !== 1 || rivalsOf(group, nodes.peers()).length === 0) return undefined;
+    return this.client.range(KEYS, CALL).then(
+      ({ kvs }) => kvs.length > 0,
+      () => undefined,
+    );
   }
 
   async #apply(step: OwnStep, nodes: Nodes): Promise<void> {
@@ -174,7 +187,7 @@ export class Member implements Backend {
       case "wait":
         return this.#runner.stop();
       case "adopt":
-        await this.#discard(`the group was recovered as ${step.group.id}`, nodes);
+        await this.#discard(`it now belongs to the etcd group ${step.group.id}`, nodes);
         return this.#folder.save({ group: step.group, members: [], pending: undefined });
       case "discard":
         return this.#discard(step.why, nodes);
@@ -203,7 +216,7 @@ export class Member implements Backend {
   /** The new name tells the leader that the member with the old one will not return. */
   async #discard(why: string, nodes: Nodes): Promise<void> {
     await this.#runner.stop();
-    this.#status = undefined;
+    this.#status = this.#hasKeys = undefined;
     const aside = await this.#folder.setDataAside();
     await this.#folder.save({ name: newName(nodes), peerUrl: this.#settings.peerUrl });
     this.#runner.forgetFailures();
@@ -237,6 +250,7 @@ export class Member implements Backend {
       state: status?.leader !== undefined ? "serving" : this.#runner.isRunning ? "running" : idle,
       roster: group === undefined ? rosterOf(nodes.ownId(), nodes.peers()) : undefined,
       members: status !== undefined && status.leader === status.header.memberId ? members : undefined,
+      hasKeys: this.#hasKeys,
       evicts: this.#evicts.length > 0 ? this.#evicts : undefined,
       relay: this.#runner.exitUrl,
     };

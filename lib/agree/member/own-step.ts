@@ -95,13 +95,23 @@ function withData(situation: OwnSituation, fellows: readonly MemberReport[], mem
   if (isListed === false && leaderlessMs > UNLISTED_MS) return { kind: "discard", why: "it is no longer in the group" };
   if (hasMoved && own.voters > 1 && fellows.length === 0 && own.state === "stopped")
     return wait("its etcd member has a new address, and starts once another member's node answers");
-  const larger = rivalsOf(own.group, peers).filter(({ report }) => report.member!.voters > 1);
-  if (own.voters <= 1 && larger.length > 0)
-    return wait(
-      `it has founded an etcd group of its own, apart from that of ${namesOf(larger)}. ` +
-        "To join theirs, stop it, move the folder agree out of its data folder, and start it with --join",
-    );
-  return { kind: "run" };
+  return (own.voters === 1 ? besideRivals(own, rivalsOf(own.group, peers)) : undefined) ?? { kind: "run" };
+}
+
+/**
+ * A node that was started alone, and then meets another group. Groups never merge, but one without keys can be given up. One with keys
+ * stops serving beside a larger group, because both would grant the same lock.
+ */
+function besideRivals(own: MemberReport, rivals: readonly Peer[]): OwnStep | undefined {
+  const isPreferred = ({ voters, hasKeys, group }: MemberReport) => voters > 1 || hasKeys === true || (hasKeys === false && group!.id < own.group!.id);
+  const preferred = reportsOf(rivals.filter(({ isUp }) => isUp)).find(isPreferred)?.group;
+  if (own.hasKeys === false && preferred !== undefined) return { kind: "adopt", group: preferred };
+  const larger = rivals.filter(({ report }) => report.member!.voters > 1);
+  if (own.hasKeys !== true || larger.length === 0) return undefined;
+  return wait(
+    `it has written agreed keys in an etcd group of its own, apart from that of ${namesOf(larger)}. ` +
+      "To join theirs, stop it, move the folder agree out of its data folder, and start it with --join",
+  );
 }
 
 /** A member has no name until it has started. */

@@ -22,6 +22,8 @@ export interface MemberReport {
   /** `empty`: it has no etcd data and wants a seat. `stopped`: it has data, but etcd is not running. `serving`: its member has a leader. */
   readonly state: "empty" | "stopped" | "running" | "serving";
   readonly isLeaving: boolean;
+  /** Only from the sole member of a group that has met another group: whether it holds any agreed key. */
+  readonly hasKeys?: boolean | undefined;
   readonly mayFound: boolean;
   /** Until there is a group: the ids of all nodes that the node knows, once all of them have answered. */
   readonly roster?: string | undefined;

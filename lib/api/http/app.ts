@@ -24,6 +24,7 @@ import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
+import { createJoinRoute } from "./store/join.ts";
 import { createKeyRoutes } from "./store/key.ts";
 import { createStoreRoutes, type MergePairs } from "./store/store.ts";
 import type { NodeEvents } from "./v1/node-events.ts";
@@ -129,6 +130,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const handlers: Handlers = {
     store: createStoreRoutes(keyspace, () => kv.hash(), takePairs, bodies),
     key: createKeyRoutes(keyspace, bodies),
+    join: createJoinRoute(members, bodies),
     peer: createPeerRoute(inbox, bodies),
     operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),

@@ -22,6 +22,7 @@ export type Who = "anybody" | "reader" | "writer" | "peer" | "peer or reader" | 
 export interface Handlers {
   readonly store: StoreRoutes;
   readonly key: KeyRoutes;
+  readonly join: Handler;
   readonly peer: Handler;
   readonly operator: OperatorRoutes;
   readonly clientFile: ClientFileRoutes;
@@ -91,6 +92,7 @@ export const ROUTES: readonly Route[] = [
   { method: "DELETE", path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
   { method: "GET",    path: "/key/{key}",    who: "reader", waits: true, errorField: "message", handle: ({ key }) => key.read },
   { method: "DELETE", path: "/key/{key}",    who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.remove },
+  { method: "POST",   path: "/join",         who: "writer", errorField: "message", handle: ({ join }) => join },
 
   // The /v1 API, in the order of the OpenAPI document.
   { method: "GET",    path: "/v1/kv/{key}",           who: "reader", waits: true, operation: "read" },

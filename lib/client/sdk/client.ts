@@ -3,7 +3,7 @@
  *
  * Its `store` is the client from connect.ts with `json: "text"`. The other methods are the API of 0.1.0 and the operator commands.
  */
-import type { BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
+import type { AgreementView, BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
 import type { NodeStatus, RepairOptions, RepairUnderWay } from "../../core/interface/kv.ts";
 import type { RepairReceipt } from "../../core/interface/output.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
@@ -46,6 +46,8 @@ export interface NodeReport extends NodeStatus {
   };
   /** This field and the following ones are missing on nodes running version 0.1.0. */
   readonly clock?: ClockView;
+  /** Present if the node runs with --agree. */
+  readonly agreement?: AgreementView;
   /** Present if the node uses an MQTT broker. */
   readonly mqtt?: BrokerView;
   /** Client requests over HTTP and the Redis protocol since the process started. */

@@ -1,6 +1,6 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
-import { clockTime, count, duration, plural, size, visible } from "../format.ts";
+import { clockTime, count, duration, listed, plural, size, visible } from "../format.ts";
 import { isUp, findOutliers } from "./verdict.ts";
 
 export interface Finding {
@@ -17,7 +17,11 @@ const DAY_MS = 86_400_000;
 const CLOCK_MS_MAX = 2_000;
 
 export function findingsIn(cluster: Cluster): Finding[] {
-  const findings = [...cluster.nodes.flatMap((node) => nodeFindings(node, cluster)), ...differences(cluster), ...severalValues(cluster)];
+  const ofNodes = cluster.nodes.flatMap((node) => nodeFindings(node, cluster));
+  // Every node reports a missing etcd member in the same words.
+  const isRepeat = ({ text }: Finding, at: number) => text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
+  const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
+  const findings = [...distinct, ...groupFindings(cluster), ...differences(cluster), ...severalValues(cluster)];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 
@@ -99,6 +103,16 @@ function progressOf({ status, address }: ClusterNode, nodes: readonly ClusterNod
   }
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
   return "The next pings will start a repair.";
+}
+
+function groupFindings({ nodes }: Cluster): Finding[] {
+  const group = nodes.find(({ status }) => status?.agreement !== undefined)?.status?.agreement;
+  if (group === undefined) return [];
+  const without = nodes.filter(({ status }) => status !== undefined && status.agreement === undefined).map(nameOf);
+  if (without.length > 0)
+    return [{ what: "Only some nodes run with --agree", isBad: true, text: `Restart ${listed(without)} with the same --agree.` }];
+  const text = "Agreed keys are unavailable while either is down. Add a third node.";
+  return group.voters === 2 && group.members.length === 2 ? [{ what: "The etcd group has two members", isBad: false, text }] : [];
 }
 
 function severalValues({ nodes: [queried] }: Cluster): Finding[] {

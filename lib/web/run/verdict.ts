@@ -1,5 +1,5 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
-import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
+import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
 import { duration, listed } from "../format.ts";
 
 /** Under write load, nodes differ briefly all the time. Only a longer lag counts as out of sync. */
@@ -8,7 +8,26 @@ const DIFFERS_MS = 3_000;
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve"];
 
 export function verdictOf(cluster: Cluster): string {
-  return `${describeAvailability(cluster)} ${describeSync(cluster.nodes)}`.trim();
+  return [describeAvailability(cluster), describeSync(cluster.nodes), describeOutage(cluster.nodes)].filter((part) => part !== "").join(" ");
+}
+
+/** The leader and the majority of the etcd group. */
+export function groupSummary({ mode, hasMajority, why, leader, voters, needed, members }: EtcdGroup): string {
+  if (mode === "alone") return "Agreed keys are kept by this node alone, because etcd is not installed.";
+  if (!hasMajority) return `Agreed keys are unavailable: ${why}.`;
+  const up = members.filter((member) => member.role !== "learner" && member.isUp === true).length;
+  const count = mode === "external" ? `The external etcd has ${voters} voting` : `${up} of ${voters} voting`;
+  const state = `${count} ${voters === 1 ? "member" : "members"}${mode === "external" ? "" : voters === 1 ? " is up" : " are up"}`;
+  return `Agreed keys are available. ${state}, a majority is ${needed}, and the leader is ${leader ?? "being elected"}.`;
+}
+
+export function memberState(member: EtcdGroup["members"][number]): string {
+  return member.isUp === undefined ? "-" : member.isUp ? "up" : "down";
+}
+
+function describeOutage(nodes: readonly ClusterNode[]): string {
+  const without = nodes.filter(({ status }) => status?.agreement?.hasMajority === false);
+  return without.length === 0 ? "" : `Agreed keys are unavailable on ${listed(without.map(nameOf))}.`;
 }
 
 function describeAvailability({ nodes, nowMs }: Cluster): string {

@@ -1,0 +1,79 @@
+/**
+ * RAFT_BIND_ADDR, RAFT_JOIN_ADDR and RAFT_DIR, with which consensus-based stores are started. On a new data folder they mean `--agree`
+ * with every key agreed. A folder that holds ordinary keys keeps working as before, because those keys would otherwise be unreachable.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { hasMemberFolder } from "../../lib/agree/member/folder.ts";
+import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
+import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { readListen } from "./agree-flags.ts";
+import { readVariable, type Environment } from "./environment.ts";
+import { EXIT, Failure } from "./exit.ts";
+import { readNodeUrl } from "./settings.ts";
+
+export interface StartedNode {
+  readonly node: RunningNode;
+  /** The options in effect. */
+  readonly options: ServeOptions;
+  readonly warnings: readonly string[];
+}
+
+export interface RaftStart {
+  readonly env: Environment;
+  /** The values of the flags, which take precedence. */
+  readonly flags: { readonly data: string | undefined; readonly agree: string | undefined; readonly etcd: string | undefined };
+  readonly start: (options: ServeOptions) => Promise<RunningNode>;
+}
+
+const KEEPS_MODE =
+  "RAFT_BIND_ADDR and RAFT_JOIN_ADDR are ignored, because the data folder holds keys that were written without agreement. " +
+  "To convert: run concord export FILE, stop the node, move its data folder away, start it again, and run concord import FILE";
+
+/** Starts a node with `given` and what the variables add. Like the other compatibility variables, they require NODE_ID and PORT. */
+export async function startWithRaftVariables(given: ServeOptions, { env, flags, start }: RaftStart): Promise<StartedNode> {
+  // Compose passes an unset variable as an empty string.
+  const read = (name: string): string | undefined => readVariable(env, name) || undefined;
+  const [bind, target, raftFolder] = [read("RAFT_BIND_ADDR"), read("RAFT_JOIN_ADDR"), read("RAFT_DIR")];
+  if (read("NODE_ID") === undefined || read("PORT") === undefined || (bind ?? target ?? raftFolder) === undefined)
+    return { node: await start(given), options: given, warnings: [] };
+  const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
+  // Version 0.3.0 ignores RAFT_DIR, so its data is in the default folder.
+  const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;
+  const warnings = folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];
+  const plain = { ...given, folder };
+  const agreed = withAgreement(plain, bind, target, flags);
+  if (flags.agree === undefined && isStore(folder) && !hasMemberFolder(folder)) {
+    const node = await start(plain);
+    if (node.kv.status().keys > 0) return { node, options: plain, warnings: [...warnings, KEEPS_MODE] };
+    await node.stop();
+  }
+  return { node: await start(agreed), options: agreed, warnings };
+}
+
+function withAgreement(options: ServeOptions, bind: string | undefined, target: string | undefined, flags: RaftStart["flags"]): ServeOptions {
+  const { agree, merge = [], join: given = [], tls } = options;
+  const url = target === undefined || target.includes("://") ? target : `${tls === undefined ? "http" : "https"}://${target}`;
+  const joined = { ...options, join: url === undefined || given.length > 0 ? given : [as("RAFT_JOIN_ADDR", () => readNodeUrl("join", url))] };
+  if (flags.agree !== undefined && agree === undefined) return joined;
+  const listen = agree?.endpoints === undefined && agree?.port === undefined ? as("RAFT_BIND_ADDR", () => readListen(bind)) : {};
+  const isChosen = merge.some(({ prefix, policy }) => prefix === "" || policy === "agreed");
+  return {
+    ...joined,
+    agree: { program: flags.etcd, ...agree, ...listen },
+    merge: isChosen ? merge : [...merge, { prefix: "", policy: "agreed" }],
+  };
+}
+
+/** Makes a flag's error message name the variable. */
+function as<T>(variable: string, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    throw error instanceof Failure ? new Failure(EXIT.usage, error.message.replace(/^--[\w-]+/, variable)) : error;
+  }
+}
+
+function isStore(folder: string | undefined): boolean {
+  return folder !== undefined && existsSync(join(folder, MARKER_FILE));
+}

@@ -1,0 +1,50 @@
+/** Adds a running node to the cluster at an operator's request. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { Node } from "../cluster/node/node.ts";
+import type { Replica } from "../cluster/replica/replica.ts";
+import { ConcordError } from "../core/errors.ts";
+import type { Agreement } from "./agreement.ts";
+import { baseUrl } from "./options.ts";
+
+export interface JoinDeps {
+  readonly name: string;
+  readonly replica: Replica;
+  readonly node: () => Pick<Node, "operate" | "discovered">;
+  readonly agreement?: Pick<Agreement, "nameAt" | "seatOf"> | undefined;
+}
+
+const MEET_MS = 4_000;
+const SEAT_MS = 20_000;
+const POLL_MS = 50;
+
+/** `given`: the node's address, or that of its etcd member if the node is known already. Resolves with its name; rejects with ConcordError. */
+export async function joinNode(given: string, deps: JoinDeps): Promise<string> {
+  const scheme = deps.replica.self.address.startsWith("https:") ? "https" : "http";
+  const address = baseUrl(given.includes("://") ? given : `${scheme}://${given}`, "the address", {});
+  const name = deps.agreement?.nameAt(address) ?? (await meet(address, deps));
+  const seat = () => deps.agreement?.seatOf(name) ?? "has";
+  if (await within(SEAT_MS, () => seat() === "has")) return name;
+  const advice = seat() === "apart" ? "it keeps agreed keys in another etcd group" : "it has no seat in the etcd group yet";
+  throw new ConcordError("unavailable", `${name} is a member, but ${advice}: see concord doctor`);
+}
+
+async function meet(address: string, { name, replica, node }: JoinDeps): Promise<string> {
+  const { membership, self } = replica;
+  if (address === self.address) return name;
+  const isNew = membership.find(address) === undefined;
+  node().discovered({ address, name: "", id: "", instance: "" });
+  const refusal = () => replica.members.refused.find(({ peer }) => peer === address)?.why;
+  const hasFailed = () => refusal() !== undefined || (isNew && membership.find(address)?.status === "dead");
+  await within(MEET_MS, () => membership.find(address)?.isUp === true || hasFailed());
+  const member = membership.find(address);
+  if (member?.isUp === true) return member.name || address;
+  if (isNew && member?.id === "") node().operate({ type: "forget", id: "", address });
+  const why = refusal() ?? member?.whyDown ?? "no other node answers there";
+  throw new ConcordError("peer-failed", `${address} cannot join: ${why}. The address must be that of a running node's HTTP port`);
+}
+
+async function within(ms: number, isDone: () => boolean): Promise<boolean> {
+  const untilMs = performance.now() + ms;
+  while (!isDone() && performance.now() < untilMs) await pause(POLL_MS, undefined, { ref: false });
+  return isDone();
+}
