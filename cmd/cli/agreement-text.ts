@@ -1,10 +1,10 @@
 /** The etcd group in the output of `concord status` and `concord doctor`. */
-import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { groupSummary, memberState } from "../../lib/web/run/verdict.ts";
+import type { EtcdGroup } from "../../lib/web/status.ts";
 import { printable, table, type Paint } from "./terminal.ts";
 
 /** Starts with an empty line. Empty for a node without --agree. */
-export function agreementLines(group: NodeReport["agreement"], paint: Paint): string[] {
+export function agreementLines(group: EtcdGroup | undefined, paint: Paint): string[] {
   if (group === undefined) return [];
   const summary = paint(group.hasMajority ? "green" : "red", printable(groupSummary(group)));
   if (group.members.length === 0) return ["", summary];

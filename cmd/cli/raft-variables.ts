@@ -40,7 +40,8 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
   // Version 0.3.0 ignores RAFT_DIR, so its data is in the default folder.
   const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;
-  const warnings = folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];
+  const warnings =
+    folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];
   const plain = { ...given, folder };
   const agreed = withAgreement(plain, bind, target, flags);
   if (flags.agree === undefined && isStore(folder) && !hasMemberFolder(folder)) {
@@ -51,10 +52,18 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   return { node: await start(agreed), options: agreed, warnings };
 }
 
-function withAgreement(options: ServeOptions, bind: string | undefined, target: string | undefined, flags: RaftStart["flags"]): ServeOptions {
+function withAgreement(
+  options: ServeOptions,
+  bind: string | undefined,
+  target: string | undefined,
+  flags: RaftStart["flags"],
+): ServeOptions {
   const { agree, merge = [], join: given = [], tls } = options;
   const url = target === undefined || target.includes("://") ? target : `${tls === undefined ? "http" : "https"}://${target}`;
-  const joined = { ...options, join: url === undefined || given.length > 0 ? given : [as("RAFT_JOIN_ADDR", () => readNodeUrl("join", url))] };
+  const joined = {
+    ...options,
+    join: url === undefined || given.length > 0 ? given : [as("RAFT_JOIN_ADDR", () => readNodeUrl("join", url))],
+  };
   if (flags.agree !== undefined && agree === undefined) return joined;
   const listen = agree?.endpoints === undefined && agree?.port === undefined ? as("RAFT_BIND_ADDR", () => readListen(bind)) : {};
   const isChosen = merge.some(({ prefix, policy }) => prefix === "" || policy === "agreed");

@@ -228,9 +228,11 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
   const { startWithRaftVariables } = await import("../cli/raft-variables.ts");
-  const { node, options, warnings } = await startWithRaftVariables(given, { env, flags: values, start: startNode }).catch((error: unknown) => {
-    throw nodeFailure(error);
-  });
+  const { node, options, warnings } = await startWithRaftVariables(given, { env, flags: values, start: startNode }).catch(
+    (error: unknown) => {
+      throw nodeFailure(error);
+    },
+  );
   const removePidFile = options.folder === undefined ? undefined : writePidFile(options.folder);
   const log = createLog(node.name, logOptions);
   const logInfo = (line: string): void => log.write("info", line);

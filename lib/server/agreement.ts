@@ -141,8 +141,8 @@ export function createAgreement(deps: AgreementDeps): Agreement {
     stay: () => void (member && (member.isLeaving = false)),
     forget: (name) => member?.evict(name, nodes) === true,
     nameAt(address) {
-      const own = { name: deps.name, report: { member: { peerUrl: view().url } } };
-      return [own, ...nodes.peers()].find(({ report }) => hostOf(report.member?.peerUrl) === hostOf(address))?.name;
+      const self = { name: deps.name, report: { member: { peerUrl: view().url } } };
+      return [self, ...nodes.peers()].find(({ report }) => hostOf(report.member?.peerUrl) === hostOf(address))?.name;
     },
     seatOf(name) {
       if (backend?.rivals(nodes).includes(name) === true) return "apart";

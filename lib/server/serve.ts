@@ -40,6 +40,7 @@ import { openAccess, type NodeAccess } from "./access.ts";
 import { createAgreement, planAgreement, REFUSING_INBOX } from "./agreement.ts";
 import type { Backend } from "../agree/member/backend.ts";
 import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/attention.ts";
+import { agreementMetrics } from "./observability/agreement-metrics.ts";
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
@@ -363,7 +364,8 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
   const isReady = () => notReady() === undefined;
   const file = options.folder === undefined ? undefined : join(options.folder, DATA_FILE);
   const network = { server, counters, redis, grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
-  const metrics = createNodeMetrics({ ...network, maintenance: maintenance.families, version: VERSION, node, clock, file, isReady });
+  const families = [...maintenance.families, ...agreementMetrics(core.agreement)];
+  const metrics = createNodeMetrics({ ...network, maintenance: families, version: VERSION, node, clock, file, isReady });
   const attention = () => [
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members),

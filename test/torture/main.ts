@@ -32,6 +32,7 @@ const kinds: Readonly<Record<string, Torture>> = {
     load: () => import("./backup.ts"),
   },
   members: { count: 1, what: "nine nodes in network namespaces: partition, move, leave and power-off", load: () => import("./members.ts") },
+  "agree-members": { count: 9, what: "an etcd group that grows, loses members and its majority", load: () => import("./agree-members.ts") },
   clock: { count: 40, what: "clock skew, clock jumps and daylight saving changes", load: () => import("./clock.ts") },
   fuzz: { count: 500_000, what: "malformed HTTP requests and meaningless bodies", load: () => import("./fuzz.ts") },
   soak: {
@@ -46,7 +47,7 @@ const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
 const isCount = (text: string): boolean => /^[1-9][0-9]{0,8}$/.test(text);
 if (kind === undefined || !isCount(count ?? "1") || !isCount(from)) {
   console.error(`Usage: npm run torture -- KIND [COUNT] [FROM]`);
-  for (const [each, { count: usual, what }] of Object.entries(kinds)) console.error(`  ${each.padEnd(10)} ${what}; default ${usual}`);
+  for (const [each, { count: usual, what }] of Object.entries(kinds)) console.error(`  ${each.padEnd(14)} ${what}; default ${usual}`);
   process.exitCode = 2;
 } else {
   console.log(`machine: ${cpus().length} × ${cpus()[0]?.model ?? "?"}, Node ${process.version}, ${process.platform}`);

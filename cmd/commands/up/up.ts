@@ -66,7 +66,8 @@ const args = {
   },
   agree: {
     ...AGREE_ARGS.agree,
-    description: "Runs an etcd member beside each node, or uses the etcd at these URLs. Keys under lock: are agreed, unless --merge names others.",
+    description:
+      "Runs an etcd member beside each node, or uses the etcd at these URLs. Keys under lock: are agreed, unless --merge names others.",
   },
   etcd: AGREE_ARGS.etcd,
   "page-port": {
@@ -188,7 +189,9 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   // Validate here, so that the error appears once instead of once per node.
   const rules = readMerge("merge", values.merge);
   const { agree: source, etcd } = values;
-  const agree = isAgreeOn(source) ? [runsMember(source) ? "--agree" : `--agree=${source}`, ...(etcd === undefined ? [] : [`--etcd=${etcd}`])] : [];
+  const agree = isAgreeOn(source)
+    ? [runsMember(source) ? "--agree" : `--agree=${source}`, ...(etcd === undefined ? [] : [`--etcd=${etcd}`])]
+    : [];
   const isChosen = agree.length === 0 || rules.some(({ prefix, policy }) => policy === "agreed" || prefix === "lock:");
   const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
   return planCluster({ nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
@@ -197,7 +200,9 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
 /** A lone node runs without etcd. */
 async function checkEtcd({ agree, etcd, nodes }: Values<typeof args>): Promise<void> {
   if (!isAgreeOn(agree) || !runsMember(agree) || (Number(nodes) === 1 && etcd === undefined)) return;
-  await checkProgram(etcd).catch((error: unknown) => Promise.reject(nodeFailure(error)));
+  await checkProgram(etcd).catch((error: unknown) => {
+    throw nodeFailure(error);
+  });
 }
 
 /** Validates the key file here, so that an error appears once instead of once per node. */

@@ -103,7 +103,8 @@ function withData(situation: OwnSituation, fellows: readonly MemberReport[], mem
  * stops serving beside a larger group, because both would grant the same lock.
  */
 function besideRivals(own: MemberReport, rivals: readonly Peer[]): OwnStep | undefined {
-  const isPreferred = ({ voters, hasKeys, group }: MemberReport) => voters > 1 || hasKeys === true || (hasKeys === false && group!.id < own.group!.id);
+  const isPreferred = ({ voters, hasKeys, group }: MemberReport) =>
+    voters > 1 || hasKeys === true || (hasKeys === false && group!.id < own.group!.id);
   const preferred = reportsOf(rivals.filter(({ isUp }) => isUp)).find(isPreferred)?.group;
   if (own.hasKeys === false && preferred !== undefined) return { kind: "adopt", group: preferred };
   const larger = rivals.filter(({ report }) => report.member!.voters > 1);

@@ -16,7 +16,9 @@ export function agreementMetrics(agreement: { view(): AgreementView } | undefine
     help,
     labels: ["member"],
     read: () =>
-      agreement.view().members.flatMap((member) => (read(member) === undefined ? [] : { labels: { member: member.name }, value: Number(read(member)) })),
+      agreement
+        .view()
+        .members.flatMap((member) => (read(member) === undefined ? [] : { labels: { member: member.name }, value: Number(read(member)) })),
   });
   return [
     single("concord_agree_majority", "1 if this node reaches etcd's leader, and so can serve agreed keys.", (view) => view.hasMajority),

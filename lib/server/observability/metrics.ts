@@ -28,7 +28,7 @@ export interface MetricsDeps {
   readonly certificateUntilMs: () => number | undefined;
   readonly grpc: () => Pick<GrpcEndpoint, "counts">;
   readonly redis: () => Pick<RedisServer, "connections" | "counts">;
-  /** The metrics of backups and compaction. */
+  /** The metrics of backups, compaction and agreement. */
   readonly maintenance: readonly Family[];
   /** Undefined if no broker is configured. */
   readonly broker: Pick<BrokerLink, "view"> | undefined;

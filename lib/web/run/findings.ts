@@ -19,7 +19,8 @@ const CLOCK_MS_MAX = 2_000;
 export function findingsIn(cluster: Cluster): Finding[] {
   const ofNodes = cluster.nodes.flatMap((node) => nodeFindings(node, cluster));
   // Every node reports a missing etcd member in the same words.
-  const isRepeat = ({ text }: Finding, at: number) => text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
+  const isRepeat = ({ text }: Finding, at: number) =>
+    text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
   const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
   const findings = [...distinct, ...groupFindings(cluster), ...differences(cluster), ...severalValues(cluster)];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];

@@ -8,6 +8,7 @@ import { AgreementCard } from "./agreement-card.tsx";
 import { Curve, type CurvePoint } from "./curve.tsx";
 import { FindingsCard } from "./findings-card.tsx";
 import { fullInMs } from "./findings.ts";
+import { GroupCard } from "./group-card.tsx";
 import { NodesCard } from "./nodes-card.tsx";
 import { useRates, type Rate } from "./rates.tsx";
 import { RepairsCard } from "./repairs-card.tsx";
@@ -35,6 +36,7 @@ export function RunView({ client }: { readonly client: ApiClient }) {
       <DiskCard nodes={cluster.nodes} />
       <NodesCard cluster={cluster} rates={rates} />
       <RequestsCard node={queried!} nowMs={cluster.nowMs} rates={rates.get(queried!.address) ?? []} />
+      <GroupCard cluster={cluster} />
       <AgreementCard cluster={cluster} />
       <RepairsCard cluster={cluster} />
     </div>

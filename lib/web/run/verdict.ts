@@ -8,7 +8,9 @@ const DIFFERS_MS = 3_000;
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve"];
 
 export function verdictOf(cluster: Cluster): string {
-  return [describeAvailability(cluster), describeSync(cluster.nodes), describeOutage(cluster.nodes)].filter((part) => part !== "").join(" ");
+  return [describeAvailability(cluster), describeSync(cluster.nodes), describeOutage(cluster.nodes)]
+    .filter((part) => part !== "")
+    .join(" ");
 }
 
 /** The leader and the majority of the etcd group. */

@@ -107,10 +107,15 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
   "POST /join": describe(
     "Adds a running node to the cluster",
     `localhost:8001/join -d '{"node_id":"node2","address":"localhost:8002"}'`,
-    { description: "The node is a member. With --agree, it also has its seat in the etcd group.", schema: v.object({ message: v.string() }) },
+    {
+      description: "The node is a member. With --agree, it also has its seat in the etcd group.",
+      schema: v.object({ message: v.string() }),
+    },
     {
       description: "Safe to repeat. A node that is started with --join or RAFT_JOIN_ADDR joins by itself.",
-      body: jsonBody(v.object({ node_id: text("The node's name."), address: text("The host and port, or the URL, of its HTTP interface.") })),
+      body: jsonBody(
+        v.object({ node_id: text("The node's name."), address: text("The host and port, or the URL, of its HTTP interface.") }),
+      ),
       errorStatuses: [400, 413, 502, 503],
     },
   ),
