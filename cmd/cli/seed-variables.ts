@@ -4,6 +4,7 @@
  */
 import { dirname, join } from "node:path";
 import type { Environment } from "./environment.ts";
+import { partitionsForVirtualNodes } from "./ring-settings.ts";
 
 type Flags = Readonly<Record<string, string | undefined>>;
 
@@ -25,6 +26,8 @@ export function flagsFromSeedVariables(env: Environment): Flags {
     pingfreq: secondsOf(set["HEARTBEAT_INTERVAL"]),
     timeout: secondsOf(set["MESSAGE_TIMEOUT"]),
     gossip: set["GOSSIP_PEER_COUNT"],
+    // Partitioning cannot be undone, so this variable alone does not switch it on.
+    partitions: set["CONCORD_COPIES"] && set["V_NODE_COUNT"] && partitionsForVirtualNodes(set["V_NODE_COUNT"]),
   };
 }
 

@@ -22,6 +22,7 @@ import {
   readPort,
   readSeconds,
 } from "../cli/settings.ts";
+import { readRing, RING_ARGS } from "../cli/ring-settings.ts";
 import { flagsFromSeedVariables } from "../cli/seed-variables.ts";
 import { listenForStop } from "../cli/signals.ts";
 import { isFile, type Output } from "../cli/terminal.ts";
@@ -65,6 +66,7 @@ export const SERVE_ARGS = {
     valueHint: "NAME",
     description: "The cluster's name. Nodes with a different name are rejected. To merge two clusters, give their nodes the same name.",
   },
+  ...RING_ARGS,
   gossip: {
     type: "string",
     valueHint: "4",
@@ -201,6 +203,7 @@ export const serve = createCommand({
     ["concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003", "run one of three nodes"],
     ["concord serve --port=8001 --peers= --memory", "try a single node"],
     ["concord serve --port=8004 --join=http://localhost:8001", "add a member without reconfiguring the others"],
+    ["concord serve --port=8004 --join=http://localhost:8001 --copies=3", "add a member to a cluster that keeps each key on three nodes"],
     [
       "concord serve --port=8001 --host=10.0.0.1 --peers=http://10.0.0.2:8001 --cluster-key-file=cluster.key --token-file=tokens",
       "accept connections from other machines (see concord keygen and concord certs)",
@@ -292,6 +295,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     name: id,
     peers: readPeerUrls("peers", values.peers),
     join: readPeerUrls("join", values.join),
+    ...readRing(values),
     gossipPeers: values.gossip === undefined ? undefined : readCount("gossip", values.gossip, 1, GOSSIP_MAX),
     cluster: values.cluster === undefined ? undefined : readId("cluster", values.cluster),
     folder: values.memory ? undefined : readFolder(values.data, id, port),

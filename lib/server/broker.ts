@@ -2,7 +2,6 @@
 import type { NodeAccess } from "./access.ts";
 import { readTlsCa } from "../net/auth/tls-files.ts";
 import type { Clock } from "../core/ports.ts";
-import type { Store } from "../core/store/store.ts";
 import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../net/mqtt/link.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import type { NodeOptions } from "./options.ts";
@@ -11,15 +10,15 @@ export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" 
   readonly broker: BrokerAccess | undefined;
   readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge">;
   readonly access: Pick<NodeAccess, "outgoing">;
-  readonly replica: Pick<Replica, "self">;
-  readonly store: Store;
+  readonly replica: Pick<Replica, "self" | "store">;
   readonly clock: Clock;
 }
 
 /** Returns undefined without the `mqtt` option. Throws `invalid` if the CA file cannot be read. */
-export function linkToBroker({ broker, options, access, replica, store, clock, ...deps }: BrokerParts): BrokerLink | undefined {
+export function linkToBroker({ broker, options, access, replica, clock, ...deps }: BrokerParts): BrokerLink | undefined {
   if (broker === undefined) return undefined;
   const ca = options.mqttCaFile === undefined ? undefined : readTlsCa(options.mqttCaFile);
+  const { store } = replica;
   const { keys, tls } = access.outgoing;
   return createBrokerLink({
     ...deps,

@@ -4,6 +4,7 @@
  */
 import type { PeerInbox } from "../api/http/peer/peer.ts";
 import type { MergePairs } from "../api/http/store/store.ts";
+import { ConcordError } from "../core/errors.ts";
 import type { Kv } from "../core/interface/kv.ts";
 import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Clock, Log } from "../core/ports.ts";
@@ -28,6 +29,8 @@ export interface LinksDeps extends HttpTransportOptions {
   readonly keyspace: () => Keyspace;
   /** Undefined if no broker is configured. */
   readonly broker: BrokerLink | undefined;
+  /** A partitioned node refuses the base protocol, which assumes all keys on each node, and reverse polls, which carry no requests of clients. */
+  readonly isPartitioned?: boolean;
 }
 
 export interface Links {
@@ -51,7 +54,9 @@ export interface Links {
   close(): Promise<void>;
 }
 
-export function createLinks({ replica, clock, log, node, kv, keyspace, broker, ...options }: LinksDeps): Links {
+const NO_BASE_PROTOCOL = "a partitioned cluster does not replicate with stores that speak only the base protocol";
+
+export function createLinks({ replica, clock, log, node, kv, keyspace, broker, isPartitioned = false, ...options }: LinksDeps): Links {
   const http = createHttpTransport(options);
   const later = (afterMs: number, run: () => void): void => void setTimeout(run, afterMs).unref();
   const receive: Node["receive"] = (from, message, reply) => node().receive(from, message, reply);
@@ -59,7 +64,7 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, .
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,
-    poll: createHttpReversePoll(http, options.address),
+    poll: isPartitioned ? () => undefined : createHttpReversePoll(http, options.address),
     node: { receive, unreachable },
     membership: replica.membership,
     clock,
@@ -88,9 +93,9 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, .
         return node().backlog;
       },
       receive: (from, message, reply) => reversePolling.request(from, message, reply),
-      reversePolling,
+      reversePolling: isPartitioned ? undefined : reversePolling,
     },
-    takePairs: (pairs) => base.memory.merge(pairs),
+    takePairs: (pairs) => (isPartitioned ? Promise.reject(new ConcordError("invalid", NO_BASE_PROTOCOL)) : base.memory.merge(pairs)),
     get isBusy() {
       return http.pushesInFlight > 0 || base.basePeers.isWorking || broker?.isBusy === true;
     },
@@ -109,7 +114,10 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, .
         hungUp: (to) => node().hungUp(to),
         moving: (to, exchange, received) => node().moving(to, exchange, received),
         // A peer that uses reverse polls is unreachable, so the server at its address is something else.
-        sendToBasePeer: (to, message) => void (reversePolling.sideOf(to) === "peer" || base.basePeers.send(to, message)),
+        sendToBasePeer(to, message) {
+          if (isPartitioned) unreachable(to, `it is no Concord node, and ${NO_BASE_PROTOCOL}`);
+          else if (reversePolling.sideOf(to) !== "peer") base.basePeers.send(to, message);
+        },
       });
       broker?.begin();
     },

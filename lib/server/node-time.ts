@@ -5,11 +5,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ClusterTime } from "../core/time/cluster-time.ts";
-import { META } from "../core/data/layout.ts";
-import { decodeMeta } from "../core/rows/store-records.ts";
-import type { Clock, Log, StorageReader } from "../core/ports.ts";
+import type { Clock, Log } from "../core/ports.ts";
 import type { ClockView } from "../core/interface/status.ts";
-import type { Store } from "../core/store/store.ts";
 import { decodeSavedTime, encodeSavedTime } from "../core/time/time-report.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { readBoot } from "../runtime/boot.ts";
@@ -41,15 +38,17 @@ export interface NodeTimeDeps {
   readonly machine: Clock;
   /** Undefined if the node has no data folder. The time is then not saved. */
   readonly folder: string | undefined;
-  readonly storage: StorageReader;
-  readonly store: Pick<Store, "count">;
+  /** The latest timestamp on disk. */
+  readonly stampMs: number;
+  /** The node holds no values. */
+  readonly isEmpty: boolean;
   readonly log: Log;
 }
 
-export function openNodeTime({ machine, folder, storage, store, log }: NodeTimeDeps): NodeTime {
+export function openNodeTime({ machine, folder, stampMs, isEmpty, log }: NodeTimeDeps): NodeTime {
   const path = folder === undefined ? undefined : join(folder, TIME_FILE);
   const saved = path === undefined ? undefined : readSavedTime(path);
-  const options = { now: machine.now(), boot: readBoot, saved, stampMs: stampOf(storage), isEmpty: store.count === 0 };
+  const options = { now: machine.now(), boot: readBoot, saved, stampMs, isEmpty };
   const time = new ClusterTime(options);
   const clock: Clock = { now: () => time.read(machine.now()) };
   const logClockOffset = createClockLines(log);
@@ -107,10 +106,4 @@ function readSavedTime(path: string): ReturnType<typeof decodeSavedTime> {
   } catch {
     return undefined;
   }
-}
-
-/** The latest timestamp on disk. */
-function stampOf(storage: StorageReader): number {
-  const record = storage.get(META);
-  return record === undefined ? 0 : decodeMeta(record).stamp.ms;
 }

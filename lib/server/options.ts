@@ -1,6 +1,7 @@
 /** The startup options of a node, and their validation. */
 import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
+import type { RingOptions } from "../cluster/ring/ring.ts";
 import { COPIES_MAX } from "../cluster/ring/table.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
@@ -94,6 +95,8 @@ export interface NodeOptions {
   readonly log?: Log | LogOptions | undefined;
   /** Overrides the defaults in lib/cluster/config.ts, for tests and experiments. */
   readonly tuning?: Partial<ReplicaDefaults> | undefined;
+  /** The same for a partitioned node. */
+  readonly ringTuning?: Omit<RingOptions, "copies"> | undefined;
   /** Creates the timer that ticks about once a second. Uses node-cron by default. */
   readonly createTicker?: CreateTicker | undefined;
 }

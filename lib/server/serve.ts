@@ -22,8 +22,6 @@ import { Policies } from "../core/policy/names.ts";
 import { openBrokerAccess, type BrokerAccess } from "../net/mqtt/link.ts";
 import type { Changed } from "../core/store/change.ts";
 import { RECENT_DELETIONS_MAX } from "../core/store/recent.ts";
-import { openStore } from "../core/store/store-open.ts";
-import type { Store } from "../core/store/store.ts";
 import { createGrpcEndpoint } from "../api/grpc/handler.ts";
 import { Node } from "../cluster/node/node.ts";
 import { createKv } from "../cluster/node/kv.ts";
@@ -46,7 +44,7 @@ import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import { refusedOf, notReadyReason } from "./observability/health.ts";
 import { createHistory, type History } from "./observability/history.ts";
-import { lineOf, linesOfOpening } from "./observability/log-lines.ts";
+import { lineOf } from "./observability/log-lines.ts";
 import { linkToBroker } from "./broker.ts";
 import { createLinks, type Links } from "./links.ts";
 import { openNodeTime, type NodeTime } from "./node-time.ts";
@@ -55,6 +53,8 @@ import { readMembersFile, writeMembersFile } from "./members-file.ts";
 import { createNodeMetrics, type MetricsDeps } from "./observability/metrics.ts";
 import { createObserver } from "./observability/observer.ts";
 import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
+import { openData, placementOf, type NodeData } from "./ring/open-data.ts";
+import { ringOperationsOf } from "./ring/operations.ts";
 import { createRouting } from "./routing.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { combineListeners } from "./peer-listener.ts";
@@ -173,11 +173,10 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const { random } = parts;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies };
-    const { store, rebuilt, healed } = await openStore(storage, storeOptions);
-    for (const { level, text } of linesOfOpening(rebuilt, healed, store.quarantine.size)) log.write(level, text);
-    const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, storage, store, log });
+    const data = await openData({ storage, disk, log, storeOptions }, options);
+    const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
-    return compose({ ...parts, backend, id, storage, disk, store, time }, options);
+    return compose({ ...parts, backend, id, storage, disk, data, policies, time }, options);
   } catch (error) {
     access.stop();
     await server.close(0);
@@ -203,7 +202,8 @@ interface Parts {
   readonly storage: CopiedStorage;
   /** Undefined for an in-memory node. */
   readonly disk: DiskStorage | undefined;
-  readonly store: Store;
+  readonly data: NodeData;
+  readonly policies: Policies;
 }
 
 function compose(parts: Parts, options: NodeOptions): RunningNode {
@@ -214,9 +214,17 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const requests = () => requestsOf(server.meter, redis);
   const history = createHistory(clock, requests);
   const core = createCore(parts, options, history, () => stopping !== undefined);
-  const { node, round, links, members } = core;
+  const { node, round, links, members, ring } = core;
   const notReady = () => (stopping === undefined ? notReadyReason(node, round.gate) : "the node is stopping");
-  const maintenance = createMaintenance({ ...parts, clock, plan: options.backups, stopping: shutdown.signal, node: () => node });
+  const clusterRows = ring && (() => ring.backupRows());
+  const maintenance = createMaintenance({
+    ...parts,
+    clusterRows,
+    clock,
+    plan: options.backups,
+    stopping: shutdown.signal,
+    node: () => node,
+  });
   const { metrics, ...reports } = createReports(parts, options, core, {
     history,
     maintenance,
@@ -238,6 +246,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     time.onTick();
     history.onTick();
     maintenance.onTick();
+    ring?.onTick();
     round.check();
   };
   // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
@@ -268,15 +277,15 @@ type Core = ReturnType<typeof createCore>;
 
 /** Builds the replica, its driver, its links to the peers and the key-value API, and routes the replica's events. */
 function createCore(parts: Parts, options: NodeOptions, history: History, isStopping: () => boolean) {
-  const { name, address, log, access, storage, store, time } = parts;
+  const { name, address, log, access, storage, data, policies, time } = parts;
   const { clock } = time;
   const replicaOptions = replicaOptionsOf(parts, options);
-  const replica = new Replica(store, replicaOptions, parts.random, clock.now(), time.time);
+  const replica = new Replica(placementOf(data, options), replicaOptions, parts.random, clock.now(), time.time);
   const { timeoutMs, pingEveryMs } = replicaOptions;
   const observer = createObserver({ replica, clock, kv: () => kv });
   const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => routing.keyspace };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
-  const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker });
+  const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker, isPartitioned: data.ring !== undefined });
   const allAreKnown = () => broker?.isDiscoveryDone !== false;
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => allAreKnown() && agreement?.isStarting !== true);
   const agreement = options.agree && createAgreement({ ...parts, ...shared, allAreKnown, onRound: () => round.check() });
@@ -313,7 +322,17 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     { onEvent, onChanges, onArrivals, onFailure, onPublish: (from, sent) => commands.broadcast.receive(from, sent), messages: observer },
   );
   const valueBytesMax = options.valueBytesMax ?? VALUE_BYTES_MAX;
-  const kv = createKv({ node, storage, clock, name, address, valueBytesMax, later, sideOf: (peer) => links.sideOf(peer) });
+  const kv = createKv({
+    node,
+    storage,
+    partitions: data.ring?.stores,
+    clock,
+    name,
+    address,
+    valueBytesMax,
+    later,
+    sideOf: (peer) => links.sideOf(peer),
+  });
   const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router]);
   const clientsKv = routing.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
@@ -323,7 +342,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     router: routing.router,
     reserve,
     replication: node.replication,
-    policies: store.policies,
+    policies,
     members: () => replica.membership.members(),
   };
   const commands = createCommands({ ...parts, ...forCommands, clock, later, transport });
@@ -343,6 +362,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     observer,
     members,
     commands,
+    ring: ringOperationsOf({ ...parts, node, clock, links }),
     failed,
   };
 }
@@ -356,7 +376,7 @@ interface ReportSources extends Pick<MetricsDeps, "redis" | "grpc"> {
 
 /** Builds what the operator routes serve: status, health, metrics, events and the cluster view. */
 function createReports(parts: Parts, options: NodeOptions, core: Core, sources: ReportSources) {
-  const { name, address, access, server, store, time } = parts;
+  const { name, address, access, server, time } = parts;
   const { node, kv, links, broker, counters, observer, members } = core;
   const { history, maintenance, requests, notReady, redis, grpc } = sources;
   const { clock } = time;
@@ -364,25 +384,27 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
   const isReady = () => notReady() === undefined;
   const file = options.folder === undefined ? undefined : join(options.folder, DATA_FILE);
   const network = { server, counters, redis, grpc, broker, certificateUntilMs: () => access.certificateUntilMs };
-  const families = [...maintenance.families, ...agreementMetrics(core.agreement)];
-  const metrics = createNodeMetrics({ ...network, maintenance: families, version: VERSION, node, clock, file, isReady });
+  const families = [...maintenance.families, ...agreementMetrics(core.agreement), ...(core.ring?.families ?? [])];
+  const metrics = createNodeMetrics({ ...network, stores: kv.stores, maintenance: families, version: VERSION, node, clock, file, isReady });
   const attention = () => [
     ...attentionOf(kv.status()),
     ...attentionOfMembers(replica.members),
     ...access.attention(),
     ...(core.agreement?.attention() ?? []),
+    ...(core.ring?.attention() ?? []),
     ...maintenance.attention(),
   ];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
   const others = () => ({
     version: VERSION,
     ready: isReady(),
-    refused: refusedOf(server.meter, counters, store),
+    refused: refusedOf(server.meter, counters, kv.stores.all()),
     attention: attention(),
     clock: time.about(replica),
     merge: options.merge ?? [],
     ...(broker && { mqtt: broker.view() }),
     ...(core.agreement && { agreement: core.agreement.view() }),
+    ...(core.ring?.about() ?? { keysHere: kv.status().keys }),
     ...access.about(),
     ...maintenance.about(),
   });
@@ -402,11 +424,11 @@ interface HandlerDeps {
 
 /** Builds the protocol handlers for HTTP, Redis and gRPC. */
 function createHandlers(parts: Parts, options: NodeOptions, core: Core, { reports, notReady, stopping }: HandlerDeps) {
-  const { address, log, access, server, store } = parts;
+  const { address, log, access, server, policies } = parts;
   const { clientsKv, round, valueBytesMax, commands } = core;
   const { takePairs } = core.links;
   const inbox = core.agreement?.view().mode === "alone" ? REFUSING_INBOX : core.links.inbox;
-  const clients = { kv: clientsKv, router: core.routing.router, policies: store.policies, log, gate: round.gate, valueBytesMax, stopping };
+  const clients = { kv: clientsKv, router: core.routing.router, policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };

@@ -1,5 +1,7 @@
 /** The parts of a node's status response that the page uses. See "Status" in lib/server/observability/README.md. */
 export interface NodeReport {
+  /** Only on a partitioned node. */
+  readonly partitions?: PartitionsReport;
   readonly name: string;
   readonly address: string;
   readonly hash: string;
@@ -105,4 +107,14 @@ export interface Cluster {
 /** Falls back to the address, because a node that has never responded has no known name. */
 export function nameOf({ name, address }: Pick<ClusterNode, "name" | "address">): string {
   return name === "" ? address : name;
+}
+
+export interface PartitionsReport {
+  readonly total: number;
+  readonly copies: number;
+  /** The number of nodes in the layout table. */
+  readonly nodes: number;
+  /** The partitions with fewer complete copies in reach than holders, and those of them with none. */
+  readonly short: readonly number[];
+  readonly unavailable: readonly number[];
 }

@@ -7,7 +7,6 @@ import type { Clock, Log } from "../../lib/core/ports.ts";
 import { readBoot } from "../../lib/runtime/boot.ts";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
 import { createClockLines, openNodeTime, TIME_FILE } from "../../lib/server/node-time.ts";
-import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { temporaryFolder } from "../e2e/support.ts";
 
 const HOUR_MS = 3_600_000;
@@ -51,8 +50,7 @@ test("a wrong clock is logged once, again when it is much further off, and when 
 test("a restarted process continues with the saved cluster time, regardless of the machine's clock", async (t) => {
   const folder = await temporaryFolder(t);
   const { log } = createLines();
-  const open = (offMs: number, count: number) =>
-    openNodeTime({ machine: offBy(offMs), folder, storage: createMemoryStorage(), store: { count }, log });
+  const open = (offMs: number, count: number) => openNodeTime({ machine: offBy(offMs), folder, stampMs: 0, isEmpty: count === 0, log });
   open(0, 0).onTick();
   t.is((await stat(join(folder, TIME_FILE))).mode & 0o777, 0o600);
   for (const offMs of [HOUR_MS, -HOUR_MS]) {

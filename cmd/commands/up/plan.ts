@@ -13,6 +13,8 @@ export interface ClusterOptions {
   readonly clusterKeyFile: string | undefined;
   /** The unparsed --merge value. Empty for no policies. */
   readonly merge: string;
+  /** The flags that partition the data. */
+  readonly ring?: readonly string[];
   /** The flags that switch agreement on. */
   readonly agree?: readonly string[];
 }
@@ -52,6 +54,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       `--pingfreq=${options.pingEverySeconds}`,
       `--timeout=${options.timeoutSeconds}`,
       ...folderFlags(folder, name),
+      ...(options.ring ?? []),
       ...(options.agree ?? []),
       ...(options.merge === "" ? [] : [`--merge=${options.merge}`]),
       ...(options.clusterKeyFile === undefined ? [] : [`--cluster-key-file=${options.clusterKeyFile}`]),

@@ -11,6 +11,8 @@ import type { Store, StoreOptions } from "../../core/store/store.ts";
 
 export interface KvStores {
   readonly options: StoreOptions;
+  /** All open stores, including the copies that are moving. */
+  all(): readonly Store[];
   /** Whether clients can read the key on this node. */
   isHere(key: EntryKey): boolean;
   /** The store of a key, and of its members. Throws `elsewhere` unless `isHere`. */
@@ -28,6 +30,7 @@ export interface KvStores {
 export function singleStore(store: Store, storage: Storage): KvStores {
   return {
     options: store.options,
+    all: () => [store],
     isHere: () => true,
     storeOf: () => store,
     readerOf: () => storage,
@@ -50,6 +53,7 @@ export function partitionedStores(stores: PartitionStores): KvStores {
   };
   return {
     options: stores.options,
+    all: () => stores.held().flatMap((partition) => stores.get(partition) ?? []),
     isHere: (key) => stores.isServing(stores.partitionOf(key)),
     storeOf: (key) => stores.get(servingPartitionOf(key))!,
     readerOf: (key) => stores.storageOf(servingPartitionOf(key)),

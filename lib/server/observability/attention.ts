@@ -12,9 +12,17 @@ export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "pe
 }
 
 /** Reports the nodes that this node refuses, and a node that has reached none of its configured peers. */
-export function attentionOfMembers({ refused, unreached }: Pick<MemberExchange, "refused" | "unreached">): string[] {
+export function attentionOfMembers({
+  refused,
+  unreached,
+  otherLayouts,
+}: Pick<MemberExchange, "refused" | "unreached" | "otherLayouts">): string[] {
   const unreachable = unreached.filter(({ address }) => !refused.some(({ peer }) => peer === address));
-  return [...refused.map(refusedText), ...(unreachable.length > 0 ? [aloneText(unreachable)] : [])];
+  return [
+    ...refused.map(refusedText),
+    ...otherLayouts.map(({ peer, why }) => `This node exchanges no data with ${peer}: ${why}.`),
+    ...(unreachable.length > 0 ? [aloneText(unreachable)] : []),
+  ];
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {

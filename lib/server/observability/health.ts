@@ -22,11 +22,11 @@ export interface RejectionCounts {
   readonly valuesFarAhead: number;
 }
 
-export function refusedOf(meter: Meter, counters: EventCounters, store: Store): RejectionCounts {
+export function refusedOf(meter: Meter, counters: EventCounters, stores: readonly Store[]): RejectionCounts {
   return {
     requests: Object.fromEntries(meter.refused),
     peers: Object.fromEntries(counters.refused),
-    valuesKept: store.removals.refused,
+    valuesKept: stores.reduce((sum, { removals }) => sum + removals.refused, 0),
     valuesFarAhead: counters.stampsFarAhead,
   };
 }

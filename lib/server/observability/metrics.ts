@@ -8,6 +8,8 @@ import type { Clock } from "../../core/ports.ts";
 import type { BrokerLink } from "../../net/mqtt/link.ts";
 import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
 import type { Node } from "../../cluster/node/node.ts";
+import type { KvStores } from "../../cluster/node/kv-stores.ts";
+import type { Store } from "../../core/store/store.ts";
 import type { Member } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
@@ -19,6 +21,7 @@ export interface MetricsDeps {
   readonly version: string;
   readonly server: Pick<HttpServer, "meter" | "connections">;
   readonly node: Node;
+  readonly stores: Pick<KvStores, "all">;
   readonly clock: Clock;
   readonly counters: EventCounters;
   /** The data file. Undefined for an in-memory node. */
@@ -234,19 +237,46 @@ function repairMetrics({ counters }: MetricsDeps): Family[] {
   ];
 }
 
-function storeMetrics({ node, counters, file }: MetricsDeps): Family[] {
-  const { store } = node.replica;
+function storeMetrics({ stores, counters, file }: MetricsDeps): Family[] {
+  const sum = (read: (store: Store) => number) => () => stores.all().reduce((total, store) => total + read(store), 0);
+  const largest = (read: (store: Store) => number) => () => Math.max(0, ...stores.all().map(read));
   return [
-    gauge("concord_keys", "Number of stored keys.", () => store.durable.keyCount),
-    gauge("concord_values", "Number of stored values, including siblings.", () => store.durable.count),
-    gauge("concord_siblings", "Values in excess of one per key, caused by concurrent writes.", () =>
-      Math.max(0, store.durable.count - store.durable.keyCount),
+    gauge(
+      "concord_keys",
+      "Number of stored keys.",
+      sum((store) => store.durable.keyCount),
     ),
-    gauge("concord_context_identities", "Writer identities in the context (version vector).", () => store.context.incarnationCount),
-    gauge("concord_context_gaps", "Gaps in the context: ranges of writes that this node has not seen.", () => store.context.exceptionCount),
+    gauge(
+      "concord_values",
+      "Number of stored values, including siblings.",
+      sum((store) => store.durable.count),
+    ),
+    gauge(
+      "concord_siblings",
+      "Values in excess of one per key, caused by concurrent writes.",
+      sum((store) => Math.max(0, store.durable.count - store.durable.keyCount)),
+    ),
+    gauge(
+      "concord_context_identities",
+      "Writer identities in the context (version vector).",
+      largest((store) => store.context.incarnationCount),
+    ),
+    gauge(
+      "concord_context_gaps",
+      "Gaps in the context: ranges of writes that this node has not seen.",
+      largest((store) => store.context.exceptionCount),
+    ),
     counter("concord_expired_values_total", "Values that expired and were removed.", () => counters.expired),
-    counter("concord_kept_values_total", "Values kept because a peer's removal of them was unexplained.", () => store.removals.refused),
-    gauge("concord_lost_keys", "Damaged keys that are quarantined until a peer sends a copy.", () => store.quarantine.size),
+    counter(
+      "concord_kept_values_total",
+      "Values kept because a peer's removal of them was unexplained.",
+      sum((store) => store.removals.refused),
+    ),
+    gauge(
+      "concord_lost_keys",
+      "Damaged keys that are quarantined until a peer sends a copy.",
+      sum((store) => store.quarantine.size),
+    ),
     {
       kind: "gauge",
       name: "concord_disk_free_bytes",

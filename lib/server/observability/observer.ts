@@ -7,13 +7,14 @@
  */
 import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
+import { Context } from "../../core/data/context.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
-import { storeHash } from "../../core/data/digest.ts";
+import { Digest, storeHash } from "../../core/data/digest.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import type { Kv } from "../../core/interface/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
+import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { MessageListener } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
@@ -29,7 +30,7 @@ export interface Observer extends MessageListener, NodeEvents {
 export interface ObserverDeps {
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly kv: () => Pick<Kv, "list" | "siblings">;
+  readonly kv: () => Pick<NodeKv, "list" | "siblings" | "stores">;
 }
 
 const LOG_LIMITS = { eventsMax: 1_000, bytesMax: 4 * 1024 * 1024 } as const;
@@ -133,8 +134,9 @@ function timesNow(clock: Clock): { readonly atMs: number; readonly machineMs: nu
   return { atMs: Math.round(clock.now().wallMs), machineMs: seconds * 1_000 + Math.round(nanoseconds / 1_000) / 1_000 };
 }
 
-function hashOf({ store: { root, count } }: Replica): string {
-  return storeHash(root, count);
+function hashOf({ placement }: Replica): string {
+  const { root, count } = placement.summary();
+  return storeHash(Digest.fromHash(root), count);
 }
 
 /** The fields to publish for an event. Undefined for events that are not published. */
@@ -168,21 +170,26 @@ interface StoreEvents {
 }
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
-function createStoreEvents({ replica, kv }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
-  const { store } = replica;
+function createStoreEvents({ kv }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
   let changed = new Set<EntryKey>();
   /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
   let drainedMs = -Infinity;
   let last = "";
   let waiting: NodeJS.Timeout | undefined;
 
-  const about = (): object => ({
-    hash: storeHash(store.durable.root, store.durable.count),
-    keys: store.durable.keyCount,
-    values: store.durable.count,
-    writesAs: store.incarnation && formatIncarnation(store.incarnation),
-    seen: seenIn(store.context),
-  });
+  /** On a partitioned node: the keys that it serves. Each partition has its own identity and context, which are not shown. */
+  const about = (): object => {
+    const { stores } = kv();
+    const { root, count, keyCount } = stores.totals();
+    const store = stores.options.budget === undefined ? stores.all()[0] : undefined;
+    return {
+      hash: storeHash(root, count),
+      keys: keyCount,
+      values: count,
+      writesAs: store?.incarnation && formatIncarnation(store.incarnation),
+      seen: seenIn(store?.context ?? new Context()),
+    };
+  };
   const emitChanges = (): void => {
     waiting = undefined;
     drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;

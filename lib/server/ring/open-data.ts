@@ -2,6 +2,8 @@
  * Opens a node's data as one store, or as partitions. Data that is partitioned stays so, with or without the `copies` option. A single
  * store is converted if that option is given.
  */
+import type { PlacementPlan } from "../../cluster/replica/placement.ts";
+import { onRing } from "../../cluster/ring/ring.ts";
 import { decodeTable } from "../../cluster/ring/table.ts";
 import { META } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -75,6 +77,15 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
       log.write(level, `partition ${partition}: ${text}`);
   const stampMs = Math.max(0, ...open.map((partition) => stampOf(stores.storageOf(partition))));
   return { ring: { ...mode, stores }, isEmpty: stores.durableTotals().count === 0, stampMs };
+}
+
+/** The data in the form that a replica takes. */
+export function placementOf({ store, ring }: NodeData, options: NodeOptions): Store | PlacementPlan {
+  // No existing ring can know a port that the system has only just picked.
+  const isUnknown = "port" in options && options.port === 0 && options.address === undefined;
+  return ring === undefined
+    ? store
+    : onRing(ring.stores, { ...(isUnknown && { foundAfterMs: 0 }), ...options.ringTuning, copies: ring.copies });
 }
 
 async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {

@@ -1,6 +1,7 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, size, visible } from "../format.ts";
+import { ringFindings } from "./ring-findings.ts";
 import { isUp, findOutliers } from "./verdict.ts";
 
 export interface Finding {
@@ -22,7 +23,13 @@ export function findingsIn(cluster: Cluster): Finding[] {
   const isRepeat = ({ text }: Finding, at: number) =>
     text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
   const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
-  const findings = [...distinct, ...groupFindings(cluster), ...differences(cluster), ...severalValues(cluster)];
+  const findings = [
+    ...distinct,
+    ...groupFindings(cluster),
+    ...ringFindings(cluster.nodes[0]?.status?.partitions),
+    ...differences(cluster),
+    ...severalValues(cluster),
+  ];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 

@@ -1,14 +1,6 @@
 /** Finds the partitions of a ring that are short of copies, as the queried node sees them. */
 import { plural, rangesText } from "../format.ts";
-
-/** The field `partitions` of GET /status. */
-export interface PartitionsReport {
-  readonly total: number;
-  readonly copies: number;
-  readonly nodes: number;
-  readonly short: readonly number[];
-  readonly unavailable: readonly number[];
-}
+import type { PartitionsReport } from "../status.ts";
 
 export function ringFindings(partitions: PartitionsReport | undefined): { what: string; isBad: boolean; text: string }[] {
   if (partitions === undefined || partitions.nodes === 0) return [];

@@ -48,6 +48,7 @@ function describeSync(nodes: readonly ClusterNode[]): string {
   const up = nodes.filter(isUp);
   if (up.length < 2) return "";
   const { odd, forMs } = findOutliers(nodes);
+  if (odd.length === 0 && up[0]!.status?.partitions !== undefined) return "The copies of each partition hold the same data.";
   if (odd.length === 0) return up.length === 2 ? "Both hold the same data." : "They hold the same data.";
   const isRepaired = up.some(({ status }) => status?.repairing !== undefined);
   const reference = up.length === 2 ? nameOf(up.find((node) => !odd.includes(node))!) : "the others";

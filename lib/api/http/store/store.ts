@@ -51,7 +51,12 @@ const TEXT_MAX = 16 * 1024;
 const VALUE_BEGIN = Buffer.from('{"value":');
 const VALUE_END = Buffer.from("}");
 
-export function createStoreRoutes(keyspace: Keyspace, hash: () => string, takePairs: MergePairs, bodies: Bodies): StoreRoutes {
+export function createStoreRoutes(
+  keyspace: Keyspace,
+  hash: () => string | Promise<string>,
+  takePairs: MergePairs,
+  bodies: Bodies,
+): StoreRoutes {
   const respondWithKey = (key: string): MaybePromise<HttpResponse> => andThen(keyspace.get(key), valueResponse);
 
   const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<HttpResponse> => {
@@ -101,7 +106,7 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string, takePa
     readAll: () => streamPages("application/json", pagesOfPairs(keyspace)),
 
     // GET /store/hash
-    hash: () => json(`{"hash":"${hash()}"}`),
+    hash: async () => json(`{"hash":"${await hash()}"}`),
 
     // POST /replicate
     async replicate({ incoming }) {

@@ -1,0 +1,226 @@
+/** What operators see of a partitioned node, and what they can do with it: the status, metrics, the report, and backups. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { RingAdmin } from "../../api/http/peer/ring.ts";
+import type { Node } from "../../cluster/node/node.ts";
+import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
+import { COPIES_MAX } from "../../cluster/ring/table.ts";
+import type { RingView } from "../../cluster/ring/view.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { RingReport, RingStatus } from "../../core/interface/ring-status.ts";
+import type { RingMode } from "../../core/partitions/partition-rows.ts";
+import type { Clock, StorageChange } from "../../core/ports.ts";
+import type { Family } from "../../runtime/metrics.ts";
+import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
+import type { Links } from "../links.ts";
+import { healDamage } from "../maintenance/maintenance.ts";
+import { askPeer, Census, NO_ROOT, type CensusDeps } from "./census.ts";
+import { clusterRows } from "./cluster-backup.ts";
+import { PartitionCopies, type PartRequest } from "./partition-copies.ts";
+import { clusterTotals, describeRing, holdersText, shortOfCopies, type CopyTotals, type NodeCopies } from "./report.ts";
+
+export interface RingNodeParts {
+  readonly name: string;
+  readonly address: string;
+  readonly storage: CopiedStorage;
+  readonly node: Node;
+  readonly clock: Clock;
+  readonly links: Pick<Links, "request" | "sideOf">;
+}
+
+type RingOperationsDeps = RingNodeParts & CensusDeps & { readonly ring: Ring };
+
+/** Undefined if the node is not partitioned. */
+export function ringOperationsOf(parts: RingNodeParts): RingOperations | undefined {
+  const { replica } = parts.node;
+  const ring = ringOf(replica);
+  return ring && new RingOperations({ ...parts, replica, ring, stores: ring.stores });
+}
+
+/** How long an operator's change may take to become durable. */
+const CHANGE_MS_MAX = 5_000;
+const POLL_EVERY_MS = 20;
+
+export class RingOperations implements RingAdmin {
+  readonly #deps: RingOperationsDeps;
+  readonly #census: Census;
+  readonly #backups: PartitionCopies;
+
+  readonly forPeers: RingAdmin["forPeers"] = {
+    copies: () => this.#census.own(),
+    readPart: (request) => this.#backups.read(request, () => healDamage(this.#deps.node)),
+    declareLost: async (partitions) => {
+      const { node, stores } = this.#deps;
+      this.#checkPartitions(partitions);
+      node.operate({ type: "declare-lost", partitions });
+      await this.#until(() => partitions.every((partition) => stores.isServing(partition)), "a complete copy may have returned");
+    },
+  };
+
+  constructor(deps: RingOperationsDeps) {
+    this.#deps = deps;
+    this.#census = new Census(deps);
+    this.#backups = new PartitionCopies(deps.stores, deps.storage);
+  }
+
+  async report(): Promise<RingReport> {
+    return this.#describe(await this.#census.take());
+  }
+
+  async hash(): Promise<string> {
+    const totalsOf = (nodes: readonly NodeCopies[]) => clusterTotals(nodes, this.#deps.stores.partitions);
+    const nodes = await this.#census.take((answered) => totalsOf(answered).missing.length === 0);
+    const { hash, missing } = totalsOf(nodes);
+    if (missing.length > 0) throw this.#unavailable(missing, nodes);
+    return hash;
+  }
+
+  async setCopies(copies: number): Promise<void> {
+    const { node, ring } = this.#deps;
+    if (!(copies >= 1 && copies <= COPIES_MAX)) throw new ConcordError("invalid", `the number of copies must be from 1 to ${COPIES_MAX}`);
+    if (ring.table === undefined)
+      throw new ConcordError("unavailable", "this node has no layout table yet; try again, or ask another node");
+    node.operate({ type: "set-copies", copies });
+    await this.#until(() => ring.table?.copies === copies, "another change of the table has won");
+  }
+
+  async declareLost(partitions: readonly Partition[]): Promise<void> {
+    this.#checkPartitions(partitions);
+    const nodes = await this.#census.take();
+    const report = this.#describe(nodes);
+    for (const partition of partitions) {
+      const { complete, copies } = report.partitions[partition]!;
+      const away = copies.filter(({ state }) => state === "away").map(({ node }) => node);
+      if (complete > 0)
+        throw new ConcordError("invalid", `partition ${partition} is not lost: it has a complete copy on a node that is up`);
+      if (away.length > 0) {
+        const advice = "start it, or remove it with concord forget if it is gone for good";
+        throw new ConcordError("invalid", `partition ${partition} is held by ${away.join(", ")}, which is down: ${advice}`);
+      }
+    }
+    for (const [at, node] of nodes.entries()) {
+      const held = partitions.filter((partition) => this.#deps.ring.table?.holders[partition]!.includes(node.id) === true);
+      // The other holders may have filled their copies from the first one meanwhile, which serves equally.
+      if (held.length > 0)
+        await (at === 0 ? this.forPeers.declareLost(held) : askPeer(this.#deps, node, `/peer/ring/lost?partitions=${held.join()}`));
+    }
+  }
+
+  /** The rows of a backup of the whole cluster. */
+  backupRows(): AsyncIterable<readonly StorageChange[]> {
+    const readPart = (node: NodeCopies, request: PartRequest): Promise<Uint8Array> => {
+      if (node.id === this.#deps.replica.self.id) return this.forPeers.readPart(request);
+      return askPeer(this.#deps, node, `/peer/ring/backup?session=${request.session}&partition=${request.partition}&part=${request.part}`);
+    };
+    const unavailable = (partitions: readonly Partition[], nodes: readonly NodeCopies[]) => this.#unavailable(partitions, nodes);
+    return clusterRows({ mode: this.#mode(), census: () => this.#census.take(), readPart, unavailable });
+  }
+
+  /** Fields for GET /status. `keys`, `count` and `hash` describe the whole cluster. */
+  about(): RingStatus & { readonly keysHere: number; readonly keys: number; readonly count: number; readonly hash: string } {
+    const { stores, ring } = this.#deps;
+    const nodes = this.#lastReported();
+    const report = this.#describe(nodes);
+    const short = shortOfCopies(report);
+    const { keys, count, hash } = clusterTotals(nodes, stores.partitions);
+    const partitions = {
+      total: stores.partitions,
+      copies: report.copies,
+      version: report.version,
+      nodes: ring.table?.nodes.length ?? 0,
+      here: stores.serving(),
+      short: short.map(({ partition }) => partition),
+      unavailable: short.flatMap(({ partition, complete }) => (complete === 0 ? [partition] : [])),
+    };
+    const own = report.nodes[0]!;
+    return { keys, count, hash, keysHere: own.keysHere!, partitions, moves: report.moves.filter(({ node }) => node === own.name) };
+  }
+
+  /** Problems that need the operator's attention. */
+  attention(): string[] {
+    const { replica, links, ring } = this.#deps;
+    const waiting = ring.table === undefined ? [`This node has no layout table yet: ${this.#view().waiting}.`] : [];
+    const oneWay = replica.membership.members().filter(({ address }) => links.sideOf(address) === "peer");
+    const advice = "In a partitioned cluster every node must accept connections from all others. Fix the firewall, or its --address.";
+    return [
+      ...waiting,
+      ...oneWay.map(({ address }) => `${address} reaches this node, but cannot be reached, so it counts as down. ${advice}`),
+    ];
+  }
+
+  get families(): Family[] {
+    const gauge = (name: string, help: string, read: (status: RingStatus) => number): Family => ({
+      kind: "gauge",
+      name: `concord_ring_${name}`,
+      help,
+      read: () => [{ value: read(this.about()) }],
+    });
+    return [
+      gauge("table_version", "Version of this node's layout table; 0 without one.", ({ partitions }) => partitions.version),
+      gauge("copies", "Wanted number of copies of each key.", ({ partitions }) => partitions.copies),
+      gauge("partitions_here", "Partitions that serve clients on this node.", ({ partitions }) => partitions.here.length),
+      gauge(
+        "partitions_short",
+        "Partitions with fewer complete copies in reach than holders.",
+        ({ partitions }) => partitions.short.length,
+      ),
+      gauge("partitions_unavailable", "Partitions without a complete copy in reach.", ({ partitions }) => partitions.unavailable.length),
+      gauge("moves", "Partitions that are moving to this node or off it.", ({ moves }) => moves.length),
+    ];
+  }
+
+  onTick(): void {
+    this.#backups.onTick();
+  }
+
+  #view(): RingView {
+    return this.#deps.ring.view(this.#deps.clock.now());
+  }
+
+  #mode(): RingMode {
+    const { ring, stores } = this.#deps;
+    return { partitions: stores.partitions, copies: ring.table?.copies ?? this.#view().copies };
+  }
+
+  #describe(nodes: readonly NodeCopies[]): RingReport {
+    return describeRing(this.#deps.ring.table, this.#mode(), nodes);
+  }
+
+  /** This node, then the others with the copies that their last pings listed. */
+  #lastReported(): NodeCopies[] {
+    const others = new Map<string, NodeCopies & { readonly copies: CopyTotals[] | undefined }>();
+    for (const { partition, copies } of this.#view().all) {
+      for (const { id, name, address, isSelf, isUp, state, root, count, keyCount } of copies) {
+        if (isSelf) continue;
+        if (!others.has(id)) others.set(id, { id, name: name === "" ? address : name, address, copies: isUp ? [] : undefined });
+        if (state !== undefined) others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount });
+      }
+    }
+    return [this.#census.own(), ...others.values()];
+  }
+
+  #unavailable(partitions: readonly Partition[], nodes: readonly NodeCopies[]): ConcordError {
+    const all = this.#describe(nodes).partitions;
+    const which = partitions.length === 1 ? `partition ${partitions[0]} has` : `${partitions.length} partitions have`;
+    const holders = holdersText(partitions.map((partition) => all[partition]!));
+    return new ConcordError("unavailable", `${which} no complete copy in reach; the holders are ${holders}`);
+  }
+
+  #checkPartitions(partitions: readonly Partition[]): void {
+    const total = this.#deps.stores.partitions;
+    const wrong = partitions.find((partition) => partition >= total);
+    if (wrong !== undefined) throw new ConcordError("invalid", `there is no partition ${wrong}: they are numbered from 0 to ${total - 1}`);
+  }
+
+  /** Waits until a change has taken effect and is durable. */
+  async #until(isDone: () => boolean, likelyReason: string): Promise<void> {
+    const endMs = performance.now() + CHANGE_MS_MAX;
+    while (!isDone()) {
+      if (performance.now() > endMs)
+        throw new ConcordError("unavailable", `the change has not taken effect: ${likelyReason}; see concord ring`);
+      await pause(POLL_EVERY_MS);
+    }
+    const flushed = await this.#deps.node.write([], 1);
+    if (!flushed.ok) throw flushed.error;
+  }
+}
