@@ -25,20 +25,21 @@ export async function writeRouted(
   moves = 0,
 ): Promise<RemoteReceipt> {
   const { router, local } = to;
-  const { isLoose = false, ...writeOptions } = options;
-  const keys = operations.map(({ key }) => key);
-  const shares = sharesOf(router, keys);
-  if (operations.some(({ condition }) => condition !== undefined)) sourceOfAll(router, keys);
-  else if (!isLoose) checkNotMixed(keys, shares);
-
+  const { isLoose = false } = options;
   const send = async (source: AsyncKv, some: Operations): Promise<RemoteReceipt> => {
     try {
-      return await source.write(some, writeOptions);
+      return await source.write(some, options);
     } catch (error) {
       if (isElsewhere(error) && moves < MOVES_MAX) return writeRouted(to, some, options, moves + 1);
       throw error;
     }
   };
+  if (operations.length === 1) return send(router.route(operations[0]!.key) ?? local, operations);
+
+  const keys = operations.map(({ key }) => key);
+  const shares = sharesOf(router, keys);
+  if (operations.some(({ condition }) => condition !== undefined)) sourceOfAll(router, keys);
+  else if (!isLoose) checkNotMixed(keys, shares);
   const plans = shares.map((share) => {
     const isWhole = share.source?.kind === "agreed" ? !isLoose : operations.some(({ condition }) => condition !== undefined);
     return {

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { ConcordError } from "../../../core/errors.ts";
-import type { Kv, KvValue } from "../../../core/interface/kv.ts";
+import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
 import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
 import { KeyQueue } from "../../../core/key-queue.ts";
 import { ElsewhereError, sourceOfAll } from "../../../core/routing/spread.ts";
@@ -12,6 +12,7 @@ import type { Store } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
 import { commit, createChanges, type Attempt } from "../transactions/changes.ts";
+import { textOf } from "../values.ts";
 
 export interface Job {
   readonly source: RemoteKv;
@@ -73,7 +74,8 @@ export class SnapshotRunner {
       keys.forEach((key, at) => snapshot.set(key, values[at]));
       try {
         const proposal = await attempt();
-        if (await commit(kv, proposal)) return proposal.result;
+        const writes = proposal.writes.map((operation) => withSum(operation, snapshot.get(operation.key)));
+        if (await commit(kv, { reads: proposal.reads, writes })) return proposal.result;
         if (++conflicts > 1) await pause(Math.random() * Math.min(PAUSE_MS_MAX, conflicts * 2));
       } catch (error) {
         if (!(error instanceof ElsewhereError) || snapshot.has(error.key)) throw error;
@@ -83,6 +85,14 @@ export class SnapshotRunner {
     }
     throw new CommandError("BUSY other clients keep changing these keys; try again");
   }
+}
+
+/** The source would read the key again to apply an increment. It has to do that anyway to keep an expiry. */
+function withSum(operation: KvOperation, before: KvValue | undefined): KvOperation {
+  const { key, increment, ttlMs } = operation;
+  if (typeof increment !== "number" || before?.expiresInMs !== undefined) return operation;
+  const sum = Number(before === undefined ? 0 : textOf(before.value)) + increment;
+  return Number.isSafeInteger(sum) ? { key, value: Buffer.from(String(sum)), validated: true, ttlMs } : operation;
 }
 
 /** A store for commands that write without reading. Their operations go to the source as they are. */
