@@ -1,0 +1,110 @@
+/** `concord lock`: runs a command while holding a lock. */
+import { spawn } from "node:child_process";
+import { constants } from "node:os";
+import { ClientError } from "../../lib/client/sdk/error.ts";
+import type { Lock } from "../../lib/client/sdk/lock.ts";
+import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
+import { createCommand, type Command, type Terminal } from "../cli/command.ts";
+import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
+import { untilInterrupted } from "../cli/interrupt.ts";
+import { readTtl } from "../cli/write-flags.ts";
+
+const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const KILL_AFTER_MS = 5_000;
+
+/** The words after `--` are the user's command, which the flag parser must not see. */
+export const lock: Command = {
+  flags: withCommand([]).flags,
+  run(argv, terminal) {
+    const at = argv.includes("--") ? argv.indexOf("--") : argv.length;
+    return withCommand(argv.slice(at + 1)).run(argv.slice(0, at), terminal);
+  },
+};
+
+function withCommand(words: readonly string[]): Command {
+  return createCommand({
+    name: "lock",
+    summary: "runs a command while holding a lock",
+    details: [
+      "Write the command after --. It starts once the lock is acquired, with the fencing number in CONCORD_FENCE. The lock is renewed " +
+        "while the command runs and released when it ends. On a cluster the name must be under an agreed prefix (concord serve " +
+        "--agree --merge='lock:=agreed').",
+      `If the lock is lost, the command gets SIGTERM, and SIGKILL after ${KILL_AFTER_MS / 1_000} s.`,
+      `The exit code is the command's, ${EXIT.lockBusy} if the lock was not acquired in time, or ${EXIT.lockLost} if it was lost.`,
+    ],
+    args: {
+      name: { type: "positional", required: true, description: "The lock's key." },
+      ttl: { type: "string", valueHint: "10", default: "10", description: "Seconds until the lock expires if this process dies." },
+      wait: { type: "string", valueHint: "60", description: "Seconds to wait for a held lock; 0 tries once. Default: no limit." },
+      ...SEVERAL_NODES,
+    },
+    examples: [
+      ["concord lock lock:report -- ./make-report.sh", "run the script on one machine at a time"],
+      ["concord lock lock:nightly --wait=0 -- ./nightly.sh", "skip the job if it is already running"],
+    ],
+    async run({ name, ttl, wait, ...connection }, terminal) {
+      if (words.length === 0) throw usageFailure(`the command is missing: write concord lock ${name} -- COMMAND`);
+      if (wait !== undefined && !/^\d{1,9}(\.\d+)?$/.test(wait))
+        throw usageFailure(`--wait must be a number of seconds, such as 60 or 0, not ${JSON.stringify(wait)}`);
+      const { ttlMs = 0 } = readTtl(ttl);
+      if (ttlMs < 100 || ttlMs > 1e9) throw usageFailure(`--ttl must be from 0.1 to 1000000 seconds, not ${ttl}`);
+      const options = { ttlMs, waitMs: wait === undefined ? undefined : Number(wait) * 1_000, onWait: createWaitReporter(terminal) };
+      return withFailoverClient(connection, async ({ store }) => {
+        const held = await untilInterrupted("the command was not run", (signal) => store.lock(name, { ...options, signal })).catch(asBusy);
+        const code = await runWith(held, words, { ...terminal.env, CONCORD_LOCK: name, CONCORD_FENCE: String(held.fence) }).finally(() => held.release());
+        if (held.signal.aborted) throw new Failure(EXIT.lockLost, (held.signal.reason as Error).message);
+        return code;
+      });
+    },
+  });
+}
+
+function createWaitReporter({ stderr }: Terminal): (why: ClientError) => void {
+  const reported = new Set<string>();
+  return ({ code, message }) => {
+    if (!reported.has(code)) stderr.write(`concord lock: waiting: ${message.replace(/^\S+ refused: /, "")}\n`);
+    reported.add(code);
+  };
+}
+
+function asBusy(error: unknown): never {
+  if (!(error instanceof ClientError && error.code === "condition-failed")) throw error;
+  throw new Failure(EXIT.lockBusy, `${error.message.replace(/^\S+ refused: /, "")}; the command was not run`);
+}
+
+/** Resolves with the exit code that a shell would report. */
+async function runWith({ signal }: Lock, [program, ...args]: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
+  if (signal.aborted) return EXIT.lockLost;
+  // In a group of its own, a signal also reaches the command's children. But such a group could not use the terminal.
+  const hasGroup = process.platform !== "win32" && process.stdin.isTTY !== true;
+  const child = spawn(program!, args, { stdio: "inherit", env, detached: hasGroup });
+  const send = (name: NodeJS.Signals): void => {
+    try {
+      process.kill(hasGroup ? -child.pid! : child.pid!, name);
+    } catch {
+      // It has already ended.
+    }
+  };
+  // A terminal sends Ctrl-C to the command itself.
+  const forward = (name: NodeJS.Signals): void => void ((hasGroup || name !== "SIGINT") && send(name));
+  let timer: NodeJS.Timeout | undefined;
+  const onLost = (): void => {
+    send("SIGTERM");
+    timer = setTimeout(() => send("SIGKILL"), KILL_AFTER_MS);
+  };
+  for (const name of FORWARDED) process.on(name, forward);
+  signal.addEventListener("abort", onLost);
+  try {
+    return await new Promise((resolve, reject) => {
+      child.once("exit", (code, name) => resolve(code ?? 128 + constants.signals[name!]));
+      child.once("error", ({ code }: NodeJS.ErrnoException) => {
+        const isMissing = code === "ENOENT";
+        reject(new Failure(isMissing ? 127 : 126, `cannot run ${program!}: ${isMissing ? "there is no such program" : String(code)}`));
+      });
+    });
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener("abort", onLost);
+    for (const name of FORWARDED) process.off(name, forward);
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Routes the keys under agreed prefixes to etcd, and refuses them while their prefix is pending.
+ *
+ * Ordinary keys that were stored under a prefix before it became agreed keep it pending. They can still be listed, exported and deleted,
+ * so that the operator can move them. Nothing else sees them.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import { mergePages } from "../../core/routing/merged-pages.ts";
+import type { EtcdKv } from "./etcd-kv.ts";
+import { isUnderAny } from "./prefix-rules.ts";
+import type { Prefixes } from "./prefixes.ts";
+
+/** How long a request waits for a prefix that is about to become active. */
+const PENDING_MS_MAX = 1_000;
+const POLL_MS = 50;
+
+/** `local` is the node's own store, without the guard against agreed keys. */
+export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" | "write">): KeyRouter {
+  const source = createSource(etcd, prefixes, local);
+  const mayHold = (prefix: string): boolean => {
+    const start = prefix === OTHER_DATABASES ? "" : splitDatabase(prefix).key;
+    return prefixes.known.some((one) => one.startsWith(start) || start.startsWith(one));
+  };
+  return {
+    route: (key) => (isUnderAny(prefixes.known, key) ? source : undefined),
+    sources: (prefix) => (mayHold(prefix) ? [source] : []),
+    covers: (prefix) => isUnderAny(prefixes.active, prefix),
+    // A matching prefix may be added later.
+    watch: (prefix, watcher) =>
+      etcd.watch(prefix, { onEvent: (event) => watcher.onEvent(event), onGap: () => void (mayHold(prefix) && watcher.onGap()) }),
+  };
+}
+
+function createSource(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" | "write">): RemoteKv {
+  const isPending = (key: string): boolean => prefixes.isPending(key);
+
+  const untilActive = async (keys: readonly string[]): Promise<void> => {
+    for (const untilMs = performance.now() + PENDING_MS_MAX; ; await sleep(POLL_MS)) {
+      await prefixes.sync();
+      const key = keys.find(isPending);
+      if (key === undefined) return;
+      const { why, isPassing } = prefixes.obstacleOf(key);
+      if (!isPassing || performance.now() > untilMs) throw new ConcordError("unavailable", why);
+    }
+  };
+  const whenActive = <T>(keys: readonly string[], call: () => Promise<T>): Promise<T> => (keys.some(isPending) ? untilActive(keys).then(call) : call());
+
+  const listWithLeftovers = async (options: RemoteRangeOptions): Promise<RemoteListing> => {
+    await prefixes.sync();
+    const own = local.list(options);
+    const entries = own.entries.filter(({ key }) => isPending(key)).map(({ key, value }) => ({ key, value: withoutSiblings(value) }));
+    const page = await etcd.list(options);
+    return { ...mergePages([page, { entries, cursor: own.cursor }], options), revision: page.revision };
+  };
+
+  return {
+    kind: etcd.kind,
+    limits: etcd.limits,
+    read: (keys) => whenActive(keys, () => etcd.read(keys)),
+    why: (key) => whenActive([key], () => etcd.why(key)),
+    holders: () => etcd.holders(),
+    conflicts: () => etcd.conflicts(),
+    count: (options) => etcd.count(options),
+    list: (options) => (prefixes.active.length < prefixes.known.length ? listWithLeftovers(options) : etcd.list(options)),
+    async write(operations, options) {
+      const keys = operations.map(({ key }) => key);
+      if (!keys.some(isPending) || !operations.every(isPlainDelete)) return whenActive(keys, () => etcd.write(operations, options));
+      await prefixes.sync();
+      if (!keys.every(isPending)) return whenActive(keys, () => etcd.write(operations, options));
+      const { changed, tags, tokens, copies } = await local.write(operations, options);
+      return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
+    },
+  };
+}
+
+function isPlainDelete({ value, condition, touch, increment, increments, collection, beside }: KvOperation): boolean {
+  return [value, condition, increment, increments, collection].every((part) => part === undefined) && touch !== true && beside !== true;
+}
+
+/** An export would otherwise read the key for its other values, which an agreed key could not hold anyway. */
+function withoutSiblings(shown: KvValue): KvValue {
+  if (shown.siblings === 1) return shown;
+  const { contentType, value, token, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs } = shown;
+  return { contentType, value, token, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs, siblings: 1 };
+}

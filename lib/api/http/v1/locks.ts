@@ -1,0 +1,119 @@
+/**
+ * PUT and DELETE /v1/locks/<key>: acquire, renew and release a lock. A lock is a key with a TTL whose value names its holder. Each request
+ * can be repeated on any node, so a client recovers from an unknown outcome by sending it again.
+ */
+import * as v from "valibot";
+import { ConcordError } from "../../../core/errors.ts";
+import type { KvValue } from "../../../core/interface/kv.ts";
+import type { AsyncKv } from "../../../core/interface/remote.ts";
+import { ApiError } from "../exchange/api-error.ts";
+import { json } from "../exchange/http-response.ts";
+import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+import * as schemas from "./schemas.ts";
+
+const holder = v.pipe(
+  v.string(),
+  v.regex(/^[\w.:@-]{1,200}$/, "1 to 200 letters, digits or any of _.:@-"),
+  v.description("An id that the client makes up for this use of the lock, such as a UUID."),
+);
+
+const fence = v.pipe(
+  v.string(),
+  v.regex(/^[1-9]\d{0,15}$/, "the fencing number that acquiring returned"),
+  v.description("Makes the request a renewal: it fails unless the lock has been held without a break since it got this number."),
+  v.transform(Number),
+);
+
+const acquired = v.object({
+  key: v.string(),
+  fence: v.pipe(v.number(), v.description("The fencing number. It is greater for each later holder of the lock, and renewal keeps it.")),
+});
+
+export function createLocks(deps: OperationDeps): { readonly lock: Operation; readonly unlock: Operation } {
+  return {
+    lock: createOperation({
+      summary: "Acquires or renews a lock",
+      description: "412 if the lock has another holder. On a cluster the key must be under an agreed prefix. Safe to repeat.",
+      query: { holder, ttl: schemas.ttl, fence: v.optional(fence) },
+      headers: {},
+      responses: { 200: { description: "Held for at least ttl seconds after the request was sent.", content: { "application/json": acquired } } },
+      errorStatuses: [400, 412, 503, 504, 507],
+      example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
+      handle: async ({ key, query }) => json(JSON.stringify({ key, fence: await retrying(() => acquire(storeOf(deps, key), key, query)) })),
+    }),
+    unlock: createOperation({
+      summary: "Releases a lock",
+      description: "Changes nothing unless this holder has the lock. Safe to repeat.",
+      query: { holder },
+      headers: {},
+      responses: {
+        200: { description: "Not held by this holder now.", content: { "application/json": v.object({ key: v.string(), released: v.boolean() }) } },
+      },
+      errorStatuses: [400, 503, 504],
+      example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
+      handle: async ({ key, query }) => json(JSON.stringify({ key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) })),
+    }),
+  };
+}
+
+/** Throws ApiError if two nodes could both grant this lock. */
+function storeOf({ keyspace, members, policies }: OperationDeps, key: string): AsyncKv {
+  if (keyspace.route(key)?.kind === "agreed" || members.list().members.length <= 1) return keyspace.holderOf(key);
+  const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
+  const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
+  const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
+  throw new ApiError("invalid", `${JSON.stringify(key)} is not an agreed key, so two nodes could both grant this lock: ${remedy}`);
+}
+
+interface Claim {
+  readonly holder: string;
+  readonly ttl: number;
+  readonly fence: number | undefined;
+}
+
+async function acquire(kv: AsyncKv, key: string, claim: Claim): Promise<number> {
+  const [current] = (await kv.read([key])).values;
+  const held = current && lockIn(current);
+  const isMine = held !== undefined && held.holder === claim.holder;
+  if (claim.fence !== undefined && !(isMine && held.fence === claim.fence))
+    throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} has expired or was removed`);
+  if (held !== undefined && !isMine)
+    throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} is held by ${held.holder ?? "another client"}`);
+  const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
+  const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
+  const [written] = (await kv.write([{ key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
+  const now = written && lockIn(written);
+  if (now?.holder === claim.holder) return now.fence;
+  throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
+}
+
+async function release(kv: AsyncKv, key: string, by: string): Promise<boolean> {
+  const [current] = (await kv.read([key])).values;
+  if (current === undefined || lockIn(current).holder !== by) return false;
+  await kv.write([{ key, value: undefined, condition: { kind: "matching", tags: [current.tag] } }]);
+  return true;
+}
+
+/** The key changed between the read and the write. The next read shows who changed it. */
+async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof ConcordError && error.code === "condition-failed")) throw error;
+    }
+  }
+}
+
+/**
+ * The fencing number is the revision of the write that acquired the lock, which a renewal copies into the value. A lone node without etcd
+ * has no revisions, and uses the write's timestamp, which also only grows.
+ */
+function lockIn({ value, dot, token, writtenMs, writtenTick = 0 }: KvValue): { readonly holder: string | undefined; readonly fence: number } {
+  const [, by, kept] = /^\{"holder":"([^"]+)"(?:,"fence":(\d+))?\}$/.exec(Buffer.from(value.subarray(0, 256)).toString()) ?? [];
+  const own = token.startsWith("agreed.") ? Number(dot.split(":")[1]) : writtenMs * TICKS + Math.min(writtenTick, TICKS - 1);
+  return { holder: by, fence: kept === undefined ? own : Number(kept) };
+}
+
+/** Keeps the number below 2^53 until the year 2255. */
+const TICKS = 1_000;

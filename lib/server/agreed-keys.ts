@@ -1,0 +1,214 @@
+/** Connects a node to its agreed keys (lib/agree/keys), and keeps a node without etcd from serving them beside other nodes. */
+import { backupRows } from "../agree/keys/backup.ts";
+import { EtcdKv } from "../agree/keys/etcd-kv.ts";
+import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
+import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
+import { createAgreedRouter } from "../agree/keys/router.ts";
+import type { EtcdClient } from "../agree/client/client.ts";
+import { parseReport } from "../agree/member/report.ts";
+import type { Replica } from "../cluster/replica/replica.ts";
+import { DATABASES, databasePrefix } from "../core/data/reserved-keys.ts";
+import { ConcordError } from "../core/errors.ts";
+import type { Kv } from "../core/interface/kv.ts";
+import type { KeyRouter } from "../core/interface/remote.ts";
+import type { Clock, Log, StorageChange } from "../core/ports.ts";
+import { loadRestored, readAgreedFolder, savePrefixes, type AgreedFolder } from "./agreed-folder.ts";
+import type { Agreement } from "./agreement.ts";
+import { readMembersFile } from "./members-file.ts";
+import type { NodeOptions } from "./options.ts";
+
+export interface AgreedPlan extends AgreedFolder {
+  /** All prefixes known at the start. */
+  readonly prefixes: readonly string[];
+}
+
+export interface AgreedKeys {
+  /** Undefined without etcd. */
+  readonly router: KeyRouter | undefined;
+  /** The node serves agreed keys from its own store, so a second node would grant the same locks. */
+  readonly isAlone: boolean;
+  /** Resolves when the agreed keys of a restored backup are in the node's own store, if they belong there. */
+  readonly loaded: Promise<void>;
+  readonly backupRows: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
+  /** Reads the peers' last pings. Call it before serving clients, and on each tick. */
+  checkPeers(): void;
+  /** Fields for GET /status. */
+  about(): { readonly agreedPrefixes?: readonly PrefixView[] };
+  attention(): string[];
+  stop(): Promise<void>;
+}
+
+export interface AgreedKeysDeps {
+  readonly agreedPlan: AgreedPlan;
+  readonly agreement: Agreement | undefined;
+  readonly name: string;
+  readonly replica: Replica;
+  /** The node's own store, without routing. */
+  readonly kv: Kv;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly valueBytesMax: number;
+  /** Stops the node. */
+  readonly fail: (error: Error) => void;
+}
+
+const SYNC_EVERY_MS = 250;
+/** A prefix is normally pending for less than this while the nodes start. */
+const GRACE_MS = 5_000;
+/** Pings carry all prefixes. */
+const PREFIX_BYTES_MAX = 100;
+const ADD_AGREE = "start every node with --agree, which runs etcd (apt-get install etcd-server), or with --agree=URL of an existing etcd";
+
+/** Checks what can be checked before any file is created. `others`: the configured peers without this node. Rejects with `invalid`. */
+export async function planAgreedKeys(options: NodeOptions, others: readonly string[]): Promise<AgreedPlan> {
+  const { merge = [], folder, agree, mqtt } = options;
+  const inFolder = await readAgreedFolder(folder);
+  const given = merge.filter(({ policy }) => policy === "agreed").map(({ prefix }) => prefix);
+  const prefixes = [...new Set([...given, ...inFolder.stored, ...inFolder.restored])];
+  if (given.some((prefix) => Buffer.byteLength(prefix) > PREFIX_BYTES_MAX)) throw invalid(`an agreed prefix can have at most ${PREFIX_BYTES_MAX} bytes`);
+  const inner = merge.find(({ prefix, policy }) => policy !== "agreed" && isUnderAny(prefixes, prefix));
+  if (inner !== undefined) {
+    const outer = prefixes.find((prefix) => inner.prefix.startsWith(prefix));
+    throw invalid(`all keys under ${JSON.stringify(outer)} are agreed, and stay so: remove the rule ${inner.prefix}=${inner.policy}`);
+  }
+  if (agree !== undefined || prefixes.length === 0) return { ...inFolder, prefixes };
+  refuseIfInEtcd(inFolder);
+  const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
+  if (others.length === 0 && mqtt === undefined && !hasMet) return { ...inFolder, prefixes };
+  throw invalid(`keys under ${JSON.stringify(prefixes[0])} are agreed, which on several nodes needs etcd: ${ADD_AGREE}`);
+}
+
+function refuseIfInEtcd({ stored: [prefix] }: AgreedFolder): void {
+  if (prefix !== undefined) throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(prefix)} in etcd: ${ADD_AGREE}`);
+}
+
+export function createAgreedKeys(deps: AgreedKeysDeps, options: NodeOptions): AgreedKeys {
+  const { agreement } = deps;
+  return agreement?.client === undefined ? withoutEtcd(deps, options) : withEtcd(deps, options, agreement, agreement.client);
+}
+
+function withoutEtcd({ agreedPlan, replica, kv, clock, fail }: AgreedKeysDeps, { folder }: NodeOptions): AgreedKeys {
+  const load = async (): Promise<void> => {
+    refuseIfInEtcd(agreedPlan);
+    if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
+  };
+  let hasFailed = false;
+  return {
+    router: undefined,
+    isAlone: agreedPlan.prefixes.length > 0,
+    // The node is not fully built yet.
+    loaded: Promise.resolve().then(load),
+    backupRows: undefined,
+    // A prefix cannot become active without this node, so this only happens to a node that joins later.
+    checkPeers() {
+      for (const member of replica.membership.members()) {
+        const text = replica.reportOf(member);
+        const states = text === undefined ? undefined : parsePrefixReport(parseReport(text).prefixes)?.states;
+        const [prefix] = states?.find(([, state]) => state === "active") ?? [];
+        if (prefix === undefined || hasFailed) continue;
+        hasFailed = true;
+        fail(invalid(`${member.name} keeps the keys under ${JSON.stringify(prefix)} in etcd, and this node would not: ${ADD_AGREE}`));
+      }
+    },
+    about: () => ({}),
+    attention: () => [],
+    stop: async () => undefined,
+  };
+}
+
+function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreement: Agreement, client: EtcdClient): AgreedKeys {
+  const { agreedPlan, name: writer, kv, clock, log, valueBytesMax } = deps;
+  const about = { whyUnavailable: () => agreement.whyUnavailable(), majority: () => Math.max(1, agreement.view().needed) };
+  const etcd = new EtcdKv({ client, clock, writer, valueBytesMax, namespace: agree?.namespace, ...about });
+  const prefixes: Prefixes = new Prefixes({
+    backend: etcd.backend,
+    log,
+    initial: agreedPlan.prefixes,
+    async save(list) {
+      if (folder !== undefined) await savePrefixes(folder, list);
+      // A write that changes nothing resolves after all earlier ones.
+      await kv.write([{ key: "agreed", value: undefined, beside: true }]).catch(() => undefined);
+    },
+    holdsKeys: (prefix, counts) => holdsKeys(kv, prefix, counts),
+    prepare: agreedPlan.restored.length === 0 ? undefined : createRestorer(deps, folder!, etcd, () => prefixes.active),
+    peers: () => agreement.peers(),
+    publish: (report) => agreement.publish(report),
+  });
+  const pending = createPendingLog(prefixes, log);
+  let isStopped = false;
+  const round = async (): Promise<void> => {
+    // An outage of etcd is logged by the agreement, and reported to each request.
+    await prefixes.sync().then(pending.update, (error: unknown) => void (error instanceof ConcordError || deps.fail(error as Error)));
+    if (!isStopped) timer.refresh();
+  };
+  const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
+  return {
+    router: createAgreedRouter(etcd, prefixes, kv),
+    isAlone: false,
+    loaded: Promise.resolve(),
+    backupRows: () => backupRows(etcd.backend, prefixes.known),
+    checkPeers: () => prefixes.learnFromPeers(),
+    about: () => ({ agreedPrefixes: prefixes.view() }),
+    attention: pending.lasting,
+    async stop() {
+      isStopped = true;
+      clearTimeout(timer);
+      etcd.close();
+      await prefixes.idle();
+    },
+  };
+}
+
+function holdsKeys(kv: Kv, prefix: string, counts: (key: string) => boolean): boolean {
+  return Array.from({ length: DATABASES }, (_, database) => databasePrefix(database) + prefix).some((start) => {
+    for (let page = kv.list({ prefix: start, limit: 1 }); ; page = kv.list({ prefix: start, limit: 256, after: page.cursor })) {
+      if (page.entries.some(({ key }) => counts(key)) || page.waiting?.some(counts) === true) return true;
+      if (page.cursor === undefined) return false;
+    }
+  });
+}
+
+/**
+ * Loads a restored backup into etcd while its prefixes are still pending. A prefix that is already active has a newer history, in which a
+ * key of the backup may have been deleted. The returned function starts the work and reports whether it is finished.
+ */
+function createRestorer({ clock, log }: AgreedKeysDeps, folder: string, etcd: EtcdKv, active: () => readonly string[]): () => boolean {
+  let state: "idle" | "running" | "done" = "idle";
+  let lastProblem = "";
+  const load = async (): Promise<void> => {
+    let [loaded, skipped] = [0, 0];
+    await loadRestored(folder, clock, async (operation) => (isUnderAny(active(), operation.key) ? skipped++ : etcd.write([operation]).then(() => loaded++)));
+    if (loaded > 0) log.write("info", `loaded ${loaded} agreed keys from the restored backup into etcd`);
+    const advice = "to bring back those that are missing, run concord restore FILE --node=URL";
+    if (skipped > 0) log.write("warn", `${skipped} agreed keys of the restored backup were not loaded, because etcd is newer: ${advice}`);
+    state = "done";
+  };
+  const onFailure = ({ message }: Error): void => {
+    if (message !== lastProblem) log.write("warn", `could not load the agreed keys of the restored backup, and will try again: ${message}`);
+    [state, lastProblem] = ["idle", message];
+  };
+  return () => {
+    if (state === "done") return true;
+    if (state === "idle") load().catch(onFailure);
+    state = "running";
+    return false;
+  };
+}
+
+/** Logs each reason that keeps a prefix pending for longer than a normal start. */
+function createPendingLog(prefixes: Prefixes, log: Log): { readonly update: () => void; readonly lasting: () => string[] } {
+  let sinceMs: number | undefined;
+  let logged: string[] = [];
+  const update = (): void => {
+    const reasons = prefixes.known.filter((prefix) => prefixes.isPending(prefix)).map((prefix) => prefixes.obstacleOf(prefix).why);
+    sinceMs = reasons.length === 0 ? undefined : (sinceMs ?? performance.now());
+    const lasting = sinceMs !== undefined && performance.now() - sinceMs > GRACE_MS ? reasons : [];
+    for (const reason of lasting) if (!logged.includes(reason)) log.write("warn", reason);
+    logged = lasting;
+  };
+  return { update, lasting: () => logged };
+}
+
+function invalid(message: string): ConcordError {
+  return new ConcordError("invalid", message);
+}
