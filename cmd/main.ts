@@ -23,6 +23,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   export: ["writes keys and their values to one file", async () => (await import("./commands/files/export.ts")).exportCommand],
   import: ["loads keys from a file or from Redis", async () => (await import("./commands/files/import.ts")).importCommand],
   increment: ["adds to a number", async () => (await import("./commands/increment.ts")).increment],
+  lock: ["runs a command while holding a lock", async () => (await import("./commands/lock.ts")).lock],
   conflicts: ["lists the keys that hold several values", async () => (await import("./commands/conflicts.ts")).conflicts],
   resolve: ["replaces a key's conflicting values with one", async () => (await import("./commands/conflicts.ts")).resolve],
   why: ["explains which value a key shows", async () => (await import("./commands/why.ts")).why],

@@ -19,6 +19,10 @@ export const EXIT = {
   refused: 3,
   /** The node's storage failed or cannot be opened. */
   storage: 4,
+  /** `lock` did not get the lock in time (EX_TEMPFAIL). */
+  lockBusy: 75,
+  /** `lock` lost the lock while its command ran. */
+  lockLost: 76,
   /** Interrupted before the work was finished (128 + SIGINT). */
   interrupted: 130,
   /** A bug in this program (EX_SOFTWARE in sysexits.h). */

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { ClientError } from "../../lib/client/sdk/error.ts";
-import type { Lock } from "../../lib/client/sdk/lock.ts";
+import type { Lock } from "../../lib/client/sdk/types.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
 import { createCommand, type Command, type Terminal } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";

@@ -67,7 +67,7 @@ export async function loadRestored(folder: string, clock: Clock, write: (operati
 async function* restoredRows(folder: string): AsyncGenerator<readonly StorageChange[], void, void> {
   const path = join(folder, RESTORED_AGREED_FILE);
   try {
-    for await (const { agreed } of piecesIn(createReadStream(path))) yield agreed;
+    for await (const { agreed = [] } of piecesIn(createReadStream(path))) yield agreed;
   } catch (error) {
     throw new ConcordError("damaged", `${path} cannot be read (${(error as Error).message}): restore the backup again`);
   }

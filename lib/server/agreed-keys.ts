@@ -5,6 +5,7 @@ import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
 import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
 import { createAgreedRouter } from "../agree/keys/router.ts";
 import type { EtcdClient } from "../agree/client/client.ts";
+import { findProgram } from "../agree/member/program.ts";
 import { parseReport } from "../agree/member/report.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { DATABASES, databasePrefix } from "../core/data/reserved-keys.ts";
@@ -27,15 +28,15 @@ export interface AgreedKeys {
   readonly router: KeyRouter | undefined;
   /** The node serves agreed keys from its own store, so a second node would grant the same locks. */
   readonly isAlone: boolean;
-  /** Resolves when the agreed keys of a restored backup are in the node's own store, if they belong there. */
-  readonly loaded: Promise<void>;
+  /** Call before serving requests. Without etcd, it loads the agreed keys of a restored backup. `opened`: clients are served from then on. */
+  start(opened: Promise<void>): Promise<void>;
   readonly backupRows: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
-  /** Reads the peers' last pings. Call it before serving clients, and on each tick. */
+  /** Reads the peers' last pings. Call it on each tick. */
   checkPeers(): void;
   /** Fields for GET /status. */
   about(): { readonly agreedPrefixes?: readonly PrefixView[] };
   attention(): string[];
-  stop(): Promise<void>;
+  stop(): void;
 }
 
 export interface AgreedKeysDeps {
@@ -59,8 +60,8 @@ const GRACE_MS = 5_000;
 const PREFIX_BYTES_MAX = 100;
 const ADD_AGREE = "start every node with --agree, which runs etcd (apt-get install etcd-server), or with --agree=URL of an existing etcd";
 
-/** Checks what can be checked before any file is created. `others`: the configured peers without this node. Rejects with `invalid`. */
-export async function planAgreedKeys(options: NodeOptions, others: readonly string[]): Promise<AgreedPlan> {
+/** Checks what can be checked before any file is created. Rejects with `invalid`. */
+export async function planAgreedKeys(options: NodeOptions, peers: readonly string[], address: string): Promise<AgreedPlan> {
   const { merge = [], folder, agree, mqtt } = options;
   const inFolder = await readAgreedFolder(folder);
   const given = merge.filter(({ policy }) => policy === "agreed").map(({ prefix }) => prefix);
@@ -71,15 +72,14 @@ export async function planAgreedKeys(options: NodeOptions, others: readonly stri
     const outer = prefixes.find((prefix) => inner.prefix.startsWith(prefix));
     throw invalid(`all keys under ${JSON.stringify(outer)} are agreed, and stay so: remove the rule ${inner.prefix}=${inner.policy}`);
   }
-  if (agree !== undefined || prefixes.length === 0) return { ...inFolder, prefixes };
-  refuseIfInEtcd(inFolder);
+  const hasEtcd = agree !== undefined && ((agree.endpoints ?? agree.program) !== undefined || findProgram("etcd") !== undefined);
+  if (hasEtcd || prefixes.length === 0) return { ...inFolder, prefixes };
+  const [stored] = inFolder.stored;
+  if (stored !== undefined) throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(stored)} in etcd: ${ADD_AGREE}`);
   const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
-  if (others.length === 0 && mqtt === undefined && !hasMet) return { ...inFolder, prefixes };
+  // With --agree, the message about the missing program is more precise.
+  if (agree !== undefined || (peers.every((peer) => peer === address) && mqtt === undefined && !hasMet)) return { ...inFolder, prefixes };
   throw invalid(`keys under ${JSON.stringify(prefixes[0])} are agreed, which on several nodes needs etcd: ${ADD_AGREE}`);
-}
-
-function refuseIfInEtcd({ stored: [prefix] }: AgreedFolder): void {
-  if (prefix !== undefined) throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(prefix)} in etcd: ${ADD_AGREE}`);
 }
 
 export function createAgreedKeys(deps: AgreedKeysDeps, options: NodeOptions): AgreedKeys {
@@ -87,32 +87,31 @@ export function createAgreedKeys(deps: AgreedKeysDeps, options: NodeOptions): Ag
   return agreement?.client === undefined ? withoutEtcd(deps, options) : withEtcd(deps, options, agreement, agreement.client);
 }
 
-function withoutEtcd({ agreedPlan, replica, kv, clock, fail }: AgreedKeysDeps, { folder }: NodeOptions): AgreedKeys {
-  const load = async (): Promise<void> => {
-    refuseIfInEtcd(agreedPlan);
-    if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
-  };
+function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: AgreedKeysDeps, { folder }: NodeOptions): AgreedKeys {
   let hasFailed = false;
+  // A prefix cannot become active without its members, so this only stops a node that joins later or has lost its folder.
+  const checkPeers = (): void => {
+    for (const member of replica.membership.members()) {
+      const text = replica.reportOf(member);
+      const states = text === undefined ? undefined : parsePrefixReport(parseReport(text).prefixes)?.states;
+      const [prefix] = states?.find(([, state]) => state === "active") ?? [];
+      if (prefix === undefined || hasFailed) continue;
+      hasFailed = true;
+      fail(invalid(`${member.name} keeps the keys under ${JSON.stringify(prefix)} in etcd, and this node would not: ${ADD_AGREE}`));
+    }
+  };
   return {
     router: undefined,
-    isAlone: agreedPlan.prefixes.length > 0,
-    // The node is not fully built yet.
-    loaded: Promise.resolve().then(load),
-    backupRows: undefined,
-    // A prefix cannot become active without this node, so this only happens to a node that joins later.
-    checkPeers() {
-      for (const member of replica.membership.members()) {
-        const text = replica.reportOf(member);
-        const states = text === undefined ? undefined : parsePrefixReport(parseReport(text).prefixes)?.states;
-        const [prefix] = states?.find(([, state]) => state === "active") ?? [];
-        if (prefix === undefined || hasFailed) continue;
-        hasFailed = true;
-        fail(invalid(`${member.name} keeps the keys under ${JSON.stringify(prefix)} in etcd, and this node would not: ${ADD_AGREE}`));
-      }
+    isAlone: agreement !== undefined || agreedPlan.prefixes.length > 0,
+    async start(opened) {
+      void opened.then(checkPeers);
+      if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
     },
+    backupRows: undefined,
+    checkPeers,
     about: () => ({}),
     attention: () => [],
-    stop: async () => undefined,
+    stop: () => undefined,
   };
 }
 
@@ -145,16 +144,15 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   return {
     router: createAgreedRouter(etcd, prefixes, kv),
     isAlone: false,
-    loaded: Promise.resolve(),
+    start: async (opened) => void opened.then(() => prefixes.learnFromPeers()),
     backupRows: () => backupRows(etcd.backend, prefixes.known),
     checkPeers: () => prefixes.learnFromPeers(),
     about: () => ({ agreedPrefixes: prefixes.view() }),
     attention: pending.lasting,
-    async stop() {
+    stop() {
       isStopped = true;
       clearTimeout(timer);
       etcd.close();
-      await prefixes.idle();
     },
   };
 }

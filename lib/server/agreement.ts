@@ -56,7 +56,7 @@ export type OpenBackend = (node: Pick<HostNode, "address" | "keys" | "log">) => 
 
 /** The inbox of a lone node without etcd: a second node would grant the same locks. */
 export const REFUSING_INBOX: PeerInbox = {
-  stopped: new Error("this node runs with --agree but without etcd, so it accepts no members: install etcd there and restart it"),
+  stopped: new Error("this node keeps agreed keys without etcd, so it accepts no members: install etcd there and restart it with --agree"),
   backlog: { isFull: false },
   receive: (_from, _message, reply) => reply(undefined),
 };

@@ -92,11 +92,6 @@ export class Prefixes {
     return this.#next;
   }
 
-  /** Resolves when no round is running. */
-  idle(): Promise<void> {
-    return this.#running;
-  }
-
   #learn(prefixes: readonly string[]): void {
     const added = prefixes.filter((prefix) => !this.#known.includes(prefix));
     if (added.length > 0) this.#known = [...new Set([...this.#known, ...added])];

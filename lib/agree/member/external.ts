@@ -6,6 +6,7 @@ import type { AgreementView } from "../../core/interface/status.ts";
 import { readTextFile } from "../../net/auth/secret-file.ts";
 import { EtcdClient, type EtcdMember, type EtcdStatus } from "../client/client.ts";
 import { isEtcdError } from "../client/error.ts";
+import { DEFAULT_NAMESPACE } from "../keys/record.ts";
 import type { Backend, Nodes } from "./backend.ts";
 import type { AgreeOptions } from "./options.ts";
 import { versionProblem } from "./program.ts";
@@ -23,7 +24,7 @@ export async function openExternal(options: AgreeOptions): Promise<Backend> {
     tls: readTls(options),
     credentials: loginFile === undefined ? undefined : readLogin(loginFile),
   });
-  const external = new External(client);
+  const external = new External(client, options.namespace ?? DEFAULT_NAMESPACE);
   const problem = await external.check();
   if (problem === undefined) return external;
   await client.close();
@@ -32,11 +33,13 @@ export async function openExternal(options: AgreeOptions): Promise<Backend> {
 
 class External implements Backend {
   readonly client: EtcdClient;
+  readonly #namespace: string;
   #status: EtcdStatus | undefined;
   #members: readonly EtcdMember[] = [];
   #why: string | undefined;
 
-  constructor(client: EtcdClient) {
+  constructor(client: EtcdClient, namespace: string) {
+    this.#namespace = namespace;
     this.client = client;
   }
 
@@ -45,7 +48,7 @@ class External implements Backend {
     try {
       this.#status = await this.client.status(CALL);
       // A linearizable read finds an address that has a majority, and needs a login if etcd has users.
-      await this.client.range({ key: "concord/", countOnly: true }, CALL);
+      await this.client.range({ key: this.#namespace, countOnly: true }, CALL);
       this.#members = (await this.client.memberList(CALL)).members;
       this.#why = undefined;
     } catch (error) {

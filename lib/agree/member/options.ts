@@ -12,6 +12,8 @@ export interface AgreeOptions {
   readonly keyFile?: string | undefined;
   /** A file with one line, USER:PASSWORD, for `endpoints`. */
   readonly loginFile?: string | undefined;
+  /** For `endpoints`: the start of all keys that Concord stores there; `concord/` by default. Use the same on all nodes. */
+  readonly namespace?: string | undefined;
   /** The etcd program. By default `etcd` is looked up on PATH. */
   readonly program?: string | undefined;
   /** The interface on which the members talk to each other. By default the one for peers. */
@@ -32,6 +34,8 @@ const QUOTA_BYTES_MIN = 1024 * 1024;
 /** Throws `invalid`. */
 export function checkAgreeOptions(options: AgreeOptions, insecure = false): void {
   const { endpoints, caFile, certFile, keyFile, loginFile, program, hostname, port, electionMs, quotaBytes, recover } = options;
+  if (options.namespace !== undefined && (endpoints === undefined || !/^[\w./-]{1,63}\/$/.test(options.namespace)))
+    throw invalid("--agree-namespace needs --agree=URL, and up to 64 letters, digits or any of _./- that end with a slash, such as shop/");
   if (endpoints === undefined) {
     if ((caFile ?? certFile ?? keyFile ?? loginFile) !== undefined)
       throw invalid("TLS files and a login for etcd apply only to an existing cluster: write --agree=https://HOST:2379");

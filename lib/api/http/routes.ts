@@ -109,6 +109,8 @@ export const ROUTES: readonly Route[] = [
   { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
   { method: "GET",    path: "/v1/conflicts",          who: "reader", waits: true, operation: "conflicts" },
   { method: "GET",    path: "/v1/why/{key}",          who: "reader", waits: true, operation: "why" },
+  { method: "PUT",    path: "/v1/locks/{key}",        who: "writer", waits: true, operation: "lock" },
+  { method: "DELETE", path: "/v1/locks/{key}",        who: "writer", waits: true, operation: "unlock" },
   { method: "GET",    path: "/v1/watch",              who: "reader", waits: true, endless: true, operation: "watch" },
   { method: "GET",    path: "/v1/events",             who: "reader", endless: true, operation: "events" },
   { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, exposesNoData: true, operation: "cluster" },

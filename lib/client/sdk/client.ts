@@ -136,6 +136,8 @@ export interface Client {
   request(method: string, path: string, body?: string | Uint8Array, headers?: Record<string, string>): Promise<Answer>;
   /** Sends a GET request and streams the response body, which may be of any size. */
   stream(path: string): AsyncIterable<Uint8Array>;
+  /** The same as `store.lock`. It rejects with a `ClientError`. */
+  lock: Connection["lock"];
   status(): Promise<NodeReport>;
   /** Makes the node repair from this peer now. A long repair continues in the background; poll `status()` for its result. */
   repair(peer: string, options?: RepairOptions): Promise<RepairReceipt | RepairUnderWay>;
@@ -173,6 +175,7 @@ export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT
   return {
     node: nodes.addresses[0]!,
     store,
+    lock: (name, options) => store.lock(name, options),
     read,
     async getText(key) {
       const found = await read(key);

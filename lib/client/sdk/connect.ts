@@ -34,6 +34,8 @@ export type {
   ListOptions,
   LiveWatch,
   LiveWatchOptions,
+  Lock,
+  LockOptions,
   ManyCalls,
   Mirror,
   MirrorOptions,

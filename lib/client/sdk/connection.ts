@@ -1,6 +1,7 @@
 /** Assembles all client methods into the object that `connect` returns. */
 import { createCalls } from "./calls.ts";
 import { createConflictCalls, showingFirstValue } from "./conflicts.ts";
+import { createLock } from "./lock.ts";
 import { createMirror } from "./mirror.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
 import { createPartCalls } from "./parts.ts";
@@ -17,6 +18,7 @@ export function createConnection(nodes: Nodes): Connection {
     ...createConflictCalls(nodes, calls),
     watch: createWatch(nodes),
     mirror: createMirror(nodes, calls),
+    lock: createLock(nodes),
     status: ({ signal } = {}) => statusOf(nodes, signal),
     session(state) {
       const memory = createSessionMemory(state);

@@ -12,6 +12,8 @@ export type ClientErrorCode =
   | "not-a-node"
   /** Rejected for a reason that this client has no code for. The message contains the node's explanation. */
   | "refused"
+  /** The reason in the signal of a lock that has expired or was removed. */
+  | "lock-lost"
   /** The remaining codes are the problem types of the HTTP API. */
   | "invalid"
   | "no-token"

@@ -4,6 +4,7 @@
  * A schema maps keys to value types: `connect<{ config: Config; [user: `user/${string}`]: User }>(…)`. It exists only at compile time;
  * stored values are not validated against it.
  */
+import type { ClientError } from "./error.ts";
 import type { Fetch } from "./exchange.ts";
 
 export interface ConnectOptions {
@@ -441,6 +442,11 @@ export interface Connection<S = Record<string, unknown>> extends Calls<S>, ManyC
   /** Returns a local map of the keys with a prefix, which updates itself. Await its `ready` before reading it. */
   mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K>;
   mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>>;
+  /**
+   * Waits for the lock, and renews it until it is released. On a cluster the name must be under an agreed prefix. Rejects with
+   * `condition-failed` if another client still holds it after `waitMs`.
+   */
+  lock(name: string, options?: LockOptions): Promise<Lock>;
   /** Returns the state of the responding node and its view of its peers. */
   status(options?: CallOptions): Promise<NodeState>;
   /**
@@ -450,6 +456,26 @@ export interface Connection<S = Record<string, unknown>> extends Calls<S>, ManyC
    * does not cover `list` and `watch`.
    */
   session(state?: SessionState): Session<S>;
+}
+
+export interface LockOptions {
+  /** How long the lock outlives a holder that has stopped renewing it. Default: 10,000. */
+  readonly ttlMs?: number | undefined;
+  /** How long to wait while another client holds the lock; 0 tries once. Default: no limit. */
+  readonly waitMs?: number | undefined;
+  /** Stops waiting. It has no effect once the lock is held. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called after each attempt that did not get the lock. */
+  readonly onWait?: ((why: ClientError) => void) | undefined;
+}
+
+export interface Lock {
+  /** Greater for each later holder. Send it to the resource, and let that reject numbers below the greatest it has seen. */
+  readonly fence: number;
+  /** Aborted when the lock is lost, with a ClientError whose code is `lock-lost`. */
+  readonly signal: AbortSignal;
+  /** Stops the renewal and frees the lock. Resolves with false if it had been lost. If no node answers, the lock expires by itself. */
+  release(): Promise<boolean>;
 }
 
 export interface Session<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S> {

@@ -19,6 +19,7 @@ export interface MaintenanceDeps {
   readonly stopping: AbortSignal;
   readonly node: () => Node;
   readonly clusterRows?: BackupOptions["clusterRows"];
+  readonly agreedRows?: BackupOptions["agreedRows"];
 }
 
 export interface NodeMaintenance extends Maintenance {

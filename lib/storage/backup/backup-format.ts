@@ -8,6 +8,7 @@
  * - rows: key length (2 bytes), value length plus one (4 bytes; 0 removes the key), key, value. A later row replaces an earlier one with
  *   the same key.
  * - packed: the same, deflated.
+ * - agreed: like rows, for the keys that etcd holds (lib/agree/keys/backup.ts). They are not part of the storage.
  * - end: JSON with the number of rows.
  * - failed: JSON with the reason why the node gave up. Such a backup is unusable.
  *
@@ -28,7 +29,7 @@ const ROW_HEAD_BYTES = 2 + 4;
 /** Enough for the largest row plus the rows before it. */
 const PIECE_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 
-const KINDS = ["about", "rows", "packed", "end", "failed"] as const;
+const KINDS = ["about", "rows", "packed", "end", "failed", "agreed"] as const;
 type Kind = (typeof KINDS)[number];
 
 export interface About {
@@ -64,6 +65,10 @@ export class PieceWriter {
     return packed.length < plain.length ? this.#piece("packed", packed) : this.#piece("rows", plain);
   }
 
+  agreed(rows: readonly StorageChange[]): Buffer {
+    return this.#piece("agreed", encodeRows(rows));
+  }
+
   end(): Buffer {
     return this.#piece("end", Buffer.from(JSON.stringify({ rows: this.#rows })));
   }
@@ -91,6 +96,7 @@ export interface Piece {
   /** Set only in the first piece. */
   readonly about: About | undefined;
   readonly rows: readonly StorageChange[];
+  readonly agreed?: readonly StorageChange[];
 }
 
 /**
@@ -119,6 +125,10 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
     }
     if (kind === "about") {
       yield { bytes: Buffer.concat([line, piece]), about: aboutIn(content), rows: [] };
+      continue;
+    }
+    if (kind === "agreed") {
+      yield { bytes: piece, about: undefined, rows: [], agreed: decodeRows(content) };
       continue;
     }
     const rows = decodeRows(kind === "packed" ? inflate(content) : content);

@@ -21,6 +21,8 @@ export interface BackupOptions {
   readonly heal: () => Promise<void>;
   /** Set on a partitioned node: the rows of all partitions, which replace those of `storage`. */
   readonly clusterRows?: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
+  /** Set on a node that keeps agreed keys in etcd. */
+  readonly agreedRows?: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
 }
 
 /** The number of repair attempts before the backup fails. */
@@ -32,6 +34,11 @@ export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, 
   const writer = new PieceWriter();
   const format = clusterRows === undefined ? STORAGE_FORMAT : PARTITIONED_FORMAT;
   yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format });
+  // First, because etcd keeps a revision only for a while.
+  for await (const rows of options.agreedRows?.() ?? []) {
+    stopping.throwIfAborted();
+    yield writer.agreed(rows);
+  }
   if (clusterRows === undefined) yield* ownPieces(options, writer);
   for await (const rows of clusterRows?.() ?? []) {
     stopping.throwIfAborted();

@@ -12,13 +12,13 @@ import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
-import { piecesIn, type About, type Piece } from "./backup-format.ts";
+import { piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
 import { MARKER_FILE, markPartitioned, PARTITIONED_FORMAT } from "../folder.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
-import { fileError } from "../atomic-file.ts";
+import { fileError, writeWholeFile } from "../atomic-file.ts";
 
 export interface RestoreOptions {
   readonly file: string;
@@ -43,6 +43,9 @@ export interface Restored extends About {
 /** Hidden, so that a folder with nothing else in it counts as empty. */
 const UNFINISHED = ".concord-restore";
 
+/** A backup with only the agreed keys. The node loads them when it starts, and then removes the file. */
+export const RESTORED_AGREED_FILE = "concord-agreed.backup";
+
 /** Rows per LMDB transaction. */
 const BATCH_ROWS = 16_384;
 const BATCH_BYTES = 8 * 1024 * 1024;
@@ -54,7 +57,7 @@ const RESERVE_BYTES = 32 * 1024 * 1024;
 /** Rejects with ConcordError, and then leaves the folder unchanged. */
 export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
   const wasThere = await checkEmpty(folder);
-  const { bytes, ...restored } = await checkBackup(file, stopping, share);
+  const { bytes, hasAgreed, ...restored } = await checkBackup(file, stopping, share);
   const isPartitioned = restored.format === PARTITIONED_FORMAT;
   if (share !== undefined && !isPartitioned)
     throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
@@ -64,7 +67,8 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
     await writeRows(piecesOf(file, stopping, share), unfinished);
     if (isPartitioned) await markPartitioned(unfinished, true);
-    await moveInto(folder, unfinished);
+    if (hasAgreed) await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
+    await moveInto(folder, unfinished, hasAgreed);
     return restored;
   } catch (error) {
     await rm(wasThere ? unfinished : folder, { recursive: true, force: true });
@@ -73,11 +77,12 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
 }
 
 /** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
-export async function checkBackup(file: string, stopping: AbortSignal, share?: Share): Promise<Restored & { readonly bytes: number }> {
+export async function checkBackup(file: string, stopping: AbortSignal, share?: Share): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean }> {
   let about: About | undefined;
-  let [rows, bytes] = [0, 0];
+  let [rows, bytes, hasAgreed] = [0, 0, false];
   for await (const piece of piecesOf(file, stopping, share)) {
     about ??= piece.about;
+    hasAgreed ||= piece.agreed !== undefined;
     rows += piece.rows.length;
     for (const { key, value } of piece.rows) bytes += key.length + (value?.length ?? 0);
   }
@@ -86,7 +91,7 @@ export async function checkBackup(file: string, stopping: AbortSignal, share?: S
       "newer-format",
       `${file} was made by a newer Concord (storage format ${about!.format}): restore it with that version`,
     );
-  return { ...about!, rows, bytes };
+  return { ...about!, rows, bytes, hasAgreed };
 }
 
 /** Resolves with whether the folder exists. */
@@ -98,9 +103,9 @@ async function checkEmpty(folder: string): Promise<boolean> {
   });
   const existing = names.find((name) => name !== UNFINISHED && name !== "lost+found");
   // A restore that was killed near its end may have moved the data file already. That file can be discarded.
-  if (existing !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && existing === DATA_FILE))
+  if (existing !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && [DATA_FILE, RESTORED_AGREED_FILE].includes(existing)))
     throw new ConcordError("invalid", `${folder} holds ${existing}: name a new folder, or an empty one`);
-  for (const name of [DATA_FILE, UNFINISHED]) await rm(join(folder, name), { recursive: true, force: true });
+  for (const name of [DATA_FILE, RESTORED_AGREED_FILE, UNFINISHED]) await rm(join(folder, name), { recursive: true, force: true });
   return true;
 }
 
@@ -153,10 +158,19 @@ async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<
   }
 }
 
+async function* agreedPart(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer, void, void> {
+  const writer = new PieceWriter();
+  for await (const { about, agreed } of pieces) {
+    if (about !== undefined) yield writer.about(about);
+    if (agreed !== undefined) yield writer.agreed(agreed);
+  }
+  yield writer.end();
+}
+
 /** The marker file is moved last. */
-async function moveInto(folder: string, unfinished: string): Promise<void> {
+async function moveInto(folder: string, unfinished: string, hasAgreed: boolean): Promise<void> {
   await syncFile(join(unfinished, DATA_FILE));
-  for (const name of [DATA_FILE, MARKER_FILE]) {
+  for (const name of [DATA_FILE, ...(hasAgreed ? [RESTORED_AGREED_FILE] : []), MARKER_FILE]) {
     await rename(join(unfinished, name), join(folder, name));
     await syncFolder(folder);
   }

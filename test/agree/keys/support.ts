@@ -18,25 +18,21 @@ export interface LossyProxy {
   readonly url: string;
   /** Breaks the connection of the next request whose path starts like this, before or after the server has handled it. */
   loseNext(path: string, what: "request" | "answer"): void;
-  /** Holds back the next answer for such a path. Resolves with a function that lets it pass. */
-  holdNext(path: string): Promise<() => void>;
   /** Breaks all connections, also new ones. */
   cut(): void;
   heal(): void;
 }
 
 export async function startLossyProxy(t: ExecutionContext, target: string): Promise<LossyProxy> {
-  let next: { path: string; what: "request" | "answer" | ((pass: () => void) => void) } | undefined;
+  let next: { path: string; what: "request" | "answer" } | undefined;
   let isCut = false;
   const server = createServer((request, response) => {
     const what = next !== undefined && request.url!.startsWith(next.path) ? next.what : undefined;
     if (what !== undefined) next = undefined;
     if (isCut || what === "request") return void response.destroy();
     const forwarded = send(target + request.url!, { method: request.method!, headers: request.headers }, (answer) => {
-      const pass = (): void => void answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
       if (what === "answer") response.destroy();
-      else if (what === undefined) pass();
-      else what(pass);
+      else answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
     });
     forwarded.on("error", () => response.destroy());
     response.on("close", () => response.writableEnded || forwarded.destroy());
@@ -47,7 +43,6 @@ export async function startLossyProxy(t: ExecutionContext, target: string): Prom
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     loseNext: (path, what) => void (next = { path, what }),
-    holdNext: (path) => new Promise((what) => (next = { path, what })),
     cut: () => ((isCut = true), server.closeAllConnections()),
     heal: () => void (isCut = false),
   };

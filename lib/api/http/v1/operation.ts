@@ -28,7 +28,7 @@ export interface OperationDeps {
 
 /** Reads and changes the member list. Methods throw or reject with ConcordError. */
 export interface MemberAdmin {
-  list(): object;
+  list(): { readonly members: readonly object[] };
   /** Without a name, this node leaves. Resolves with false while leaving is still in progress. */
   leave(name: string | undefined): Promise<boolean>;
   forget(name: string): void;

@@ -10,6 +10,7 @@ import { createEvents } from "./events.ts";
 import { createExport } from "./bulk/export.ts";
 import { createImport } from "./bulk/import.ts";
 import { createIncrement } from "./increment.ts";
+import { createLocks } from "./locks.ts";
 import { createList } from "./list.ts";
 import { describeApi, type DescribedRoute, type OpenApi } from "./openapi/openapi.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -36,6 +37,8 @@ export type OperationName =
   | "import"
   | "conflicts"
   | "why"
+  | "lock"
+  | "unlock"
   | "watch"
   | "events"
   | "cluster"
@@ -78,6 +81,7 @@ export function createOperations(deps: OperationDeps, { routes, version, needsTo
     import: createImport(deps),
     conflicts: createConflicts(deps),
     why: createWhy(deps),
+    ...createLocks(deps),
     watch: createWatch(deps),
     events: createEvents(deps),
     cluster: createClusterView(deps),

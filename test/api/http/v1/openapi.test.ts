@@ -33,6 +33,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/kv/{key}/increment",
     "/v1/conflicts",
     "/v1/why/{key}",
+    "/v1/locks/{key}",
     "/v1/watch",
     "/v1/events",
     "/v1/cluster",

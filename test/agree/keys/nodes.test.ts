@@ -1,0 +1,141 @@
+import { randomUUID } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import test, { type ExecutionContext } from "ava";
+
+import { restoreInto } from "../../../cmd/commands/restore-into.ts";
+import { createClient } from "../../../lib/client/sdk/client.ts";
+import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
+import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
+import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
+import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
+import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
+
+let etcd: TestEtcd;
+test.before(async () => void (etcd = await startEtcd()));
+test.after.always(() => etcd.stop());
+
+const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
+const freshEtcd = (): Partial<ServeOptions> => ({ agree: { endpoints: [etcd.url], namespace: `${randomUUID()}/` } });
+
+function folderFor(t: ExecutionContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "concord-agreed-"));
+  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+async function call(node: RunningNode, method: string, path: string, body?: string): Promise<{ status: number; text: string }> {
+  const response = await fetch(node.url + path, { method, body: body ?? null, headers: { "content-type": "application/json" } });
+  return { status: response.status, text: await response.text() };
+}
+
+const textAt = async (node: RunningNode, key: string): Promise<string> => (await call(node, "GET", `/v1/kv/${key}`)).text;
+
+function untilActive(t: ExecutionContext, nodes: readonly RunningNode[]): Promise<void> {
+  const isActive = async (node: RunningNode) => (await call(node, "GET", "/status")).text.includes('{"prefix":"lock:","state":"active"}');
+  return until(t, "the prefix is active", async () => (await Promise.all(nodes.map(isActive))).every(Boolean), nodes);
+}
+
+test.serial("races between nodes have one winner through every interface, and no node stores the keys itself", async (t) => {
+  const nodes = await startCluster(t, 3, { ...freshEtcd(), merge });
+  await untilActive(t, nodes);
+  const race = async (attempt: (node: RunningNode) => Promise<string | number>) => (await Promise.all(nodes.map(attempt))).map(String).sort();
+  t.deepEqual(await race((node) => node.command("SET lock:a me NX PX 600000")), ["(nil)", "(nil)", "OK"]);
+  t.deepEqual(await race((node) => node.command("INCR lock:n")), ["(integer) 1", "(integer) 2", "(integer) 3"]);
+  t.deepEqual(await race(async (node) => (await call(node, "POST", "/key", '{"key":"lock:k","value":"v"}')).status), ["201", "409", "409"]);
+  await call(nodes[0]!, "POST", "/replicate", '{"lock:n":99,"plain":1}');
+  t.is(await textAt(nodes[1]!, "lock:n"), "3");
+  for (const key of ["lock:n", inDatabase(2, "lock:n")]) t.throws(() => nodes[0]!.kv.get(key), { code: "elsewhere" });
+  for (const node of nodes) t.deepEqual(node.kv.list({ prefix: "lock:", limit: 9 }).entries, []);
+});
+
+test.serial("a node without the rule learns the prefix, remembers it, and does not start without --agree again", async (t) => {
+  const [shared, folder] = [freshEtcd(), folderFor(t)];
+  const first = await startTestNode(t, { ...shared, merge });
+  await untilActive(t, [first]);
+  await call(first, "PUT", "/v1/kv/lock:a", "1");
+  const second = await startTestNode(t, { ...shared, folder, join: [first.address] });
+  await untilActive(t, [first, second]);
+  t.is(await textAt(second, "lock:a"), "1");
+  await second.stop();
+  await t.throwsAsync(startTestNode(t, { folder }), { code: "invalid", message: /keeps the keys under "lock:" in etcd: .*--agree/ });
+  const third = await startTestNode(t, { join: [first.address] });
+  let failure: Error | undefined;
+  void third.failed.then((error) => (failure = error));
+  await until(t, "a newcomer without --agree stops", () => failure, [first, third]);
+  t.regex(failure!.message, /"lock:" in etcd, and this node would not/);
+});
+
+test.serial("existing keys keep a prefix pending until they are exported and deleted, and can then be imported", async (t) => {
+  const folder = folderFor(t);
+  const before = await startTestNode(t, { folder });
+  await call(before, "PUT", "/v1/kv/lock:old", "7");
+  await before.stop();
+  const node = await startTestNode(t, { ...freshEtcd(), folder, merge });
+  for (const refused of [await call(node, "GET", "/v1/kv/lock:old"), await call(node, "PUT", "/v1/kv/lock:new", "1")]) {
+    t.is(refused.status, 503);
+    t.regex(refused.text, /is pending, because ordinary keys .*concord export/);
+  }
+  const exported = (await call(node, "GET", "/v1/export?prefix=lock:")).text;
+  t.like(JSON.parse((await call(node, "DELETE", "/v1/kv?prefix=lock:")).text), { deleted: 1 });
+  await untilActive(t, [node]);
+  t.like(JSON.parse((await call(node, "POST", "/v1/import", exported)).text), { new: 1 });
+  t.is(await textAt(node, "lock:old"), "7");
+});
+
+test.serial("a prefix stays pending while a member runs without --agree", async (t) => {
+  const plain = await startTestNode(t, { name: "plain" });
+  const node = await startTestNode(t, { ...freshEtcd(), merge, peers: [plain.address] });
+  const isExplained = async () => /confirmed by plain/.test((await call(node, "PUT", "/v1/kv/lock:a", "1")).text);
+  await until(t, "the refusal names the member", isExplained, [plain, node]);
+  t.is((await call(node, "PUT", "/v1/kv/other", "1")).status, 200);
+});
+
+test.serial("without etcd a lone node serves agreed keys and refuses members, and a node with peers does not start", async (t) => {
+  const lone = await startTestNode(t, { merge });
+  t.is(await lone.command("SET lock:a me NX"), "OK");
+  const joiner = await startTestNode(t, { join: [lone.address] });
+  await until(t, "the joiner is refused", () => joiner.kv.status().peers[0]?.status === "dead", [lone, joiner]);
+  t.deepEqual([lone.kv.status().peers, joiner.kv.get("lock:a")], [[], undefined]);
+  const peers = [`http://localhost:${(await freePorts(1))[0]}`];
+  await t.throwsAsync(startTestNode(t, { merge, peers }), { code: "invalid", message: /needs etcd: start every node with --agree/ });
+  const nested = [...merge, { prefix: "lock:set:", policy: "union" }] as const;
+  await t.throwsAsync(startTestNode(t, { merge: nested }), { message: /remove the rule lock:set:=union/ });
+});
+
+test.serial("a backup brings agreed keys back into a new etcd, a lone node or a running cluster, but never over a newer history", async (t) => {
+  const [shared, home, stopping] = [freshEtcd(), folderFor(t), new AbortController().signal];
+  const source = await startTestNode(t, { ...shared, merge });
+  await untilActive(t, [source]);
+  for (const line of ["SET lock:a 1 EX 6000", "SET lock:b 2", "SET plain 3"]) await source.command(line);
+  await source.keys.write([{ key: inDatabase(2, "lock:c"), value: Buffer.from("4") }]);
+  const file = join(home, "backup");
+  writeFileSync(file, Buffer.from(await (await fetch(`${source.url}/backup`)).arrayBuffer()));
+  await source.command("DEL lock:b");
+  const restored = async (options: Partial<ServeOptions>) => {
+    const folder = join(home, randomUUID());
+    await restoreBackup({ file, folder, stopping });
+    return startTestNode(t, { ...options, folder });
+  };
+
+  for (const options of [freshEtcd(), {}]) {
+    const node = await restored(options);
+    if ("agree" in options) await untilActive(t, [node]);
+    const { values } = await node.keys.read(["lock:a", "lock:b", "plain", inDatabase(2, "lock:c")]);
+    t.deepEqual(
+      values.map((one) => one && [Buffer.from(one.value).toString(), one.expiresInMs !== undefined]),
+      ["1", "2", "3", "4"].map((text) => [text, text === "1"]),
+    );
+  }
+
+  const late = await restored(shared);
+  await until(t, "the keys are skipped", () => late.lines.some((line) => line.includes("3 agreed keys of the restored backup were not")));
+  t.is(await late.command("GET lock:b"), "(nil)");
+
+  const client = createClient({ node: source.url });
+  t.teardown(() => client.close());
+  t.like(await restoreInto(client, { file, prefix: "lock:", overwrites: false, stopping, onWait() {} }), { new: 1 });
+  t.is(await source.command("GET lock:b"), '"2"');
+});

@@ -1,0 +1,34 @@
+import test from "ava";
+
+import { isUnderAny, obstacleTo, parsePrefixReport, type PrefixState, type Reporter } from "../../../lib/agree/keys/prefix-rules.ts";
+import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
+
+function node(name: string, state: PrefixState | undefined, { isUp = true, store = "one" } = {}): Reporter {
+  return { name, isUp, report: state && { store, states: [["lock:", state]] } };
+}
+
+const obstacle = (...others: Reporter[]) => obstacleTo("lock:", "one", [node("a", "clear"), ...others]);
+
+test("a prefix may become active once every member has confirmed it, also one that is down since", (t) => {
+  t.is(obstacle(node("b", "active"), node("c", "clear", { isUp: false })), undefined);
+});
+
+test("each obstacle names the nodes and the remedy", (t) => {
+  t.regex(obstacle(node("b", "occupied"))!.why, /stored on b: .*concord export .*concord del .*concord import/);
+  t.regex(obstacle(node("b", "clear", { store: "two" }))!.why, /^b and this node use different etcd clusters/);
+  t.regex(obstacle(node("b", undefined, { isUp: false }))!.why, /not reached b: .*concord forget/);
+  t.regex(obstacle(node("b", undefined), node("c", "clear", { store: "" }))!.why, /confirmed by b, c: .*--agree/);
+  t.truthy(obstacleTo("lock", "one", [node("a", "clear")]), "a report on another prefix does not count");
+});
+
+test("a prefix applies to the user's key in every database", (t) => {
+  const keys = ["lock:a", inDatabase(7, "lock:a"), inDatabase(7, "a"), "a"];
+  t.deepEqual(
+    keys.map((key) => isUnderAny(["lock:"], key)),
+    [true, true, false, false],
+  );
+});
+
+test("a malformed report counts as none", (t) => {
+  for (const value of [undefined, null, 3, { store: "", states: [3] }, { states: [] }]) t.is(parsePrefixReport(value), undefined);
+});
