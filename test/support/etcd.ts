@@ -45,6 +45,8 @@ export async function startEtcd(flags: readonly string[] = []): Promise<TestEtcd
   const isRunning = (): boolean => child.exitCode === null && child.signalCode === null;
   const start = async (): Promise<void> => {
     let output = "";
+    // A killed etcd leaves its socket behind, and then cannot bind it.
+    rmSync(join(folder, SOCKET), { force: true });
     child = spawn("etcd", args, { cwd: folder, env: { PATH: process.env["PATH"] }, stdio: ["ignore", "ignore", "pipe"] });
     child.stderr!.on("data", (chunk: Buffer) => (output = (output + chunk.toString()).slice(-2_000)));
     process.once("exit", killNow);

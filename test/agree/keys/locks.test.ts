@@ -105,6 +105,7 @@ test.serial("a waiter whose lease expires before it learns of its grant goes on 
 test.serial("a lock outlasts a restart of etcd and the loss of its node", async (t) => {
   const [first, second] = (await cluster(t, 2)) as [RunningNode, RunningNode];
   const lock = await connect({ nodes: [first.url, second.url] }).lock("lock:a", LONG);
+  t.teardown(() => lock.release());
   await Promise.all([first.stop(), etcd.kill()]);
   await etcd.start();
   await t.throwsAsync(connect(second.url).lock("lock:a", { waitMs: 0 }), { code: "condition-failed" });

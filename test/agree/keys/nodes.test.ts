@@ -44,8 +44,9 @@ test.serial("races between nodes have one winner through every interface, and no
   const race = async (attempt: (node: RunningNode) => Promise<string | number>) => (await Promise.all(nodes.map(attempt))).map(String).sort();
   t.deepEqual(await race((node) => node.command("SET lock:a me NX PX 600000")), ["(nil)", "(nil)", "OK"]);
   t.deepEqual(await race((node) => node.command("INCR lock:n")), ["(integer) 1", "(integer) 2", "(integer) 3"]);
-  t.deepEqual(await race(async (node) => (await call(node, "POST", "/key", '{"key":"lock:k","value":"v"}')).status), ["201", "409", "409"]);
-  await call(nodes[0]!, "POST", "/replicate", '{"lock:n":99,"plain":1}');
+  t.deepEqual(await race(async (node) => (await call(node, "POST", "/key", '{"lock:k":"v"}')).status), ["200", "409", "409"]);
+  await call(nodes[0]!, "POST", "/replicate", '[{"key":"lock:n","value":99},{"key":"plain","value":1}]');
+  await until(t, "the other pair is stored", () => nodes[0]!.kv.get("plain"));
   t.is(await textAt(nodes[1]!, "lock:n"), "3");
   for (const key of ["lock:n", inDatabase(2, "lock:n")]) t.throws(() => nodes[0]!.kv.get(key), { code: "elsewhere" });
   for (const node of nodes) t.deepEqual(node.kv.list({ prefix: "lock:", limit: 9 }).entries, []);
@@ -112,7 +113,7 @@ test.serial("a backup brings agreed keys back into a new etcd, a lone node or a 
   for (const line of ["SET lock:a 1 EX 6000", "SET lock:b 2", "SET plain 3"]) await source.command(line);
   await source.keys.write([{ key: inDatabase(2, "lock:c"), value: Buffer.from("4") }]);
   const file = join(home, "backup");
-  writeFileSync(file, Buffer.from(await (await fetch(`${source.url}/backup`)).arrayBuffer()));
+  writeFileSync(file, Buffer.from(await (await fetch(`${source.url}/backup`, { method: "POST" })).arrayBuffer()));
   await source.command("DEL lock:b");
   const restored = async (options: Partial<ServeOptions>) => {
     const folder = join(home, randomUUID());
