@@ -51,7 +51,9 @@ function withCommand(words: readonly string[]): Command {
       const options = { ttlMs, waitMs: wait === undefined ? undefined : Number(wait) * 1_000, onWait: createWaitReporter(terminal) };
       return withFailoverClient(connection, async ({ store }) => {
         const held = await untilInterrupted("the command was not run", (signal) => store.lock(name, { ...options, signal })).catch(asBusy);
-        const code = await runWith(held, words, { ...terminal.env, CONCORD_LOCK: name, CONCORD_FENCE: String(held.fence) }).finally(() => held.release());
+        const code = await runWith(held, words, { ...terminal.env, CONCORD_LOCK: name, CONCORD_FENCE: String(held.fence) }).finally(() =>
+          held.release(),
+        );
         if (held.signal.aborted) throw new Failure(EXIT.lockLost, (held.signal.reason as Error).message);
         return code;
       });

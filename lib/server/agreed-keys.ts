@@ -66,7 +66,8 @@ export async function planAgreedKeys(options: NodeOptions, peers: readonly strin
   const inFolder = await readAgreedFolder(folder);
   const given = merge.filter(({ policy }) => policy === "agreed").map(({ prefix }) => prefix);
   const prefixes = [...new Set([...given, ...inFolder.stored, ...inFolder.restored])];
-  if (given.some((prefix) => Buffer.byteLength(prefix) > PREFIX_BYTES_MAX)) throw invalid(`an agreed prefix can have at most ${PREFIX_BYTES_MAX} bytes`);
+  if (given.some((prefix) => Buffer.byteLength(prefix) > PREFIX_BYTES_MAX))
+    throw invalid(`an agreed prefix can have at most ${PREFIX_BYTES_MAX} bytes`);
   const inner = merge.find(({ prefix, policy }) => policy !== "agreed" && isUnderAny(prefixes, prefix));
   if (inner !== undefined) {
     const outer = prefixes.find((prefix) => inner.prefix.startsWith(prefix));
@@ -175,7 +176,9 @@ function createRestorer({ clock, log }: AgreedKeysDeps, folder: string, etcd: Et
   let lastProblem = "";
   const load = async (): Promise<void> => {
     let [loaded, skipped] = [0, 0];
-    await loadRestored(folder, clock, async (operation) => (isUnderAny(active(), operation.key) ? skipped++ : etcd.write([operation]).then(() => loaded++)));
+    await loadRestored(folder, clock, async (operation) =>
+      isUnderAny(active(), operation.key) ? skipped++ : etcd.write([operation]).then(() => loaded++),
+    );
     if (loaded > 0) log.write("info", `loaded ${loaded} agreed keys from the restored backup into etcd`);
     const advice = "to bring back those that are missing, run concord restore FILE --node=URL";
     if (skipped > 0) log.write("warn", `${skipped} agreed keys of the restored backup were not loaded, because etcd is newer: ${advice}`);

@@ -35,6 +35,7 @@ import { createLog } from "../runtime/log.ts";
 import { createSystemRandom } from "../runtime/random.ts";
 import { createAbout, requestsOf, type AboutDeps } from "./observability/about.ts";
 import { openAccess, type NodeAccess } from "./access.ts";
+import { createAgreedKeys, planAgreedKeys, type AgreedPlan } from "./agreed-keys.ts";
 import { createAgreement, planAgreement, REFUSING_INBOX } from "./agreement.ts";
 import type { Backend } from "../agree/member/backend.ts";
 import { attentionOf, attentionOfMembers, SEE_STATUS } from "./observability/attention.ts";
@@ -163,6 +164,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const address = baseUrl(given, "the address", options);
     const name = options.name ?? address.replace(/^https?:\/\//, "");
     const log = isLog(options.log) ? options.log : createLog(name, options.log);
+    const agreedPlan = await planAgreedKeys(options, peers, address);
     const openBackend = await planAgreement(options);
     broker = options.mqtt === undefined ? undefined : await openBrokerAccess(options.mqtt);
     const parts = { name, address, peers, log, access, server, broker, random: createSystemRandom() };
@@ -176,7 +178,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const data = await openData({ storage, disk, log, storeOptions }, options);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
-    return compose({ ...parts, backend, id, storage, disk, data, policies, time }, options);
+    return await compose({ ...parts, agreedPlan, backend, id, storage, disk, data, policies, time }, options);
   } catch (error) {
     access.stop();
     await server.close(0);
@@ -197,6 +199,7 @@ interface Parts {
   readonly broker: BrokerAccess | undefined;
   /** The source of agreement, if any. */
   readonly backend: Backend | undefined;
+  readonly agreedPlan: AgreedPlan;
   readonly time: NodeTime;
   readonly random: Random;
   readonly storage: CopiedStorage;
@@ -206,7 +209,7 @@ interface Parts {
   readonly policies: Policies;
 }
 
-function compose(parts: Parts, options: NodeOptions): RunningNode {
+async function compose(parts: Parts, options: NodeOptions): Promise<RunningNode> {
   const { name, address, log, access, server, storage, time } = parts;
   const { clock } = time;
   let stopping: Promise<void> | undefined;
@@ -218,6 +221,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const notReady = () => (stopping === undefined ? notReadyReason(node, round.gate) : "the node is stopping");
   const clusterRows = ring && (() => ring.backupRows());
   const maintenance = createMaintenance({
+    agreedRows: core.agreed.backupRows,
     ...parts,
     clusterRows,
     clock,
@@ -235,6 +239,8 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   });
   const { app, redis, grpc } = createHandlers(parts, options, core, { reports, notReady, stopping: shutdown.signal });
 
+  await core.agreed.start(round.gate.opened);
+
   // Everything must exist before this call, because it dispatches the queued requests immediately.
   server.serve(app, (text) => log.write("warn", text));
   server.setOtherProtocolHandler?.(redis.accept);
@@ -246,6 +252,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
     time.onTick();
     history.onTick();
     maintenance.onTick();
+    core.agreed.checkPeers();
     ring?.onTick();
     round.check();
   };
@@ -253,7 +260,7 @@ function compose(parts: Parts, options: NodeOptions): RunningNode {
   const ticker = (options.createTicker ?? createCronTicker)(tick);
   const scrubs = options.scrub === undefined ? undefined : createCronSchedule(options.scrub, () => void node.scrub("scheduled"));
   tick();
-  const timers = [ticker, core.pace, core.observer, ...(scrubs === undefined ? [] : [scrubs])];
+  const timers = [ticker, core.agreed, core.pace, core.observer, ...(scrubs === undefined ? [] : [scrubs])];
   const saveMembers = () => options.folder !== undefined && writeMembersFile(options.folder, node.replica.members.remembered, log);
   const closing = { shutdown, node, access, server, timers, round, links, storage, metrics, saveMembers, agreement: core.agreement };
   return {
@@ -333,7 +340,8 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     later,
     sideOf: (peer) => links.sideOf(peer),
   });
-  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router]);
+  const agreed = createAgreedKeys({ ...parts, agreement, replica, kv, clock, valueBytesMax, fail: onFailure }, options);
+  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router, agreed.router]);
   const clientsKv = routing.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
   const { reserve } = node.reservations;
@@ -351,6 +359,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     node,
     kv,
     agreement,
+    agreed,
     clientsKv,
     routing,
     valueBytesMax,
@@ -392,6 +401,7 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
     ...access.attention(),
     ...(core.agreement?.attention() ?? []),
     ...(core.ring?.attention() ?? []),
+    ...core.agreed.attention(),
     ...maintenance.attention(),
   ];
   const health = { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() };
@@ -405,6 +415,7 @@ function createReports(parts: Parts, options: NodeOptions, core: Core, sources: 
     ...(broker && { mqtt: broker.view() }),
     ...(core.agreement && { agreement: core.agreement.view() }),
     ...(core.ring?.about() ?? { keysHere: kv.status().keys }),
+    ...core.agreed.about(),
     ...access.about(),
     ...maintenance.about(),
   });
@@ -427,7 +438,7 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const { address, log, access, server, policies } = parts;
   const { clientsKv, round, valueBytesMax, commands } = core;
   const { takePairs } = core.links;
-  const inbox = core.agreement?.view().mode === "alone" ? REFUSING_INBOX : core.links.inbox;
+  const inbox = core.agreed.isAlone ? REFUSING_INBOX : core.links.inbox;
   const clients = { kv: clientsKv, router: core.routing.router, policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });

@@ -73,7 +73,9 @@ export class Prefixes {
 
   view(): PrefixView[] {
     return this.#known.map((prefix) =>
-      this.#active.includes(prefix) ? { prefix, state: "active" } : { prefix, state: "pending", why: (this.#obstacles.get(prefix) ?? UNCHECKED).why },
+      this.#active.includes(prefix)
+        ? { prefix, state: "active" }
+        : { prefix, state: "pending", why: (this.#obstacles.get(prefix) ?? UNCHECKED).why },
     );
   }
 
@@ -166,7 +168,9 @@ export class Prefixes {
       .read((client, options) => client.txn(request, options))
       .catch((error: unknown) => {
         // The request that waits for this round has not been sent.
-        throw error instanceof ConcordError && error.code === "unknown-outcome" ? new ConcordError("unavailable", "etcd did not answer") : error;
+        throw error instanceof ConcordError && error.code === "unknown-outcome"
+          ? new ConcordError("unavailable", "etcd did not answer")
+          : error;
       });
   }
 }

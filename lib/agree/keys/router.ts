@@ -48,7 +48,8 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" |
       if (!isPassing || performance.now() > untilMs) throw new ConcordError("unavailable", why);
     }
   };
-  const whenActive = <T>(keys: readonly string[], call: () => Promise<T>): Promise<T> => (keys.some(isPending) ? untilActive(keys).then(call) : call());
+  const whenActive = <T>(keys: readonly string[], call: () => Promise<T>): Promise<T> =>
+    keys.some(isPending) ? untilActive(keys).then(call) : call();
 
   const listWithLeftovers = async (options: RemoteRangeOptions): Promise<RemoteListing> => {
     await prefixes.sync();

@@ -20,7 +20,12 @@ export function createLock(nodes: Nodes): (name: string, options?: LockOptions) 
     const path = `/v1/locks/${encodeKey(name)}?holder=${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
     const send: Send = async (method, more, stop) => {
       const sentMs = performance.now();
-      const request = { method, path: path + (method === "PUT" ? `&ttl=${Math.ceil(ttlMs) / 1000}${more}` : ""), signal: stop, accepted: [200] };
+      const request = {
+        method,
+        path: path + (method === "PUT" ? `&ttl=${Math.ceil(ttlMs) / 1000}${more}` : ""),
+        signal: stop,
+        accepted: [200],
+      };
       // A silent node must leave time to try the others.
       const node = nodes.at(nodes.addresses[at % nodes.addresses.length]!, Math.min(5_000, Math.max(500, ttlMs / 4)));
       try {
@@ -102,7 +107,8 @@ function hold(name: string, ttlMs: number, send: Send, { fence, sentMs }: Grante
     async release() {
       check();
       end();
-      for (let tries = 0; tries <= nodeCount; tries++) if (!((await send("DELETE", "").catch(() => undefined)) instanceof ClientError)) break;
+      for (let tries = 0; tries <= nodeCount; tries++)
+        if (!((await send("DELETE", "").catch(() => undefined)) instanceof ClientError)) break;
       return !lost.signal.aborted;
     },
   };

@@ -77,7 +77,11 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
 }
 
 /** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
-export async function checkBackup(file: string, stopping: AbortSignal, share?: Share): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean }> {
+export async function checkBackup(
+  file: string,
+  stopping: AbortSignal,
+  share?: Share,
+): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean }> {
   let about: About | undefined;
   let [rows, bytes, hasAgreed] = [0, 0, false];
   for await (const piece of piecesOf(file, stopping, share)) {
@@ -103,7 +107,10 @@ async function checkEmpty(folder: string): Promise<boolean> {
   });
   const existing = names.find((name) => name !== UNFINISHED && name !== "lost+found");
   // A restore that was killed near its end may have moved the data file already. That file can be discarded.
-  if (existing !== undefined && !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && [DATA_FILE, RESTORED_AGREED_FILE].includes(existing)))
+  if (
+    existing !== undefined &&
+    !(names.includes(UNFINISHED) && !names.includes(MARKER_FILE) && [DATA_FILE, RESTORED_AGREED_FILE].includes(existing))
+  )
     throw new ConcordError("invalid", `${folder} holds ${existing}: name a new folder, or an empty one`);
   for (const name of [DATA_FILE, RESTORED_AGREED_FILE, UNFINISHED]) await rm(join(folder, name), { recursive: true, force: true });
   return true;

@@ -93,7 +93,10 @@ test.serial("a waiter whose lease expires before it learns of its grant goes on 
     if (isFirst) await (delay = connect(node!.url).lock("lock:a", LONG));
     return response;
   };
-  const waiter = connect({ nodes: [node!.url], fetch: lateFetch }).lock("lock:a", { ttlMs: 2_000, onWait: ({ code }) => reasons.push(code) });
+  const waiter = connect({ nodes: [node!.url], fetch: lateFetch }).lock("lock:a", {
+    ttlMs: 2_000,
+    onWait: ({ code }) => reasons.push(code),
+  });
   await eventually(() => reasons.includes("condition-failed"));
   const other = (await delay) as Awaited<typeof waiter>;
   await other.release();

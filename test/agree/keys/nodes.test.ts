@@ -41,7 +41,8 @@ function untilActive(t: ExecutionContext, nodes: readonly RunningNode[]): Promis
 test.serial("races between nodes have one winner through every interface, and no node stores the keys itself", async (t) => {
   const nodes = await startCluster(t, 3, { ...freshEtcd(), merge });
   await untilActive(t, nodes);
-  const race = async (attempt: (node: RunningNode) => Promise<string | number>) => (await Promise.all(nodes.map(attempt))).map(String).sort();
+  const race = async (attempt: (node: RunningNode) => Promise<string | number>) =>
+    (await Promise.all(nodes.map(attempt))).map(String).sort();
   t.deepEqual(await race((node) => node.command("SET lock:a me NX PX 600000")), ["(nil)", "(nil)", "OK"]);
   t.deepEqual(await race((node) => node.command("INCR lock:n")), ["(integer) 1", "(integer) 2", "(integer) 3"]);
   t.deepEqual(await race(async (node) => (await call(node, "POST", "/key", '{"lock:k":"v"}')).status), ["200", "409", "409"]);
@@ -106,37 +107,40 @@ test.serial("without etcd a lone node serves agreed keys and refuses members, an
   await t.throwsAsync(startTestNode(t, { merge: nested }), { message: /remove the rule lock:set:=union/ });
 });
 
-test.serial("a backup brings agreed keys back into a new etcd, a lone node or a running cluster, but never over a newer history", async (t) => {
-  const [shared, home, stopping] = [freshEtcd(), folderFor(t), new AbortController().signal];
-  const source = await startTestNode(t, { ...shared, merge });
-  await untilActive(t, [source]);
-  for (const line of ["SET lock:a 1 EX 6000", "SET lock:b 2", "SET plain 3"]) await source.command(line);
-  await source.keys.write([{ key: inDatabase(2, "lock:c"), value: Buffer.from("4") }]);
-  const file = join(home, "backup");
-  writeFileSync(file, Buffer.from(await (await fetch(`${source.url}/backup`, { method: "POST" })).arrayBuffer()));
-  await source.command("DEL lock:b");
-  const restored = async (options: Partial<ServeOptions>) => {
-    const folder = join(home, randomUUID());
-    await restoreBackup({ file, folder, stopping });
-    return startTestNode(t, { ...options, folder });
-  };
+test.serial(
+  "a backup brings agreed keys back into a new etcd, a lone node or a running cluster, but never over a newer history",
+  async (t) => {
+    const [shared, home, stopping] = [freshEtcd(), folderFor(t), new AbortController().signal];
+    const source = await startTestNode(t, { ...shared, merge });
+    await untilActive(t, [source]);
+    for (const line of ["SET lock:a 1 EX 6000", "SET lock:b 2", "SET plain 3"]) await source.command(line);
+    await source.keys.write([{ key: inDatabase(2, "lock:c"), value: Buffer.from("4") }]);
+    const file = join(home, "backup");
+    writeFileSync(file, Buffer.from(await (await fetch(`${source.url}/backup`, { method: "POST" })).arrayBuffer()));
+    await source.command("DEL lock:b");
+    const restored = async (options: Partial<ServeOptions>) => {
+      const folder = join(home, randomUUID());
+      await restoreBackup({ file, folder, stopping });
+      return startTestNode(t, { ...options, folder });
+    };
 
-  for (const options of [freshEtcd(), {}]) {
-    const node = await restored(options);
-    if ("agree" in options) await untilActive(t, [node]);
-    const { values } = await node.keys.read(["lock:a", "lock:b", "plain", inDatabase(2, "lock:c")]);
-    t.deepEqual(
-      values.map((one) => one && [Buffer.from(one.value).toString(), one.expiresInMs !== undefined]),
-      ["1", "2", "3", "4"].map((text) => [text, text === "1"]),
-    );
-  }
+    for (const options of [freshEtcd(), {}]) {
+      const node = await restored(options);
+      if ("agree" in options) await untilActive(t, [node]);
+      const { values } = await node.keys.read(["lock:a", "lock:b", "plain", inDatabase(2, "lock:c")]);
+      t.deepEqual(
+        values.map((one) => one && [Buffer.from(one.value).toString(), one.expiresInMs !== undefined]),
+        ["1", "2", "3", "4"].map((text) => [text, text === "1"]),
+      );
+    }
 
-  const late = await restored(shared);
-  await until(t, "the keys are skipped", () => late.lines.some((line) => line.includes("3 agreed keys of the restored backup were not")));
-  t.is(await late.command("GET lock:b"), "(nil)");
+    const late = await restored(shared);
+    await until(t, "the keys are skipped", () => late.lines.some((line) => line.includes("3 agreed keys of the restored backup were not")));
+    t.is(await late.command("GET lock:b"), "(nil)");
 
-  const client = createClient({ node: source.url });
-  t.teardown(() => client.close());
-  t.like(await restoreInto(client, { file, prefix: "lock:", overwrites: false, stopping, onWait() {} }), { new: 1 });
-  t.is(await source.command("GET lock:b"), '"2"');
-});
+    const client = createClient({ node: source.url });
+    t.teardown(() => client.close());
+    t.like(await restoreInto(client, { file, prefix: "lock:", overwrites: false, stopping, onWait() {} }), { new: 1 });
+    t.is(await source.command("GET lock:b"), '"2"');
+  },
+);

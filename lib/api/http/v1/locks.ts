@@ -36,7 +36,9 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       description: "412 if the lock has another holder. On a cluster the key must be under an agreed prefix. Safe to repeat.",
       query: { holder, ttl: schemas.ttl, fence: v.optional(fence) },
       headers: {},
-      responses: { 200: { description: "Held for at least ttl seconds after the request was sent.", content: { "application/json": acquired } } },
+      responses: {
+        200: { description: "Held for at least ttl seconds after the request was sent.", content: { "application/json": acquired } },
+      },
       errorStatuses: [400, 412, 503, 504, 507],
       example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
       handle: async ({ key, query }) => json(JSON.stringify({ key, fence: await retrying(() => acquire(storeOf(deps, key), key, query)) })),
@@ -47,11 +49,15 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       query: { holder },
       headers: {},
       responses: {
-        200: { description: "Not held by this holder now.", content: { "application/json": v.object({ key: v.string(), released: v.boolean() }) } },
+        200: {
+          description: "Not held by this holder now.",
+          content: { "application/json": v.object({ key: v.string(), released: v.boolean() }) },
+        },
       },
       errorStatuses: [400, 503, 504],
       example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
-      handle: async ({ key, query }) => json(JSON.stringify({ key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) })),
+      handle: async ({ key, query }) =>
+        json(JSON.stringify({ key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) })),
     }),
   };
 }
@@ -109,7 +115,10 @@ async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
  * The fencing number is the revision of the write that acquired the lock, which a renewal copies into the value. A lone node without etcd
  * has no revisions, and uses the write's timestamp, which also only grows.
  */
-function lockIn({ value, dot, token, writtenMs, writtenTick = 0 }: KvValue): { readonly holder: string | undefined; readonly fence: number } {
+function lockIn({ value, dot, token, writtenMs, writtenTick = 0 }: KvValue): {
+  readonly holder: string | undefined;
+  readonly fence: number;
+} {
   const [, by, kept] = /^\{"holder":"([^"]+)"(?:,"fence":(\d+))?\}$/.exec(Buffer.from(value.subarray(0, 256)).toString()) ?? [];
   const own = token.startsWith("agreed.") ? Number(dot.split(":")[1]) : writtenMs * TICKS + Math.min(writtenTick, TICKS - 1);
   return { holder: by, fence: kept === undefined ? own : Number(kept) };
