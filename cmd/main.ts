@@ -33,6 +33,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   members: ["lists the members of the cluster", async () => (await import("./commands/members.ts")).members],
   leave: ["removes a running member safely", async () => (await import("./commands/members.ts")).leave],
   forget: ["removes a member that will not come back", async () => (await import("./commands/members.ts")).forget],
+  ring: ["shows which nodes hold which partitions", async () => (await import("./commands/ring.ts")).ring],
   doctor: ["checks all nodes and reports what to fix", async () => (await import("./commands/doctor.ts")).doctor],
   keygen: ["generates a cluster key, or tokens for clients", async () => (await import("./commands/keygen.ts")).keygen],
   certs: ["generates a CA and certificates for nodes", async () => (await import("./commands/certs.ts")).certs],

@@ -6,7 +6,7 @@ import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { readCopies } from "../cli/ring-settings.ts";
 import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
-import { counted } from "./status.ts";
+import { counted, movesText } from "./status.ts";
 
 /** More moves than this are only counted, unless --all is given. */
 const MOVES_SHOWN = 12;
@@ -112,18 +112,6 @@ function moveCells({ partition, node, way, state, values = 0, valuesExpected }: 
   if (way === "out") return [String(partition), `off ${printable(node)}`, GIVING_UP[state] ?? "waits for the holders' receipts"];
   const progress = valuesExpected === undefined ? "no complete copy is in reach" : `${values} of ${counted(valuesExpected, "value")}`;
   return [String(partition), `to ${printable(node)}`, progress];
-}
-
-/** One line for all moves. */
-export function movesText(moves: readonly RingMove[]): string {
-  if (moves.length === 0) return "nothing is moving";
-  const incoming = moves.filter(({ way }) => way === "in");
-  const left = incoming.reduce((sum, { values = 0, valuesExpected = 0 }) => sum + Math.max(0, valuesExpected - values), 0);
-  const outgoing = moves.length - incoming.length;
-  return [
-    ...(incoming.length > 0 ? [`${counted(incoming.length, "copy", "copies")} to fill (${counted(left, "value")} to go)`] : []),
-    ...(outgoing > 0 ? [`${counted(outgoing, "copy", "copies")} to give up`] : []),
-  ].join(", ");
 }
 
 function shortages({ partitions, nodes, copies }: RingReport): (readonly [isBad: boolean, text: string])[] {

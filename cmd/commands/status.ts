@@ -1,6 +1,7 @@
 /** `concord status`: a one-screen summary of a node and its peers. */
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
+import { rangesText } from "../../lib/web/format.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -36,6 +37,7 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
         `${paint("bold", escaped(node.name))}  ${node.address}, version ${escaped(node.version)}, up for ${durationText(node.uptimeMs)}`,
       ],
       ["keys", keysOf(node)],
+      ...ringRows(node),
       ["hash", node.hash],
       ...diskRow(node),
       ...backupRow(node, nowMs),
@@ -67,6 +69,32 @@ function keysOf({ keys, count }: NodeReport): string {
   const siblings = count - keys;
   if (siblings <= 0) return String(keys);
   return `${keys} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
+}
+
+/** Shown only for a partitioned node. */
+function ringRows({ keysHere, partitions, moves = [] }: NodeReport): string[][] {
+  if (partitions === undefined) return [];
+  const { total, here, copies, nodes, short, unavailable } = partitions;
+  const few = short.filter((partition) => !unavailable.includes(partition));
+  return [
+    ["keys here", String(keysHere)],
+    ["partitions", `${here.length} of ${total} here; ${counted(copies, "copy", "copies")} of each on ${counted(nodes, "node")}`],
+    ["moves", movesText(moves)],
+    ...(few.length > 0 ? [["short of copies", rangesText(few)]] : []),
+    ...(unavailable.length > 0 ? [["unavailable", rangesText(unavailable)]] : []),
+  ];
+}
+
+/** One line for all moves. */
+export function movesText(moves: NonNullable<NodeReport["moves"]>): string {
+  if (moves.length === 0) return "nothing is moving";
+  const incoming = moves.filter(({ way }) => way === "in");
+  const left = incoming.reduce((sum, { values = 0, valuesExpected = 0 }) => sum + Math.max(0, valuesExpected - values), 0);
+  const outgoing = moves.length - incoming.length;
+  return [
+    ...(incoming.length > 0 ? [`${counted(incoming.length, "copy", "copies")} to fill (${counted(left, "value")} to go)`] : []),
+    ...(outgoing > 0 ? [`${counted(outgoing, "copy", "copies")} to give up`] : []),
+  ].join(", ");
 }
 
 function repairOf({ lastRepair, repairingWith, repairing }: NodeReport): string {

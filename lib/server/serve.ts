@@ -441,7 +441,7 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const inbox = core.agreed.isAlone ? REFUSING_INBOX : core.links.inbox;
   const clients = { kv: clientsKv, router: core.routing.router, policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
-  const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs });
+  const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs, ring: core.ring });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });

@@ -5,13 +5,14 @@
  * seconds.
  */
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { createClient, type NodeStatus } from "../../../lib/client/sdk/client.ts";
+import { createClient, type NodeReport, type NodeStatus } from "../../../lib/client/sdk/client.ts";
 import { checkProgram } from "../../../lib/agree/member/program.ts";
 import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { DATA_FOLDER } from "../serve.ts";
 import { readCount, readMerge, readPort, readSeconds } from "../../cli/settings.ts";
+import { readRing, RING_ARGS, ringFlags } from "../../cli/ring-settings.ts";
 import { listenForStop } from "../../cli/signals.ts";
 import { createPaint, type Colour, type Paint } from "../../cli/terminal.ts";
 import { startChild, type ChildNode } from "./child.ts";
@@ -70,6 +71,7 @@ const args = {
       "Runs an etcd member beside each node, or uses the etcd at these URLs. Keys under lock: are agreed, unless --merge names others.",
   },
   etcd: AGREE_ARGS.etcd,
+  ...RING_ARGS,
   "page-port": {
     type: "string",
     valueHint: "8000",
@@ -98,6 +100,7 @@ export const up = createCommand({
     ["npm start", "start three nodes on ports 8001 to 8003"],
     ["npm start -- --nodes=5 --port=9001", "start five nodes on ports 9001 to 9005"],
     ["npm start -- --agree", "start three nodes whose keys under lock: are linearizable"],
+    ["concord up --nodes=5 --copies=3", "start five nodes that keep each key on three of them"],
     ["concord up --memory", "start three nodes that write nothing to disk"],
     ["concord keygen cluster.key && concord up --cluster-key-file=cluster.key", "start three nodes that sign their messages"],
   ],
@@ -194,7 +197,8 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
     : [];
   const isChosen = agree.length === 0 || rules.some(({ prefix, policy }) => policy === "agreed" || prefix === "lock:");
   const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
-  return planCluster({ nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
+  const ring = ringFlags(readRing(values));
+  return planCluster({ ring, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
 }
 
 /** A lone node runs without etcd. */
@@ -253,7 +257,7 @@ async function waitUntilConnected(children: readonly ChildNode[]): Promise<boole
       const states = await Promise.all(clients.map((client) => client.status().catch(() => undefined)));
       const peers = states.flatMap((state): readonly (Peer | undefined)[] => state?.peers ?? [undefined]);
       if (peers.every((peer) => peer?.status === "alive")) connectedMs = Math.min(connectedMs, performance.now());
-      const isInSync = peers.every((peer) => peer?.status === "alive" && peer.inSync === true);
+      const isInSync = peers.every((peer) => peer?.status === "alive" && peer.inSync === true) && states.every(isSettled);
       const canAgree = states.every((state) => state?.agreement === undefined || (state.ready && state.agreement.hasMajority));
       if (canAgree && (performance.now() - connectedMs > SYNC_WITHIN_MS || isInSync)) return true;
       if (children.some((child) => child.hasEnded)) return false;
@@ -263,6 +267,11 @@ async function waitUntilConnected(children: readonly ChildNode[]): Promise<boole
   } finally {
     for (const client of clients) client.close();
   }
+}
+
+/** A partitioned node has its table, and all partitions are on their holders. */
+function isSettled(state: NodeReport | undefined): boolean {
+  return state?.partitions === undefined || (state.partitions.short.length === 0 && state.moves?.length === 0);
 }
 
 /** Resolves when the first node exits. During startup, that fails the whole cluster. */

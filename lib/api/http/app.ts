@@ -22,6 +22,7 @@ import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
+import { createRingPeerRoutes, type RingAdmin } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
@@ -46,6 +47,8 @@ export interface AppDeps {
   readonly events: NodeEvents;
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
+  /** Undefined unless the node is partitioned. */
+  readonly ring?: RingAdmin | undefined;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -128,10 +131,11 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const bodies = createBodies(valueBytesMax);
   const keyspace = new Keyspace(kv, deps.router);
   const handlers: Handlers = {
-    store: createStoreRoutes(keyspace, () => kv.hash(), takePairs, bodies),
+    store: createStoreRoutes(keyspace, () => deps.ring?.hash() ?? kv.hash(), takePairs, bodies),
     key: createKeyRoutes(keyspace, bodies),
     join: createJoinRoute(members, bodies),
     peer: createPeerRoute(inbox, bodies),
+    ring: createRingPeerRoutes(deps.ring),
     operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),
     page: createPageRoute(log),
@@ -141,7 +145,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const load = async (): Promise<Operations> => {
     const { createOperations } = await import("./v1/operations.ts");
     const document = { routes: ROUTES, version: String(about()["version"]), needsToken: access?.needsToken === true };
-    return (operations = createOperations({ keyspace, policies, bodies, stopping, events, cluster, members }, document));
+    return (operations = createOperations({ keyspace, policies, bodies, stopping, events, cluster, members, ring: deps.ring }, document));
   };
   const loadOnce = (): Promise<Operations> =>
     (loading ??= load().catch((error: unknown) => {

@@ -8,6 +8,7 @@ import type { Effect } from "../../net/listener/pipelining.ts";
 import type { ClientFileRoutes } from "./client-file.ts";
 import type { Handler } from "./exchange/call.ts";
 import type { OperatorRoutes } from "./operator.ts";
+import type { RingPeerRoutes } from "./peer/ring.ts";
 import type { KeyRoutes } from "./store/key.ts";
 import type { StoreRoutes } from "./store/store.ts";
 import type { OperationName } from "./v1/operations.ts";
@@ -24,6 +25,7 @@ export interface Handlers {
   readonly key: KeyRoutes;
   readonly join: Handler;
   readonly peer: Handler;
+  readonly ring: RingPeerRoutes;
   readonly operator: OperatorRoutes;
   readonly clientFile: ClientFileRoutes;
   readonly page: Handler;
@@ -67,6 +69,9 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/ping",         who: "anybody",        urgent: true, handle: ({ store }) => store.ping },
   { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer },
   { method: "POST",   path: "/replicate",    who: "peer or writer", readsBeforeWriting: true, handle: ({ store }) => store.replicate },
+  { method: "GET",    path: "/peer/ring/copies", who: "peer", urgent: true, handle: ({ ring }) => ring.copies },
+  { method: "POST",   path: "/peer/ring/backup", who: "peer", handle: ({ ring }) => ring.backup },
+  { method: "POST",   path: "/peer/ring/lost",   who: "peer", handle: ({ ring }) => ring.lost },
 
   // For operators.
   { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
@@ -117,6 +122,9 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
+  { method: "GET",    path: "/v1/ring",               who: "reader", urgent: true, exposesNoData: true, operation: "ring" },
+  { method: "POST",   path: "/v1/ring/copies",        who: "writer", operation: "ringCopies" },
+  { method: "POST",   path: "/v1/ring/lost",          who: "writer", operation: "ringLost" },
   { method: "GET",    path: "/openapi.json",          who: "anybody", operation: "document" },
   { method: "GET",    path: "/docs",                  who: "anybody", operation: "docs" },
 

@@ -3,6 +3,7 @@
  *
  * Its `store` is the client from connect.ts with `json: "text"`. The other methods are the API of 0.1.0 and the operator commands.
  */
+import type { RingStatus } from "../../core/interface/ring-status.ts";
 import type { AgreementView, BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
 import type { NodeStatus, RepairOptions, RepairUnderWay } from "../../core/interface/kv.ts";
 import type { RepairReceipt } from "../../core/interface/output.ts";
@@ -26,7 +27,9 @@ export type { NodeStatus, RepairUnderWay } from "../../core/interface/kv.ts";
 export type JsonValue = string | number | boolean | null | readonly JsonValue[] | { readonly [name: string]: JsonValue };
 
 /** The response to GET /status. */
-export interface NodeReport extends NodeStatus {
+export interface NodeReport extends NodeStatus, Partial<RingStatus> {
+  /** The number of keys stored on this node. On a partitioned node, `keys` counts those of the whole cluster. Older nodes omit it. */
+  readonly keysHere?: number;
   /** Problems that need an operator's decision or action, one sentence each. Older nodes omit it. */
   readonly attention?: readonly string[];
   readonly version: string;

@@ -18,6 +18,7 @@ import { BASE_ROUTES } from "./openapi/base-routes.ts";
 import { createRead } from "./read.ts";
 import { createReadMany } from "./bulk/read-many.ts";
 import { createRemoveMany } from "./bulk/remove-many.ts";
+import { createRingOperations } from "./ring.ts";
 import { createWatch } from "./watch.ts";
 import { createWhy } from "./why.ts";
 import { createWrites } from "./write.ts";
@@ -45,6 +46,9 @@ export type OperationName =
   | "members"
   | "leave"
   | "forget"
+  | "ring"
+  | "ringCopies"
+  | "ringLost"
   | "document"
   | "docs";
 
@@ -88,6 +92,7 @@ export function createOperations(deps: OperationDeps, { routes, version, needsTo
     members: createMemberList(deps),
     leave: createLeave(deps),
     forget: createForget(deps),
+    ...createRingOperations(deps),
     document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (mount) =>
       json(JSON.stringify({ ...document(), servers: [{ url: mount === "" ? "/" : mount }] })),
     ),

@@ -1,0 +1,100 @@
+/** GET /v1/ring shows who holds which partitions. The other routes change the number of copies, and declare partitions lost. */
+import * as v from "valibot";
+import { ConcordError } from "../../../core/errors.ts";
+import { json } from "../exchange/http-response.ts";
+import { NOT_PARTITIONED, type RingAdmin } from "../peer/ring.ts";
+import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
+
+const described = <T extends v.GenericSchema>(schema: T, text: string) => v.pipe(schema, v.description(text));
+
+const state = described(
+  v.picklist(["ready", "filling", "closed", "dropping", "waiting", "away"]),
+  "Only a ready copy serves clients. waiting: the holder has not begun its copy. away: it is down.",
+);
+
+const report = v.object({
+  version: described(v.number(), "The version of the layout table; 0 until the node has one."),
+  copies: described(v.number(), "The wanted number of copies of each key."),
+  keys: described(v.number(), "The number of keys in the partitions that are available."),
+  nodes: v.array(
+    v.object({
+      name: v.string(),
+      address: v.string(),
+      isUp: v.boolean(),
+      partitions: described(v.array(v.number()), "The partitions that the layout table gives this node."),
+      keysHere: v.optional(described(v.number(), "The number of keys stored on this node.")),
+    }),
+  ),
+  partitions: v.array(
+    v.object({
+      partition: v.number(),
+      slots: described(v.array(v.number()), "The first and the last Redis Cluster slot."),
+      keys: v.optional(described(v.number(), "Missing if no complete copy is in reach.")),
+      complete: described(v.number(), "The number of complete copies on nodes that are up."),
+      copies: v.array(v.object({ node: v.string(), state, isHolder: described(v.boolean(), "False if the node is giving the copy up.") })),
+    }),
+  ),
+  moves: v.array(
+    v.object({
+      partition: v.number(),
+      node: v.string(),
+      way: described(v.picklist(["in", "out"]), "Whether the node receives the partition or gives it up."),
+      state,
+      values: v.optional(described(v.number(), "The values that have arrived.")),
+      valuesExpected: v.optional(described(v.number(), "The values in a complete copy.")),
+    }),
+  ),
+});
+
+export function createRingOperations(deps: OperationDeps): Record<"ring" | "ringCopies" | "ringLost", Operation> {
+  const ring = (): RingAdmin => {
+    if (deps.ring === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
+    return deps.ring;
+  };
+  return {
+    ring: createOperation({
+      summary: "Who holds which partitions",
+      description: "Only for a cluster that was started with --copies. The node asks all members for their copies.",
+      query: {},
+      headers: {},
+      responses: { 200: { description: "The layout, and the running moves.", content: { "application/json": report } } },
+      errorStatuses: [400],
+      example: "curl localhost:8001/v1/ring",
+      handle: async () => json(JSON.stringify(await ring().report())),
+    }),
+    ringCopies: createOperation({
+      summary: "Changes the number of copies",
+      description: "The nodes then copy or drop partitions in the background. GET /v1/ring shows the progress.",
+      query: { copies: v.pipe(v.string(), v.regex(/^\d{1,9}$/, "must be a whole number"), v.description("Copies of each key: 1 to 255.")) },
+      headers: {},
+      responses: { 200: { description: "The table is changed.", content: { "application/json": v.object({ copies: v.number() }) } } },
+      errorStatuses: [400, 503],
+      example: "curl -X POST 'localhost:8001/v1/ring/copies?copies=4'",
+      async handle({ query }) {
+        await ring().setCopies(Number(query.copies));
+        return json(JSON.stringify({ copies: Number(query.copies) }));
+      },
+    }),
+    ringLost: createOperation({
+      summary: "Declares partitions lost",
+      description:
+        "For partitions whose complete copies are all gone for good. Their new holders then serve them with what they have, which may be nothing. Forget the old holders first.",
+      query: {
+        partitions: v.pipe(
+          v.string(),
+          v.regex(/^\d{1,9}(?:,\d{1,9})*$/, "must be numbers separated by commas"),
+          v.description("The numbers of the partitions, separated by commas."),
+        ),
+      },
+      headers: {},
+      responses: { 200: { description: "They are served again.", content: { "application/json": v.object({ lost: v.array(v.number()) }) } } },
+      errorStatuses: [400, 502, 503],
+      example: "curl -X POST 'localhost:8001/v1/ring/lost?partitions=7,12'",
+      async handle({ query }) {
+        const lost = [...new Set(query.partitions.split(",").map(Number))];
+        await ring().declareLost(lost);
+        return json(JSON.stringify({ lost }));
+      },
+    }),
+  };
+}

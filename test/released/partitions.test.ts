@@ -1,0 +1,41 @@
+/** Data folders of released versions convert into partitions, and released versions refuse the result. */
+import { readFile } from "node:fs/promises";
+import { join } from "node:path";
+import test from "ava";
+import { readMerge } from "../../cmd/cli/settings.ts";
+import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { freePorts, temporaryFolder, TestNode } from "../e2e/support.ts";
+import { startTestNode } from "../support/nodes.ts";
+import { hashAt } from "../support/rings.ts";
+import { MERGE, readData, type DataSnapshot } from "./data.ts";
+import { readRecorded, releasedProgram, releases, unpacked } from "./releases.ts";
+
+const merge = readMerge("merge", MERGE);
+
+for (const release of releases) {
+  for (const end of ["stopped", "killed"] as const) {
+    test(`${release}, ${end}: its data folder converts, and stays partitioned without the flag`, async (t) => {
+      const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
+      // The killed node had an expired value, which stays in the hash until it is swept.
+      const unhashed = end === "killed" ? { hash: "" } : {};
+      const folder = await unpacked(t, release, `${end}.br`);
+      for (const copies of [3, undefined]) {
+        const node = await startTestNode(t, { folder, merge, name: "released", copies });
+        await node.ready;
+        t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
+        t.is(await hashAt(node), node.kv.hash());
+        await node.stop();
+        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 4 });
+      }
+    });
+  }
+
+  test(`${release} refuses a partitioned folder`, async (t) => {
+    const folder = await temporaryFolder(t);
+    await (await startTestNode(t, { folder, copies: 3 })).stop();
+    const old = new TestNode(t, (await freePorts(1))[0]!, { folder, program: await releasedProgram(t, release) });
+    await old.launch();
+    t.not((await old.exited).code, 0);
+    t.regex(old.lines.join("\n"), /newer Concord \(storage format 4/);
+  });
+}
