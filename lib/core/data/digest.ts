@@ -209,9 +209,14 @@ export class DotHasher {
 
 let sharedHasher: DotHasher | undefined;
 
+/** Reuses one buffer, because a partitioned node converts two digests for each partition in a batch. */
 function charsOfLanes(lanes: Uint32Array): Hash128 {
-  return Buffer.from(lanes.buffer, lanes.byteOffset, lanes.byteLength).toString("latin1");
+  laneWords.set(lanes);
+  return laneBytes.toString("latin1");
 }
+
+const laneWords = new Uint32Array(4);
+const laneBytes = Buffer.from(laneWords.buffer);
 
 /** The first eight bytes of a keyed hash. Used to compare contexts and cluster keys, and for version tags. */
 export function shortHash(digestKey: DigestKey, bytes: Uint8Array): string {
