@@ -89,6 +89,8 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
       await client.request(method, path);
       return "open";
     } catch (error) {
+      // The key's partition is unavailable, which the node only says to an authorised client.
+      if (/partition/.test(String(error))) return "open";
       return /refused/.test(error instanceof Error ? error.message : "") && !/connection refused/.test(String(error))
         ? "closed"
         : "not reached";

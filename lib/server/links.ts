@@ -64,7 +64,8 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, i
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,
-    poll: isPartitioned ? () => undefined : createHttpReversePoll(http, options.address),
+    poll: createHttpReversePoll(http, options.address),
+    neverPolls: isPartitioned,
     node: { receive, unreachable },
     membership: replica.membership,
     clock,

@@ -18,7 +18,9 @@ export async function startRing(
 ): Promise<TestNode[]> {
   const ports = await freePorts(count);
   const peers = ports.map((port) => `http://localhost:${port}`);
-  const nodes = await Promise.all(ports.map((port, at) => startTestNode(t, { ...RING, name: `node${at + 1}`, port, peers, ...optionsOf(at) })));
+  const nodes = await Promise.all(
+    ports.map((port, at) => startTestNode(t, { ...RING, name: `node${at + 1}`, port, peers, ...optionsOf(at) })),
+  );
   await settled(t, nodes);
   return nodes;
 }

@@ -45,10 +45,12 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
   const last = children.at(-1);
   if (first === undefined || second === undefined || last === undefined) return [];
   const [here, away, there] = [first, second, last].map(({ plan }) => `localhost:${plan.port}`) as [string, string, string];
+  const copies = Number(first.plan.argv.find((flag) => flag.startsWith("--copies="))?.split("=")[1] ?? Infinity);
+  const [w, who] = copies < children.length ? [copies, "every holder of the key"] : [children.length, "every node"];
   return [
     {
-      description: `write on one node and read on another (w=${children.length} waits until every node has the write)`,
-      commands: [writeCommand(here, "hello", "world", `?w=${children.length}`), readCommand(there, "hello")],
+      description: `write on one node and read on another (w=${w} waits until ${who} has the write)`,
+      commands: [writeCommand(here, "hello", "world", `?w=${w}`), readCommand(there, "hello")],
     },
     ...lockSteps(first.plan.argv, here, there),
     {
@@ -59,6 +61,9 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
       description: "restart it in the background and read the write that it missed",
       commands: [`${second.plan.commandLine} &`, readCommand(away, "missed", "-s --retry 30 --retry-delay 1 --retry-connrefused ")],
     },
+    ...(copies === Infinity
+      ? []
+      : [{ description: "see which nodes hold which partitions", commands: [`${shown} ring --node=${first.plan.url}`] }]),
     { description: "check which nodes are up and in sync", commands: [`${shown} status --node=http://${here}`] },
   ];
 }

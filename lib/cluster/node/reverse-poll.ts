@@ -37,6 +37,8 @@ export interface ReversePollingDeps {
    * none. The result is "failed" if the peer was not reached.
    */
   readonly poll: (to: string, message: Message, waits: boolean, onResponse: (received: Message | undefined | "failed") => void) => void;
+  /** True keeps this node from polling. `sideOf` still reports the peers that it cannot reach. */
+  readonly neverPolls?: boolean;
   readonly node: PollingNode;
   readonly membership: Pick<Replica["membership"], "find">;
   readonly clock: Clock;
@@ -218,7 +220,7 @@ export class ReversePolling implements Transport {
   #poll(peer: string): void {
     const ping = this.#pings.get(peer);
     const polled = this.#polled.get(peer) ?? { open: 0, answeredMs: this.#nowMs };
-    if (ping === undefined || this.#isClosed || polled.open >= OPEN_MAX) return;
+    if (ping === undefined || this.#isClosed || this.#deps.neverPolls === true || polled.open >= OPEN_MAX) return;
     setBounded(this.#polled, peer, polled);
     polled.open++;
     const sentMs = this.#nowMs;

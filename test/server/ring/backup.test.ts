@@ -67,6 +67,6 @@ test("a backup fails rather than leave out a partition, and a scheduled one repo
   const file = await download(t, first!);
   const reason = /4 partitions have no complete copy in reach; the holders are node2/;
   await t.throwsAsync(restoreBackup({ file, folder: await temporaryFolder(t), stopping }), { message: reason });
-  const isReported = async () => reason.test((await send(first!.url, "GET", "/status")).json.attention.join());
+  const isReported = async () => reason.test(String((await send(first!.url, "GET", "/status")).json.attention));
   await until(t, "the failure to be reported", isReported, [first!]);
 });

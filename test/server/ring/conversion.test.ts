@@ -11,7 +11,8 @@ test("a key that was deleted while a node was away stays deleted, and writes on 
   const ports = await freePorts(3);
   const folders = await Promise.all(ports.map(() => temporaryFolder(t)));
   const peers = ports.map((port) => `http://localhost:${port}`);
-  const start = (at: number, more = {}) => startTestNode(t, { port: ports[at]!, folder: folders[at], name: `node${at + 1}`, peers, ...more });
+  const start = (at: number, more = {}) =>
+    startTestNode(t, { port: ports[at]!, folder: folders[at], name: `node${at + 1}`, peers, ...more });
   const nodes: TestNode[] = await Promise.all([0, 1, 2].map((at) => start(at)));
   const keys = keysUpTo(60);
   await nodes[0]!.kv.write(keys.map((key) => ({ key, value: ONE })));

@@ -43,7 +43,10 @@ test("all nodes report the hash of a single store with the same data, and how ma
     200,
   );
   t.is((await statusOf(single)).keysHere, 100);
-  t.regex(renderRing(report, true, PLAIN), /^100 keys in 8 partitions, 2 copies of each.*\n7 +14336-16383 +\d+ +node\d, node\d\n\nnothing is moving\n$/s);
+  t.regex(
+    renderRing(report, true, PLAIN),
+    /^100 keys in 8 partitions, 2 copies of each.*\n7 +14336-16383 +\d+ +node\d, node\d\n\nnothing is moving\n$/s,
+  );
   t.regex(renderStatus(states[0], Date.now(), PLAIN), /keys here +\d+\npartitions +[56] of 8 here; 2 copies of each on 3 nodes\n/);
   t.regex((await send(nodes[0]!.url, "GET", "/metrics")).text, /^concord_ring_partitions_here [56]$/m);
   for (const path of ["backup?session=a&partition=0&part=0", "lost?partitions=0"])
@@ -119,7 +122,9 @@ test("a partitioned node refuses the base protocol, and unpartitioned nodes", as
   const isRefused = async () => /base protocol/.test((await statusOf(mixed)).peers[0].why ?? "");
   await until(t, "the base peer to be refused", isRefused, [mixed]);
   t.deepEqual([...new Set(requests)], ["/peer"]);
-  await until(t, "the unpartitioned peer to be named", async () => /exchanges no data/.test((await statusOf(mixed)).attention.join()), [mixed]);
+  await until(t, "the unpartitioned peer to be named", async () => /exchanges no data/.test(String((await statusOf(mixed)).attention)), [
+    mixed,
+  ]);
   const replicated = await send(node!.url, "POST", "/replicate", { body: '{"key":"k","value":1}' });
   t.deepEqual([replicated.status, /base protocol/.test(replicated.text)], [400, true]);
   t.regex((await send(whole.url, "GET", "/v1/ring")).json.detail, /not partitioned.*--copies=3/);
@@ -136,7 +141,7 @@ test("a new node adopts the cluster's number of partitions, and one with data of
   await before.kv.write([{ key: "a", value: Buffer.from("1") }]);
   await before.stop();
   const other = await startTestNode(t, { ...RING, folder, partitions: 16, cluster: "one", peers: [first!.address] });
-  const isNamed = async () => /exchanges no data.*16/.test((await statusOf(first!)).attention.join());
+  const isNamed = async () => /exchanges no data.*16/.test(String((await statusOf(first!)).attention));
   await until(t, "the other number to be named", isNamed, [first!, other]);
   t.is((await ringReport(first!)).keys, 0);
 });

@@ -87,7 +87,9 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
         ),
       },
       headers: {},
-      responses: { 200: { description: "They are served again.", content: { "application/json": v.object({ lost: v.array(v.number()) }) } } },
+      responses: {
+        200: { description: "They are served again.", content: { "application/json": v.object({ lost: v.array(v.number()) }) } },
+      },
       errorStatuses: [400, 502, 503],
       example: "curl -X POST 'localhost:8001/v1/ring/lost?partitions=7,12'",
       async handle({ query }) {
