@@ -33,7 +33,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
   const contentFor = (key: string, text: string, data: Uint8Array): Pick<KvOperation, "value" | "contentType" | "validated"> => {
     if (data.length > 0) return { value: data, contentType: BYTES };
     const policy = commands.store.values.policyOf(key);
-    const isJson = policy !== "latest" && policy !== "siblings" && validateJson(text).ok;
+    const isJson = policy !== "latest" && policy !== "siblings" && policy !== "agreed" && validateJson(text).ok;
     return { value: Buffer.from(isJson ? text : JSON.stringify(text), "utf8"), contentType: "", validated: !isJson };
   };
 

@@ -25,6 +25,8 @@ export async function useEveryRoute(url: string, p: string): Promise<string[]> {
   await call("HEAD", key);
   await call("GET", `/v1/why/${p}a`);
   await call("GET", `/v1/conflicts?prefix=${p}`);
+  await call("PUT", key, "5", { "concord-token": (await call("HEAD", key)).headers["concord-token"] as string });
+  await call("PUT", `/v1/kv/${p}b`, "1");
   await call("PUT", `/v1/kv/${p}b?w=2`, "1");
   await call("PUT", `/v1/kv/${p}b`, "{");
   await call("POST", `/v1/kv/${p}n/increment`, '{"by":5}');
@@ -32,7 +34,10 @@ export async function useEveryRoute(url: string, p: string): Promise<string[]> {
   await call("POST", `/v1/kv/${p}none/touch?ttl=1000`);
   await call("DELETE", `/v1/kv/${p}none`, undefined, { "if-match": "*" });
   for (let i = 0; i < 2; i++) {
-    const operations = [{ op: "increment", key: `${p}n` }, { op: "put", key: `${p}d/e`, value: [1], ifNoneMatch: "*" }];
+    const operations = [
+      { op: "increment", key: `${p}n` },
+      { op: "put", key: `${p}d/e`, value: [1], ifNoneMatch: "*" },
+    ];
     await call("POST", "/v1/batch", JSON.stringify({ operations }));
   }
   await call("POST", "/v1/read", JSON.stringify({ keys: [`${p}n`, `${p}none`, `${p}a`], siblings: true }));
@@ -51,4 +56,3 @@ export async function useEveryRoute(url: string, p: string): Promise<string[]> {
   await call("GET", "/v1/count");
   return log;
 }
-

@@ -58,7 +58,7 @@ export const limit = v.pipe(
 
 export const token = v.pipe(
   v.string(),
-  v.regex(/^[\w-]{1,4096}$/, "a token issued by a node"),
+  v.regex(/^[\w.-]{1,4096}$/, "a token issued by a node"),
   v.description("The Concord-Token of an earlier response for the same key. It records which values the client has seen."),
 );
 
