@@ -29,13 +29,14 @@ export interface TestEtcd {
 const SOCKET = "client:0";
 const START_TIMEOUT_MS = 60_000;
 
-export async function startEtcd(flags: readonly string[] = []): Promise<TestEtcd> {
+/** `tlsUrl`: a further client URL, which needs the certificate flags. */
+export async function startEtcd(flags: readonly string[] = [], tlsUrl?: string): Promise<TestEtcd> {
   needTool("etcd");
   const folder = mkdtempSync(join(tmpdir(), "concord-etcd-"));
   const [url, peerUrl] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [string, string];
   const args = [
     ...["--name=test", "--data-dir=data", "--logger=zap", "--log-level=error", "--heartbeat-interval=20", "--election-timeout=200"],
-    ...[`--listen-client-urls=${url},unix://${SOCKET}`, `--advertise-client-urls=${url}`],
+    ...[`--listen-client-urls=${[url, `unix://${SOCKET}`, tlsUrl ?? []].flat().join()}`, `--advertise-client-urls=${url}`],
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`, `--initial-cluster=test=${peerUrl}`],
     ...[`--initial-cluster-token=${folder}`, ...flags],
   ];
