@@ -63,7 +63,7 @@ export class Member implements Backend {
 
   /**
    * Starts a new group from this member's data. The new group has a new id, so a forgotten flag does nothing at later starts. Rejects
-   * with `invalid` if the node knows another group.
+   * with `invalid` if the node knows another group or has no data.
    */
   async recover(id: string): Promise<void> {
     const { group } = this.#folder.state;
@@ -71,10 +71,13 @@ export class Member implements Backend {
     if (group === undefined || group.replaces.includes(id))
       return log.write("warn", `--agree-recover is ignored and can be removed: this node is not in the etcd group ${id}`);
     if (group.id !== id) throw new ConcordError("invalid", `--agree-recover names the etcd group ${id}, but this node is in ${group.id}`);
-    const { hasData } = this.#folder;
+    if (!this.#folder.hasData) {
+      const remedy = "use it on a node that has. If none has, start over: stop all nodes and move the folder agree out of each data folder";
+      throw new ConcordError("invalid", `--agree-recover would lose all agreed keys, because this node has no etcd data: ${remedy}`);
+    }
     const next = { id: randomId(), replaces: [...group.replaces, id] };
-    await this.#folder.save({ group: next, pending: hasData ? "recovering" : "founding", members: [], peerUrl });
-    log.write("warn", `replaces the etcd group ${id} by ${next.id}, ${hasData ? "with the agreed keys that it holds" : "which is empty"}`);
+    await this.#folder.save({ group: next, pending: "recovering", members: [], peerUrl });
+    log.write("warn", `replaces the etcd group ${id} by ${next.id}, with the agreed keys that it holds`);
   }
 
   /** Has the leader remove the member of that name, which may belong to a node that is no longer listed. False if there is none. */
@@ -124,7 +127,7 @@ export class Member implements Backend {
       isUp: this.#isUp(member, nodes),
       ...(member.name === name && { isSelf: true }),
     }));
-    const why = this.#whyUnavailable(members);
+    const why = this.#whyUnavailable(members, nodes);
     const { pid, restarts, isRelaying } = this.#runner;
     const about = status && { version: status.version, bytes: status.dbSize, isFull: hasSpaceAlarm(status) };
     const own = { url: this.#settings.peerUrl, pid, restarts, quotaBytes: this.#settings.quotaBytes };
@@ -144,13 +147,15 @@ export class Member implements Backend {
     this.#folder.close();
   }
 
-  #whyUnavailable(members: AgreementView["members"]): string | undefined {
+  #whyUnavailable(members: AgreementView["members"], nodes: Nodes): string | undefined {
     if (this.#step.kind === "wait") return this.#step.why;
     if (this.#status?.leader !== undefined) return this.#status.isLearner ? "it is joining the etcd group" : undefined;
     const { failure, isRunning } = this.#runner;
     if (failure !== undefined && !isRunning)
       return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
-    return whyNoMajority(members);
+    // The report of a leader that has just died or lost its majority stays for a moment.
+    const isAlone = performance.now() - this.#servedMs > BUSY_MS && this.#fellows(nodes).some((report) => report.members !== undefined);
+    return isAlone ? "the other members have a leader, but this node's etcd is halted or cannot reach it" : whyNoMajority(members);
   }
 
   async #observe(nodes: Nodes): Promise<void> {
@@ -267,7 +272,8 @@ export class Member implements Backend {
     const report = this.#fellows(nodes).find(({ name, peerUrl }) =>
       member.name === "" ? peerUrl === member.peerUrl : name === member.name,
     );
-    return report?.state === "running" || report?.state === "serving";
+    // While there is a leader, a member that does not follow it adds nothing to the majority.
+    return report?.state === "serving" || (report?.state === "running" && this.#status?.leader === undefined);
   }
 
   #nameOf({ name, peerUrl }: GroupMember, nodes: Nodes): string {

@@ -39,8 +39,9 @@ export async function openMember(program: string, options: AgreeOptions, node: H
   const { address: listenHost } = await lookup(hostname === "localhost" ? "127.0.0.1" : hostname).catch(() => ({ address: hostname }));
   const isWildcard = /^[0.:]+$/.test(listenHost);
   const host = isLoopback(listenHost) ? listenHost : options.hostname === undefined || isWildcard ? addressIn(address).host : hostname;
-  const folder = new MemberFolder(node.folder);
+  let folder: MemberFolder | undefined;
   try {
+    folder = new MemberFolder(node.folder);
     const known = folder.state.peerUrl;
     const remembered = known === undefined ? undefined : addressIn(known).port;
     const peerUrl = urlOf(host, await choosePort({ host: listenHost, given: options.port, remembered, nodePort: node.port }));
@@ -50,7 +51,9 @@ export async function openMember(program: string, options: AgreeOptions, node: H
     if (options.recover !== undefined) await member.recover(options.recover);
     return member;
   } catch (error) {
-    folder.close();
-    throw error;
+    folder?.close();
+    if (error instanceof ConcordError) throw error;
+    const problem = `the folder for etcd cannot be prepared: ${(error as Error).message}`;
+    throw new ConcordError("storage-failed", `${problem}. Check its permissions and the free space`, { cause: error });
   }
 }

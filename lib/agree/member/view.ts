@@ -58,7 +58,7 @@ function availabilityProblem({ mode, why, members, voters, needed, group }: Agre
   if (voters - missing.length >= needed)
     return `${problem} Check that the nodes can reach each other's etcd ports: ${members.map(({ url }) => url).join(", ")}.`;
   return (
-    `${problem} Start the missing nodes. If they are lost for good, restart one surviving node with --agree-recover=${group}, ` +
+    `${problem} Start the missing nodes. If they are lost for good, restart one surviving voter with --agree-recover=${group}, ` +
     "which may lose the latest writes."
   );
 }

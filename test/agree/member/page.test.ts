@@ -21,7 +21,7 @@ test("the page and the status show members, leader and majority, and the remedy 
   const why = `2 of 2 etcd members must be up, and ${second.name} is missing`;
   await until(t, "the loss of the majority", async () => (await status()).agreement?.why === why, [first]);
   await card.getByText(`Agreed keys are unavailable: ${why}.`).waitFor();
-  await page.getByText(/restart one surviving node with --agree-recover=\w+/).waitFor();
+  await page.getByText(/restart one surviving voter with --agree-recover=\w+/).waitFor();
   t.deepEqual([await findVisualFaults(page), faults], [[], []]);
   const text = renderStatus(await status(), Date.now(), { write: () => true });
   t.regex(text, new RegExp(`^${second.name} +https://127.0.0.1:\\d+ +voter +down$`, "m"));
