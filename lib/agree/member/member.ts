@@ -150,9 +150,8 @@ export class Member implements Backend {
   #whyUnavailable(members: AgreementView["members"], nodes: Nodes): string | undefined {
     if (this.#step.kind === "wait") return this.#step.why;
     if (this.#status?.leader !== undefined) return this.#status.isLearner ? "it is joining the etcd group" : undefined;
-    const { failure, isRunning } = this.#runner;
-    if (failure !== undefined && !isRunning)
-      return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
+    const { failure } = this.#runner;
+    if (failure !== undefined) return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
     // The report of a leader that has just died or lost its majority stays for a moment.
     const isAlone = performance.now() - this.#servedMs > BUSY_MS && this.#fellows(nodes).some((report) => report.members !== undefined);
     return isAlone ? "the other members have a leader, but this node's etcd is halted or cannot reach it" : whyNoMajority(members);

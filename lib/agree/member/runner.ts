@@ -1,5 +1,6 @@
 /** Runs what serves the node's client socket: the etcd process, restarted after a crash, or the relay to another member. */
 import type { KeyObject } from "node:crypto";
+import { rmSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Log } from "../../core/ports.ts";
 import { createMemberTls, type MemberTls } from "./certificates.ts";
@@ -23,6 +24,7 @@ export interface RunnerSettings {
 }
 
 const RESTART_MS = { first: 100, max: 10_000 };
+const STARTUP_MS = 2_000;
 /** One failure may have a passing cause. */
 const FAILURES_OF_DAMAGE = 3;
 const HEARTBEATS_PER_ELECTION = 15;
@@ -39,6 +41,7 @@ export class Runner {
   #failures = 0;
   #lastEnd: ChildEnd | undefined;
   #startAtMs = 0;
+  #startedMs = 0;
   restarts = 0;
 
   constructor(settings: RunnerSettings) {
@@ -66,9 +69,9 @@ export class Runner {
     return fault === "damaged" && this.#failures < FAILURES_OF_DAMAGE ? undefined : fault;
   }
 
-  /** Why etcd ended, until it has served again. */
+  /** Why etcd ended, until it has served again or has survived its start. */
   get failure(): string | undefined {
-    return this.#lastEnd?.why;
+    return this.isRunning && performance.now() - this.#startedMs > STARTUP_MS ? undefined : this.#lastEnd?.why;
   }
 
   /** Call when the member serves, or has new data. */
@@ -100,6 +103,9 @@ export class Runner {
     if (this.#child !== undefined || performance.now() < this.#startAtMs) return;
     this.#closeRelays();
     const { program, folder, log } = this.#settings;
+    // A killed etcd leaves its socket behind, and the next one would fail to bind it.
+    rmSync(folder.socket, { force: true });
+    this.#startedMs = performance.now();
     const onLine = (line: string): void => log.write("debug", `etcd: ${line}`);
     const child = startChild({ program, args: this.#args(joined), cwd: dirname(folder.socket), temporary: folder.temporary, onLine });
     this.#child = child;

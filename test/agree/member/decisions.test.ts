@@ -15,12 +15,28 @@ function report(n: number, more: Partial<MemberReport> = {}): MemberReport {
   return { ...identity, group: GROUP, voters: 3, state: "serving", isLeaving: false, mayFound: true, ...more };
 }
 
-const seat = (n: number, more: Partial<GroupMember> = {}): GroupMember => ({ id: `${n}`, name: `n${n}-a`, peerUrl: urlOf(n), isLearner: false, ...more });
+const seat = (n: number, more: Partial<GroupMember> = {}): GroupMember => ({
+  id: `${n}`,
+  name: `n${n}-a`,
+  peerUrl: urlOf(n),
+  isLearner: false,
+  ...more,
+});
 const peer = (member: MemberReport, isUp = true): Peer => ({ id: member.name.slice(0, -2), name: member.name, isUp, report: { member } });
-const fresh = (n: number, more: Partial<MemberReport> = {}) => report(n, { group: undefined, state: "empty", voters: 0, roster: "r", ...more });
+const fresh = (n: number, more: Partial<MemberReport> = {}) =>
+  report(n, { group: undefined, state: "empty", voters: 0, roster: "r", ...more });
 
 function step(own: MemberReport, peers: readonly Peer[], more: Partial<OwnSituation> = {}) {
-  return nextOwnStep({ report: own, peers, isFounding: false, isExpected: false, hasMoved: false, fault: undefined, leaderlessMs: 0, ...more });
+  return nextOwnStep({
+    report: own,
+    peers,
+    isFounding: false,
+    isExpected: false,
+    hasMoved: false,
+    fault: undefined,
+    leaderlessMs: 0,
+    ...more,
+  });
 }
 
 function change(members: readonly GroupMember[], others: readonly MemberReport[], more: Partial<GroupSituation> = {}): string | undefined {
@@ -161,10 +177,20 @@ test("a report that could change etcd's command line is ignored", (t) => {
 test("history is compacted by the leader, and the alarm is cleared only when there is space", (t) => {
   const due = (fileBytes: number, usedBytes: number, hasAlarm: boolean, isLeader = true): string => {
     const steps = upkeepFor({ fileBytes, usedBytes, baseBytes: 10, quotaBytes: 100, isLeader, hasAlarm });
-    return Object.entries(steps).flatMap(([name, isDue]) => (isDue ? name : [])).join();
+    return Object.entries(steps)
+      .flatMap(([name, isDue]) => (isDue ? name : []))
+      .join();
   };
   t.deepEqual(
-    [due(20, 15, false), due(30, 30, false), due(30, 30, false, false), due(60, 10, false), due(100, 100, true), due(100, 10, true, false), due(10, 10, true, false)],
+    [
+      due(20, 15, false),
+      due(30, 30, false),
+      due(30, 30, false, false),
+      due(60, 10, false),
+      due(100, 100, true),
+      due(100, 10, true, false),
+      due(10, 10, true, false),
+    ],
     ["", "compact", "", "defragment", "compact", "defragment", "disarm"],
   );
 });

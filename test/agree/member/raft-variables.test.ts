@@ -37,7 +37,15 @@ async function launch(t: ExecutionContext, home: string, name: string, joinPort?
   };
   t.teardown(kill);
   t.teardown(() => void (t.passed || t.log(lines.join("\n"))));
-  t.is(await waitFor(`${name} to start`, () => send(port, "GET", "/health").then((text) => text.startsWith("200") && text, () => false)), '200 {"status":"ok"}');
+  t.is(
+    await waitFor(`${name} to start`, () =>
+      send(port, "GET", "/health").then(
+        (text) => text.startsWith("200") && text,
+        () => false,
+      ),
+    ),
+    '200 {"status":"ok"}',
+  );
   return { port, raftPort, kill };
 }
 
@@ -57,7 +65,10 @@ test("four nodes, started one after another, are one store", async (t) => {
     t.is(await settled(first.port, "POST", "/join", body), `200 {"message":"node app${at + 2} joined successfully"}`);
   }
   t.regex(await send(first.port, "POST", "/join", { node_id: "app5" }), /^400 \{"message":"\\"address\\" must be/);
-  t.regex(await send(first.port, "POST", "/join", { node_id: "app5", address: `127.0.0.1:${(await freePorts(1))[0]}` }), /^502 .*cannot join/);
+  t.regex(
+    await send(first.port, "POST", "/join", { node_id: "app5", address: `127.0.0.1:${(await freePorts(1))[0]}` }),
+    /^502 .*cannot join/,
+  );
 
   await first.kill();
   t.is(await settled(others[0]!.port, "GET", "/key/key1"), '200 {"key1":"value1"}');
@@ -69,7 +80,8 @@ test("a folder that holds keys keeps its mode and its place, and an empty one is
   const home = await temporaryFolder(t);
   const given = { port: 0, peers: [], folder: join(home, "data"), log: logInto([]) };
   const env = { NODE_ID: "app1", PORT: "0", RAFT_DIR: join(home, "raft"), RAFT_BIND_ADDR: ":0" };
-  const start = () => startWithRaftVariables(given, { env, flags: { data: undefined, agree: undefined, etcd: undefined }, start: startNode });
+  const start = () =>
+    startWithRaftVariables(given, { env, flags: { data: undefined, agree: undefined, etcd: undefined }, start: startNode });
   const before = await startNode(given);
   await before.kv.write([{ key: "old", value: Buffer.from("1") }]);
   await before.stop();

@@ -50,7 +50,10 @@ test("the program must be an etcd without known durability bugs", async (t) => {
   await refuses(t, { agree: { program } }, /is version 3\.4\.16, and 3\.4\.21.*apt install/);
   await refuses(t, { agree: { program: process.execPath } }, /does not answer as etcd does/);
   const versions = ["2.9.99", "3.3.27", "3.4.20", "3.4.21", "3.5.5", "3.5.6", "3.6.0-rc.1", "4.0.0"];
-  t.deepEqual(versions.filter((version) => versionProblem(version) === undefined), ["3.4.21", "3.5.6", "3.6.0-rc.1", "4.0.0"]);
+  t.deepEqual(
+    versions.filter((version) => versionProblem(version) === undefined),
+    ["3.4.21", "3.5.6", "3.6.0-rc.1", "4.0.0"],
+  );
 });
 
 test("unsafe and contradictory settings are refused", async (t) => {
@@ -72,7 +75,10 @@ test("unsafe and contradictory settings are refused", async (t) => {
 test("--agree takes a value only if it is attached or a URL", (t) => {
   const valueOf = (...argv: string[]) => checkFlags(argv, { args: AGREE_ARGS }).typed.get("agree");
   const url = "http://localhost:2379";
-  t.deepEqual([valueOf("--agree"), valueOf("--agree", "--etcd=x"), valueOf("--agree", url), valueOf(`--agree=${url}`)], ["true", "true", url, url]);
+  t.deepEqual(
+    [valueOf("--agree"), valueOf("--agree", "--etcd=x"), valueOf("--agree", url), valueOf(`--agree=${url}`)],
+    ["true", "true", url, url],
+  );
 });
 
 test("a folder too deep for a socket gets a private temporary one, and a lost state file is not guessed", async (t) => {
@@ -94,7 +100,8 @@ test("an existing cluster is used with TLS and a login", async (t) => {
   const url = `https://127.0.0.1:${(await freePorts(1))[0]}`;
   const etcd = await startEtcd(["--bcrypt-cost=4", `--cert-file=${cert}`, `--key-file=${key}`], url);
   t.teardown(() => etcd.stop());
-  const admin = async (path: string, body: object) => t.is((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).status, 200);
+  const admin = async (path: string, body: object) =>
+    t.is((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).status, 200);
   await admin("user/add", { name: "root", password: "a: #secret" });
   await admin("user/grant", { user: "root", role: "root" });
   await admin("enable", {});
