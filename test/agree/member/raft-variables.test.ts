@@ -18,7 +18,7 @@ async function send(port: number, method: string, path: string, body?: object): 
 
 /** Repeats a request that has no effect while the node answers 503. */
 function settled(...request: Parameters<typeof send>): Promise<string> {
-  return waitFor(request.slice(1, 3).join(" "), () => send(...request).then((answer) => !answer.startsWith("503") && answer));
+  return waitFor(`${request[1]} ${request[2]}`, () => send(...request).then((answer) => !answer.startsWith("503") && answer));
 }
 
 async function launch(t: ExecutionContext, home: string, name: string, joinPort?: number) {
