@@ -36,8 +36,8 @@ export function createDouble(kv: Kv, kind: RemoteKv["kind"], name = "holder"): D
     return result;
   };
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  const runCommands: NonNullable<RemoteKv["runCommands"]> = (request, { isWrite }) =>
-    call("runCommands", () => runner.runForwarded(request), isWrite);
+  const runCommands: NonNullable<RemoteKv["runCommands"]> = (request, { isWrite, signal }) =>
+    call("runCommands", () => runner.runForwarded(request, signal), isWrite);
   const source: RemoteKv = {
     kind,
     limits,

@@ -12,6 +12,7 @@ import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { validateJson } from "../../core/json/json.ts";
 import {
   ALL_KEYS,
+  countedKeys,
   keepTtl,
   MANY,
   NO_KEYS,
@@ -123,6 +124,7 @@ export const SET_COMMANDS: readonly Command[] = [
     count: [2, MANY],
     effect: "read",
     keys: NO_KEYS,
+    keyPositions: countedKeys(0),
     about: "Counts the elements in the intersection of the sets",
     run({ values }, [count, ...args]) {
       const keys = args.slice(0, parseInteger(count!));

@@ -17,8 +17,10 @@ import type { Values } from "./values.ts";
  * - `read`: replies from durable state.
  * - `write`: submits its write as soon as it is called, so several can be pipelined.
  * - `change`: read-modify-write.
+ * - `grouped`: read-modify-write through `Store.groups`, so several can be pipelined.
+ * - `blocking`: a pop that may wait.
  */
-export type Effect = "read" | "write" | "change";
+export type Effect = "read" | "write" | "change" | "grouped" | "blocking";
 
 export interface Store {
   readonly values: Values;
@@ -28,6 +30,7 @@ export interface Store {
   readonly routed: CommandRouting | undefined;
   readonly replication: Replication | undefined;
   readonly changes: Changes;
+  readonly groups: Groups;
   readonly counters: Counters;
   readonly cursors: Cursors;
   readonly channels: Channels;
@@ -35,6 +38,23 @@ export interface Store {
   readonly scripts: Scripts;
   /** Cluster time. */
   readonly nowMs: () => number;
+  /** For scripts, and for commands that name no key. Keys among the arguments already have their database's prefix (databases.ts). */
+  readonly database: number;
+  /** Aborted when the client has gone. Without it, a blocking command does not wait. */
+  readonly signal: AbortSignal | undefined;
+}
+
+/** May be called again after a conflict. It must not throw after it has written. */
+export type Body = (draft: Store) => Promise<Reply>;
+
+/** Group commit (transactions/group-commit.ts). */
+export interface Groups {
+  /** Whether a command that is run now shares the commit of this client's previous one, and so cannot overtake it. */
+  readonly isOpen: boolean;
+  /** Resolves once the writes of `body` are durable. */
+  run(store: Store, keys: readonly Buffer[], body: Body): Promise<Reply>;
+  /** Returns the handle for another client. */
+  forClient(): Groups;
 }
 
 /** Runs commands where their keys are stored (routing/routed-commands.ts). */
@@ -50,6 +70,8 @@ export interface Queued {
   readonly command: Pick<Command, "name" | "run">;
   readonly args: readonly Buffer[];
   readonly keys: readonly Buffer[];
+  /** By default that of the store. */
+  readonly database?: number | undefined;
 }
 
 /** The commands of one transaction. */
@@ -69,8 +91,12 @@ export interface Command {
   /** The allowed number of arguments. */
   readonly count: readonly [min: number, max: number];
   readonly effect: Effect;
+  /** For a write whose options can make it read. */
+  readonly effectWith?: (args: readonly Buffer[]) => Effect;
   /** The positions of the keys among the arguments, as COMMAND reports them. */
   readonly keys: readonly [first: number, last: number, step: number];
+  /** Replaces `keys` if the positions depend on the arguments. They count from 0, and the arguments may be invalid. */
+  readonly keyPositions?: (args: readonly Buffer[]) => readonly number[];
   readonly about: string;
   /** The command may read any key. It cannot run in a transaction, which must know its read set. */
   readonly readsAllKeys?: boolean;
@@ -86,15 +112,30 @@ export function runRouted(store: Store, command: Command, args: readonly Buffer[
 export const MANY = Infinity;
 export const NO_KEYS = [0, 0, 0] as const;
 export const ONE_KEY = [1, 1, 1] as const;
+export const TWO_KEYS = [1, 2, 1] as const;
 export const ALL_KEYS = [1, -1, 1] as const;
 
+/** `keyPositions` for keys that follow their number, which is at this position. */
+export function countedKeys(at: number): NonNullable<Command["keyPositions"]> {
+  return (args) => Array.from({ length: Math.min(Number(String(args[at])) || 0, args.length - at - 1) }, (_, i) => at + 1 + i);
+}
+
+export function keyPositionsOf({ keys, keyPositions }: Pick<Command, "keys" | "keyPositions">, args: readonly Buffer[]): readonly number[] {
+  if (keyPositions !== undefined) return args.length === 0 ? [] : keyPositions(args);
+  const [first, last, step] = keys;
+  const end = Math.min(args.length, last < 0 ? args.length + 1 + last : last);
+  const positions: number[] = [];
+  if (first > 0) for (let at = first - 1; at < end; at += step) positions.push(at);
+  return positions;
+}
+
 /** The keys among a command's arguments. */
-export function keysOf({ name, keys: [first, last, step] }: Pick<Command, "name" | "keys">, args: readonly Buffer[]): readonly Buffer[] {
-  // A script is followed by the number of its keys.
-  if (name.startsWith("EVAL")) return args.slice(2, 2 + Math.max(0, Number(String(args[1])) || 0));
-  if (name === "SINTERCARD") return args.slice(1, 1 + Math.max(0, Number(String(args[0])) || 0));
-  if (first === 0) return [];
-  return args.slice(first - 1, last < 0 ? args.length : last).filter((_, i) => i % step === 0);
+export function keysOf(command: Pick<Command, "keys" | "keyPositions">, args: readonly Buffer[]): readonly Buffer[] {
+  return keyPositionsOf(command, args).map((at) => args[at]!);
+}
+
+export function effectOf({ effect, effectWith }: Command, args: readonly Buffer[]): Effect {
+  return effectWith === undefined ? effect : effectWith(args);
 }
 
 export function syntaxError(problem: string): CommandError {

@@ -1,6 +1,7 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
-import type { KvValue } from "../../core/interface/kv.ts";
-import { andThen } from "../../core/routing/keyspace.ts";
+import { databasePrefix } from "../../core/data/reserved-keys.ts";
+import type { Kv, KvValue } from "../../core/interface/kv.ts";
+import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import {
   ALL_KEYS,
   MANY,
@@ -83,7 +84,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     readsAllKeys: true,
     about: "Counts the keys",
-    run: countKeys,
+    run: ({ values, keyspace, database }) => countKeys(values.kv, keyspace, database),
   },
   {
     name: "RANDOMKEY",
@@ -217,9 +218,10 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
-function countKeys({ values, keyspace }: Store): Reply | Promise<Reply> {
-  if (keyspace.router === undefined) return values.kv.status().keys;
-  return keyspace.count({}, () => new Promise((resolve) => setImmediate(resolve, true))).then(({ count }) => count);
+export function countKeys(kv: Kv, keyspace: Keyspace, database: number): number | Promise<number> {
+  if (keyspace.router === undefined && database === 0) return kv.status().keys;
+  const counted = keyspace.count({ prefix: databasePrefix(database) }, () => new Promise((resolve) => setImmediate(resolve, true)));
+  return counted.then(({ count }) => count);
 }
 
 function scan({ values, keyspace, cursors }: Store, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {

@@ -3,6 +3,7 @@
  * maps and sets.
  */
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
 
 /** A simple string, such as OK. */
 export class Status {
@@ -85,9 +86,25 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
   "cross-slot": "CROSSSLOT",
 };
 
+const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
+
+export function wrongType(): CommandError {
+  return new CommandError(WRONG_TYPE);
+}
+
+/** Clients match on these Redis error texts. */
+const COLLECTION_ERRORS: { readonly [reason in CollectionErrorReason]?: string } = {
+  "wrong-type": WRONG_TYPE,
+  "not-an-integer": "ERR hash value is not an integer",
+  "not-a-number": "ERR hash value is not a float",
+  overflow: "ERR increment or decrement would overflow: the sum would be over 2^53 - 1",
+  nan: "ERR resulting score is not a number (NaN)",
+};
+
 /** Undefined for an error that is not meant for the client. */
 export function toCommandError(error: unknown): CommandError | undefined {
   if (error instanceof CommandError) return error;
+  if (error instanceof CollectionError) return new CommandError(COLLECTION_ERRORS[error.reason] ?? `ERR ${error.message}`);
   return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }
 

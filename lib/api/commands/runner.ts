@@ -10,6 +10,7 @@ import type { Reserve } from "../../core/interface/reserve.ts";
 import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
+import { createGroups } from "./transactions/group-commit.ts";
 import { createChanges } from "./transactions/changes.ts";
 import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
 import { checkArity, runRouted, type Store } from "./command.ts";
@@ -46,8 +47,11 @@ export interface CommandRunner {
   roleFor(name: string): "ro" | "rw" | undefined;
   /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
   run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
-  /** Answers `RemoteKv.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys. */
-  runForwarded(request: Uint8Array): Promise<Uint8Array>;
+  /**
+   * Answers `RemoteKv.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
+   * A blocking command only waits with a `signal`, which must abort when the other node stops waiting for the answer.
+   */
+  runForwarded(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
 }
 
 export function createCommandRunner({
@@ -65,12 +69,13 @@ export function createCommandRunner({
   const keyspace = new Keyspace(kv, router);
   const store: Store = {
     ...{ keyspace, replication, routed: router && new RoutedCommands(router) },
+    ...{ groups: createGroups(), database: 0, signal: undefined },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
   };
   return {
     store,
-    runForwarded: (request) => runForwarded(store, request),
+    runForwarded: (request, signal) => runForwarded({ ...store, signal }, request),
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";

@@ -13,7 +13,6 @@ import {
   parseInteger,
   optionName,
   type Command,
-  type Effect,
   type Store,
 } from "./command.ts";
 import { OK, CommandError, type Reply } from "./reply.ts";
@@ -37,6 +36,9 @@ export const STRING_COMMANDS: readonly Command[] = [
     count: [2, 7],
     effect: "write",
     keys: ONE_KEY,
+    // With GET or KEEPTTL it reads the key, so it must wait for earlier writes.
+    effectWith: (args) =>
+      args.length > 2 && args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(optionName(option))) ? "change" : "write",
     about: "Writes a value",
     run: (store, args) => (args.length === 2 ? setWithoutOptions(store, args[0]!, args[1]!) : setWithOptions(store, args)),
   },
@@ -239,12 +241,6 @@ async function setWithOptions({ values, changes, nowMs }: Store, args: readonly 
     const reply = returnsOld ? readToChange(values, name, current) : isMet ? OK : null;
     return { write: isMet ? { ...write, ...(keepsTtl ? keepTtl(current) : {}) } : undefined, reply };
   });
-}
-
-/** SET with GET or KEEPTTL reads the key, so it must wait for earlier writes. */
-export function effectOf({ name, effect }: Command, args: readonly Buffer[]): Effect {
-  if (name !== "SET" || args.length === 2) return effect;
-  return args.slice(2).some((option) => ["GET", "KEEPTTL"].includes(optionName(option))) ? "change" : effect;
 }
 
 function setExpiringCommand(name: string, usage: string, unit: string): Command {

@@ -2,21 +2,21 @@
  * One Redis client connection. Replies are sent in the order of the commands.
  *
  * Pipelined writes are submitted without waiting for each other, so they share a group commit. A command that reads waits until the writes
- * before it are durable, and so sees them.
+ * before it are durable, and so sees them. Pipelined commands that read and write collections form a group of their own.
  */
 import type { Socket } from "node:net";
 import type { Log } from "../../core/ports.ts";
-import type { Channels, Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
-import { checkArity, runRouted, type Command, type Store } from "../commands/command.ts";
+import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
+import { checkArity, effectOf, runRouted, type Command, type Effect, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
-import type { KeyEvents } from "../commands/pubsub/key-events.ts";
+import { argumentsIn, parseDatabase } from "../commands/databases.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
-import { encodeReplies, CommandError, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
-import { SESSION_COMMANDS, type NodeInfo, type Session, type SessionCommand } from "./session.ts";
-import { effectOf } from "../commands/strings.ts";
+import { encodeReplies, CommandError, OK, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
+import type { NodeInfo, Session, SessionCommand } from "./session-types.ts";
+import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
-import { createWriteTracker, type WriteTracker } from "./wait.ts";
+import { WriteTracker } from "./wait.ts";
 
 export type Role = "metrics" | "ro" | "rw";
 
@@ -63,7 +63,7 @@ interface ReplySlot {
 const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMANDS.map((command) => [command.name, command]));
 
 /** Session commands that MULTI queues. */
-const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH"]);
+const QUEUED_SESSION_COMMANDS = new Set(["PING", "ECHO", "UNWATCH", "SELECT"]);
 
 /** Commands of the shared table that touch no key. */
 const WITHOUT_DATABASE = new Set(["PUBLISH", "SCRIPT", "TIME"]);
@@ -86,6 +86,9 @@ const REPLY_BYTES_MAX = 256 * 1024;
 
 const LINGER_MS = 500;
 
+/** Finds out whether the machine of a waiting client has gone. */
+const KEEP_ALIVE_MS = 60_000;
+
 const SUBSCRIBED_MODE_HINT =
   "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
 
@@ -96,14 +99,18 @@ const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
 
 export class Connection implements Session, Subscriber {
   readonly id: number;
+  readonly address: string;
   name = "";
+  store: Store;
   protocol: Protocol = 2;
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
-  readonly #writeTracker: WriteTracker;
+  readonly #writeTracker = new WriteTracker();
+  /** Aborted when the client has gone. It ends a command that waits. */
+  readonly #gone = new AbortController();
   #token: string | undefined;
   #role: Role | undefined;
   /** The token set from which `#role` was derived. */
@@ -115,8 +122,16 @@ export class Connection implements Session, Subscriber {
   #next: readonly Buffer[] | undefined;
   /** The running command must finish before the next one starts. */
   #isExclusive = false;
-  /** The last SELECT named a database that does not exist. A client that ignores the error must not touch database 0 instead. */
+  /** The effect of the running commands. */
+  #running: Effect = "read";
+  /** While a command waits: the bytes that have arrived behind it. */
+  #bytesBehindWait: number | undefined;
+  /** The database of the next command that MULTI queues, if a SELECT was queued before it. */
+  #queuedDatabase: number | undefined;
+  /** The last SELECT named a database that does not exist. A client that ignores the error must not touch another instead. */
   #hasNoDatabase = false;
+  #isPoppingHere = false;
+  #hasKeepAlive = false;
   #isEnding = false;
   #isInputClosed = false;
   #isWorking = false;
@@ -126,13 +141,15 @@ export class Connection implements Session, Subscriber {
     this.id = id;
     this.#socket = socket;
     this.#deps = deps;
+    this.address = `${socket.remoteAddress}:${socket.remotePort}`;
+    this.store = { ...deps.store, signal: this.#gone.signal, groups: deps.store.groups.forClient() };
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
     socket.on("close", () => {
+      this.#gone.abort();
       this.subscriptions.close();
       this.transaction.unwatch();
     });
-    this.#writeTracker = createWriteTracker(deps.store.values.kv, deps.store.keyspace);
     this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : UNAUTHENTICATED_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
     socket.on("drain", () => this.#work());
@@ -140,14 +157,6 @@ export class Connection implements Session, Subscriber {
 
   get about(): NodeInfo {
     return this.#deps.about;
-  }
-
-  get channels(): Channels {
-    return this.#deps.store.channels;
-  }
-
-  get keyEvents(): KeyEvents {
-    return this.#deps.store.keyEvents;
   }
 
   /** The connection is only waiting for the rest of a partly received command. */
@@ -162,6 +171,7 @@ export class Connection implements Session, Subscriber {
 
   receive(packet: Buffer): void {
     if (this.#isEnding) return;
+    if (this.#bytesBehindWait !== undefined) this.#bytesBehindWait += packet.length;
     this.#reader.push(packet);
     this.#work();
   }
@@ -190,8 +200,24 @@ export class Connection implements Session, Subscriber {
     this.#reader.limits = limits;
   }
 
-  waitFor(peers: number, timeoutMs: number): Promise<number> {
-    return this.#writeTracker.waitFor(peers, timeoutMs);
+  waitFor(peers: number, timeoutMs: number): number | Promise<number> {
+    return this.#writeTracker.waitFor(this.store, peers, timeoutMs);
+  }
+
+  select(database: Buffer): void {
+    this.#useDatabase(parseDatabase(database));
+  }
+
+  async execute(): Promise<Reply> {
+    const database = this.#queuedDatabase;
+    const reply = await this.transaction.execute();
+    if (database !== undefined && Array.isArray(reply)) this.#useDatabase(database);
+    return reply;
+  }
+
+  #useDatabase(database: number): void {
+    this.store = { ...this.store, database };
+    this.#hasNoDatabase = false;
   }
 
   /** Disconnects the client if its token was revoked. A subscriber may never send another command that would be checked. */
@@ -227,12 +253,15 @@ export class Connection implements Session, Subscriber {
   end(): void {
     this.#isEnding = true;
     this.#next = undefined;
+    // The node ends a wait for its own keys itself, so that a pop that is being committed still gets its reply.
+    if (!this.#isPoppingHere) this.#gone.abort();
     this.#work();
   }
 
-  /** The client has closed its side. Commands that it has already sent still run. */
+  /** The client has closed its side. Commands that it has already sent still run, but do not wait. */
   finish(): void {
     this.#isInputClosed = true;
+    this.#gone.abort();
     this.#work();
   }
 
@@ -245,7 +274,8 @@ export class Connection implements Session, Subscriber {
     this.#flush();
     if (this.#slots.length === 0 && (this.#isEnding || (this.#isInputClosed && !hasMore))) this.#closeGracefully();
     // Backpressure: unread input stays in the kernel's buffers and with the client.
-    else if (hasMore) this.#socket.pause();
+    // Behind a waiting command the input is read further, because only its end shows that the client has gone.
+    else if (hasMore && (this.#bytesBehindWait ?? Infinity) > this.#deps.limits.bytesMax) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
 
@@ -298,7 +328,7 @@ export class Connection implements Session, Subscriber {
   #begin([word, ...args]: readonly Buffer[]): boolean {
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
-    if (name === "SELECT") this.#hasNoDatabase = args.length !== 1 || !/^-?0+$/.test(args[0]!.toString("latin1"));
+    if (!this.transaction.isOpen) this.#queuedDatabase = undefined;
     if (this.transaction.isOpen && SESSION_TABLE.get(name)?.runsInsideMulti !== true && !HTTP_WORDS.has(name)) {
       this.#queue(name, command, args);
       return true;
@@ -312,14 +342,17 @@ export class Connection implements Session, Subscriber {
       this.#reply(this.#errorReply(new CommandError(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
       return true;
     }
+    const { changes, routed, groups, database } = this.store;
     const effect = command === undefined ? "read" : effectOf(command, args);
-    const { changes, routed } = this.#deps.store;
+    const stored = command === undefined ? args : argumentsIn(database, command, args);
     // A write that goes to another node could be overtaken by the next one.
-    const isOrdered = effect === "write" && routed?.isLocal(command!, args) !== false;
-    const mayPipeline = isOrdered && !changes.isReserving;
+    const isOrdered = (effect === "write" || effect === "grouped") && routed?.isLocal(command!, stored) !== false;
+    const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !changes.isReserving : groups.isOpen);
     if (!mayPipeline && this.#slots.length > 0) return false;
+    this.#running = effect;
+    this.#isPoppingHere = effect === "blocking" && routed?.isLocal(command!, stored) !== false;
     try {
-      const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, args);
+      const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);
       if (!(reply instanceof Promise)) this.#reply(reply);
       else this.#await(reply, !isOrdered);
     } catch (error) {
@@ -334,13 +367,17 @@ export class Connection implements Session, Subscriber {
       const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
         checkArity(session, args);
-        return this.#reply(this.transaction.queue({ ...session, run: (_, queuedArgs) => session.run(this, queuedArgs) }, args));
+        if (name === "SELECT") this.#queuedDatabase = parseDatabase(args[0]!);
+        const run: Command["run"] = (_, queuedArgs) => (name === "SELECT" ? OK : session.run(this, queuedArgs));
+        return this.#reply(this.transaction.queue({ ...session, run }, args));
       }
       if (command === undefined)
         throw new CommandError(SESSION_TABLE.has(name) ? `ERR ${name} is not allowed in a transaction` : unknownCommandMessage(name));
       if (command.readsAllKeys === true) throw new CommandError(`ERR ${name} reads all keys, so it is not allowed in a transaction`);
-      this.#admit(command, args);
-      this.#reply(this.transaction.queue(command, args));
+      const database = this.#queuedDatabase ?? this.store.database;
+      const stored = argumentsIn(database, command, args);
+      this.#admit(command, stored);
+      this.#reply(this.#measure(name, undefined, () => this.transaction.queue(command, stored, database)) as Reply);
     } catch (error) {
       this.transaction.break();
       this.#reply(this.#errorReply(error));
@@ -349,18 +386,50 @@ export class Connection implements Session, Subscriber {
 
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#admit(command, args);
-    return runRouted(this.#deps.store, command, args);
+    const waits = command.effect === "blocking";
+    const reply = this.#measure(command.name, waits ? undefined : args, () => runRouted(this.store, command, args));
+    if (waits && reply instanceof Promise) this.#beginWait();
+    return reply;
+  }
+
+  #beginWait(): void {
+    this.#bytesBehindWait = 0;
+    if (!this.#hasKeepAlive) this.#socket.setKeepAlive((this.#hasKeepAlive = true), KEEP_ALIVE_MS);
+  }
+
+  /** Runs a command and records it in the statistics. Without `args` it is kept out of the slow log. */
+  #measure(name: string, args: readonly Buffer[] | undefined, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
+    const { statistics } = this.#deps.about;
+    const startedMs = performance.now();
+    try {
+      const reply = run();
+      if (!(reply instanceof Promise)) statistics.record(name, startedMs, this, args);
+      else
+        reply.then(
+          () => statistics.record(name, startedMs, this, args),
+          () => statistics.recordFailure(name, startedMs, this, args),
+        );
+      return reply;
+    } catch (error) {
+      statistics.recordFailure(name, startedMs, this, args);
+      throw error;
+    }
   }
 
   /** Counts a data command, and throws CommandError unless this connection may run it. */
   #admit(command: Command, args: readonly Buffer[]): void {
     const needed = command.effect === "read" ? "read" : "write";
     this.#deps.counts[needed]++;
-    this.#checkRole(needed);
-    checkArity(command, args);
-    if (this.#hasNoDatabase && !WITHOUT_DATABASE.has(command.name))
-      throw new CommandError("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
-    if (needed === "write") this.#writeTracker.note(command, args);
+    try {
+      this.#checkRole(needed);
+      checkArity(command, args);
+      if (this.#hasNoDatabase && this.#queuedDatabase === undefined && !WITHOUT_DATABASE.has(command.name))
+        throw new CommandError("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
+    } catch (error) {
+      this.#deps.about.statistics.of(command.name).rejected++;
+      throw error;
+    }
+    if (needed === "write") this.#writeTracker.note(this.store, command, args);
   }
 
   #runForSession(name: string, args: readonly Buffer[]): Reply | Promise<Reply> {
@@ -371,10 +440,13 @@ export class Connection implements Session, Subscriber {
       this.#isEnding = true;
     }
     const command = SESSION_TABLE.get(name);
+    if (name === "SELECT") this.#hasNoDatabase = true;
     if (command?.allowedBeforeAuth !== true) this.#checkRole("read");
     if (command === undefined) throw new CommandError(unknownCommandMessage(name));
     checkArity(command, args);
-    return command.run(this, args);
+    const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
+    if (command.waits === true && reply instanceof Promise) this.#beginWait();
+    return reply;
   }
 
   /** Throws CommandError. */
@@ -404,6 +476,7 @@ export class Connection implements Session, Subscriber {
     const onReply = (reply: Reply): void => {
       slot.reply = reply;
       if (isExclusive) this.#isExclusive = false;
+      this.#bytesBehindWait = undefined;
       if (this.#isScheduled) return;
       // The replies of one group commit are sent together.
       this.#isScheduled = true;

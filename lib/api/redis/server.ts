@@ -4,9 +4,12 @@
  */
 import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
+import { Census } from "./census.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
 import { isRedis } from "./listener.ts";
-import { SESSION_COMMANDS, type CommandInfo, type NodeInfo } from "./session.ts";
+import type { CommandInfo, NodeInfo } from "./session-types.ts";
+import { SESSION_COMMANDS } from "./session.ts";
+import { Statistics } from "./statistics.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
   readonly about: Pick<NodeInfo, "version" | "port" | "isDurable">;
@@ -44,8 +47,10 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const about: NodeInfo = {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,
-    connections: () => sockets.size,
-    keys: () => kv.status().keys,
+    clientsMax: CONNECTIONS_MAX,
+    clients: () => [...sockets.values()],
+    statistics: new Statistics(),
+    census: new Census(kv, stopping),
     peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
     commands: new Map<string, CommandInfo>([...COMMANDS, ...SESSION_COMMANDS.map((command) => [command.name, command] as const)]),
   };
@@ -65,9 +70,11 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       if (!isRedis(packet)) return false;
       const problem = access?.denialFor(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
       if (problem !== undefined || stopping.aborted) {
+        about.statistics.rejectedConnections++;
         socket.end(`-${problem ?? "LOADING this node is stopping; try another node"}\r\n`, () => socket.destroy());
         return true;
       }
+      about.statistics.connections++;
       const connection = new Connection(++lastId, socket, connectionDeps);
       sockets.set(socket, connection);
       socket.on("close", () => sockets.delete(socket));

@@ -2,64 +2,12 @@
  * Commands that concern the connection or the whole node: authentication, protocol version, transactions, subscriptions and introspection.
  */
 import { subscribe, runPubsub, unsubscribe } from "../commands/pubsub/commands.ts";
-import type { Channels, Subscriptions } from "../commands/pubsub/channels.ts";
+import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command } from "../commands/command.ts";
-import { parseGlob } from "../commands/glob.ts";
-import type { KeyEvents } from "../commands/pubsub/key-events.ts";
-import type { Transaction } from "../commands/transactions/transaction.ts";
-import { OK, CommandError, Status, type Protocol, type Reply } from "../commands/reply.ts";
-
-/** Clients use the version to decide which commands they can send. */
-const REDIS_VERSION = "7.2.0";
-
-/** The connection on which a command arrived. */
-export interface Session {
-  readonly id: number;
-  readonly protocol: Protocol;
-  name: string;
-  /** Takes effect with the next reply. */
-  setProtocol(protocol: Protocol): void;
-  /** Throws CommandError. */
-  authenticate(token: string, namesUser: boolean): void;
-  /** Throws CommandError if the client still has to authenticate. */
-  checkAuthenticated(): void;
-  /** Throws CommandError unless the token may write. */
-  checkWriter(): void;
-  readonly transaction: Transaction;
-  readonly subscriptions: Subscriptions;
-  readonly channels: Channels;
-  readonly keyEvents: KeyEvents;
-  /** Closes the connection after all earlier replies. */
-  end(): void;
-  /** Waits until `peers` other nodes hold this connection's writes, and returns how many do. */
-  waitFor(peers: number, timeoutMs: number): Promise<number>;
-  readonly about: NodeInfo;
-}
-
-export interface NodeInfo {
-  readonly version: string;
-  readonly port: number;
-  /** False when the data is in memory only. */
-  readonly isDurable: boolean;
-  uptimeMs(): number;
-  connections(): number;
-  keys(): number;
-  peersUp(): number;
-  /** Every command, for COMMAND. */
-  readonly commands: ReadonlyMap<string, CommandInfo>;
-}
-
-export type CommandInfo = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect">>;
-
-export interface SessionCommand extends Omit<Command, "effect" | "run"> {
-  /** Allowed before authentication. */
-  readonly allowedBeforeAuth?: boolean;
-  /** Runs immediately, even between MULTI and EXEC. */
-  readonly runsInsideMulti?: boolean;
-  /** Allowed for a RESP2 client that has subscriptions. */
-  readonly allowedWhileSubscribed?: boolean;
-  run(session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;
-}
+import { OK, CommandError, Status, type Reply } from "../commands/reply.ts";
+import { INFO_COMMANDS, REDIS_VERSION } from "./info.ts";
+import type { CommandInfo, Session, SessionCommand } from "./session-types.ts";
+import { WAIT_COMMANDS } from "./wait.ts";
 
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
   {
@@ -96,7 +44,17 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     allowedBeforeAuth: true,
     run: hello,
   },
-  { name: "SELECT", usage: "0", count: [1, 1], keys: NO_KEYS, about: "Selects a database; only 0 exists", run: select },
+  {
+    name: "SELECT",
+    usage: "database",
+    count: [1, 1],
+    keys: NO_KEYS,
+    about: "Selects a database; only 0 exists",
+    run(session, [database]) {
+      session.select(database!);
+      return OK;
+    },
+  },
   {
     name: "QUIT",
     usage: "",
@@ -111,19 +69,15 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
       return OK;
     },
   },
-  transactionCommand("MULTI", "Starts a transaction", (transaction) => transaction.begin()),
-  transactionCommand("EXEC", "Runs the queued commands atomically on this node", (transaction) => transaction.execute()),
-  transactionCommand("DISCARD", "Discards the queued commands", (transaction) => transaction.discard()),
-  transactionCommand("WATCH", "Aborts the next EXEC if one of the keys changes", (transaction, keys) => transaction.watch(keys), [1, MANY]),
-  { ...transactionCommand("UNWATCH", "Stops watching all keys", (transaction) => transaction.unwatch()), runsInsideMulti: false },
-  {
-    name: "WAIT",
-    usage: "nodes milliseconds",
-    count: [2, 2],
-    keys: NO_KEYS,
-    about: "Waits until this many other nodes hold the connection's writes; returns how many do",
-    run: (session, [nodes, ms]) => session.waitFor(parseInteger(nodes!), parseInteger(ms!)),
-  },
+  transactionCommand("MULTI", "Starts a transaction", ({ transaction }) => transaction.begin()),
+  transactionCommand("EXEC", "Runs the queued commands atomically on this node", (session) => session.execute()),
+  transactionCommand("DISCARD", "Discards the queued commands", ({ transaction }) => transaction.discard()),
+  transactionCommand("WATCH", "Aborts the next EXEC if one of the keys changes", ({ transaction }, keys) => transaction.watch(keys), [
+    1,
+    MANY,
+  ]),
+  { ...transactionCommand("UNWATCH", "Stops watching all keys", ({ transaction }) => transaction.unwatch()), runsInsideMulti: false },
+  ...WAIT_COMMANDS,
   subscriptionCommand("SUBSCRIBE", "channel [channel ...]", "Subscribes to channels", (subscriptions, names) =>
     subscribe(subscriptions, "channel", names),
   ),
@@ -142,14 +96,14 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     count: [1, MANY],
     keys: NO_KEYS,
     about: "Describes the subscriptions on this node; NUMSUB counts those on all nodes",
-    run: ({ channels }, [subcommand, ...args]) => runPubsub(channels, optionName(subcommand), args),
+    run: ({ store }, [subcommand, ...args]) => runPubsub(store.channels, optionName(subcommand), args),
   },
   {
     name: "CLIENT",
-    usage: "ID | GETNAME | SETNAME name | SETINFO name value",
+    usage: "ID | GETNAME | SETNAME name | SETINFO name value | INFO | LIST",
     count: [1, MANY],
     keys: NO_KEYS,
-    about: "Returns the connection's id, or gets or sets its name",
+    about: "Describes this connection or all, or sets its name",
     run: client,
   },
   {
@@ -160,26 +114,13 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     about: "Describes the supported commands",
     run: command,
   },
-  { name: "INFO", usage: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
-  {
-    name: "CONFIG",
-    usage: "GET pattern ... | SET notify-keyspace-events flags",
-    count: [1, MANY],
-    keys: NO_KEYS,
-    about: "Returns settings under their Redis names, or configures keyspace notifications",
-    run: config,
-  },
+  ...INFO_COMMANDS,
 ];
 
-function transactionCommand(
-  name: string,
-  about: string,
-  run: (transaction: Transaction, keys: readonly Buffer[]) => Reply | Promise<Reply>,
-  count: Command["count"] = [0, 0],
-): SessionCommand {
+function transactionCommand(name: string, about: string, run: SessionCommand["run"], count: Command["count"] = [0, 0]): SessionCommand {
   const usage = count[1] === 0 ? "" : "key [key ...]";
   const keys = count[1] === 0 ? NO_KEYS : ALL_KEYS;
-  return { name, usage, count, keys, about, runsInsideMulti: true, run: ({ transaction }, args) => run(transaction, args) };
+  return { name, usage, count, keys, about, runsInsideMulti: true, run };
 }
 
 function subscriptionCommand(
@@ -226,11 +167,6 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
   ]);
 }
 
-function select(_session: Session, [index]: readonly Buffer[]): Reply {
-  if (parseInteger(index!) === 0) return OK;
-  throw new CommandError("ERR DB index is out of range: only database 0 exists; use a key prefix instead");
-}
-
 function clientName(arg: Buffer): string {
   const name = arg.toString("latin1");
   if (/^[!-~]{0,255}$/.test(name)) return name;
@@ -241,12 +177,21 @@ function client(session: Session, [subcommand, ...args]: readonly Buffer[]): Rep
   const word = optionName(subcommand);
   if (word === "ID") return session.id;
   if (word === "GETNAME") return session.name === "" ? null : session.name;
+  if (word === "INFO" && args.length === 0) return lineAbout(session);
+  if (word === "LIST" && args.length === 0) return session.about.clients().map(lineAbout).join("");
   if (word === "SETINFO" && args.length === 2) return OK;
   if (word !== "SETNAME" || args.length !== 1) {
-    throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, GETNAME, SETNAME name, and SETINFO name value`);
+    throw new CommandError(
+      `ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, INFO, LIST, GETNAME, SETNAME name, and SETINFO name value`,
+    );
   }
   session.name = clientName(args[0]!);
   return OK;
+}
+
+function lineAbout({ id, address, name, store, subscriptions, protocol }: Session): string {
+  const [channels, patterns] = [subscriptions.names("channel").length, subscriptions.names("pattern").length];
+  return `id=${id} addr=${address} name=${name} db=${store.database} sub=${channels} psub=${patterns} resp=${protocol}\n`;
 }
 
 function command({ about: { commands } }: Session, [subcommand, ...names]: readonly Buffer[]): Reply {
@@ -266,67 +211,9 @@ function command({ about: { commands } }: Session, [subcommand, ...names]: reado
 }
 
 /** In Redis the arity includes the command name, and a negative arity means "at least". */
-function describe({ name, count: [min, max], effect, keys }: CommandInfo): Reply {
+function describe({ name, count: [min, max], effect, keys, keyPositions }: CommandInfo): Reply {
   const flags = effect === undefined ? ["fast"] : effect === "read" ? ["readonly"] : ["write"];
+  if (effect === "blocking") flags.push("blocking");
+  if (keyPositions !== undefined) flags.push("movablekeys");
   return [name.toLowerCase(), min === max ? min + 1 : -min - 1, flags.map((flag) => new Status(flag)), ...keys];
-}
-
-function info({ about }: Session): Reply {
-  const keys = about.keys();
-  return [
-    "# Server",
-    `redis_version:${REDIS_VERSION}`,
-    `concord_version:${about.version}`,
-    "redis_mode:standalone",
-    `tcp_port:${about.port}`,
-    `uptime_in_seconds:${Math.floor(about.uptimeMs() / 1000)}`,
-    "",
-    "# Clients",
-    `connected_clients:${about.connections()}`,
-    "",
-    "# Memory",
-    "maxmemory:0",
-    "maxmemory_policy:noeviction",
-    "",
-    "# Persistence",
-    "loading:0",
-    `aof_enabled:${Number(about.isDurable)}`,
-    "",
-    "# Replication",
-    "role:master",
-    `connected_slaves:${about.peersUp()}`,
-    "",
-    "# Keyspace",
-    ...(keys === 0 ? [] : [`db0:keys=${keys}`]),
-    "",
-  ].join("\r\n");
-}
-
-const KEY_EVENTS = "notify-keyspace-events";
-
-function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
-  if (optionName(subcommand) === "SET") return configure(session, args);
-  if (optionName(subcommand) !== "GET" || args.length === 0)
-    throw new CommandError(`ERR CONFIG takes GET and names, and SET ${KEY_EVENTS}`);
-  const { isDurable } = session.about;
-  const settings: readonly (readonly [string, string])[] = [
-    ["save", ""],
-    ["appendonly", isDurable ? "yes" : "no"],
-    ["appendfsync", isDurable ? "always" : "no"],
-    ["databases", "1"],
-    ["maxmemory", "0"],
-    ["maxmemory-policy", "noeviction"],
-    ["timeout", "0"],
-    [KEY_EVENTS, session.keyEvents.flags],
-  ];
-  const globs = args.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
-  return new Map(settings.filter(([name]) => globs.some((glob) => glob.matches(name))));
-}
-
-function configure(session: Session, [name, flags, ...more]: readonly Buffer[]): Reply {
-  session.checkWriter();
-  if (name?.toString("latin1").toLowerCase() !== KEY_EVENTS || flags === undefined || more.length > 0)
-    throw new CommandError(`ERR CONFIG SET takes ${KEY_EVENTS}: other settings are flags; see concord help serve`);
-  session.keyEvents.flags = flags.toString("latin1");
-  return OK;
 }

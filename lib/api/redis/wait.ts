@@ -1,63 +1,78 @@
-/** WAIT: counts the other nodes that hold the writes of one connection. */
-import type { Kv } from "../../core/interface/kv.ts";
-import type { Keyspace } from "../../core/routing/keyspace.ts";
-import { keysOf, type Command } from "../commands/command.ts";
+/** WAIT and WAITAOF: count the other nodes that hold the writes of one connection. They use the acknowledgements of pushes. */
+import type { RemoteKv } from "../../core/interface/remote.ts";
+import { andThen } from "../../core/routing/keyspace.ts";
+import { keysOf, NO_KEYS, parseInteger, runRouted, type Command, type Store } from "../commands/command.ts";
 import { CommandError } from "../commands/reply.ts";
+import { awaitCopies, WAIT_AT_HOLDER } from "../commands/routing/copies.ts";
+import type { Session, SessionCommand } from "./session-types.ts";
 
-export interface WriteTracker {
-  note(command: Command, args: readonly Buffer[]): void;
-  /**
-   * Resolves with the number of peers that hold every write, once it reaches `peers` or the timeout expires. A timeout of 0 means
-   * WAIT_MS_MAX.
-   */
-  waitFor(peers: number, timeoutMs: number): Promise<number>;
+export const WAIT_COMMANDS: readonly SessionCommand[] = [
+  {
+    name: "WAIT",
+    usage: "nodes milliseconds",
+    count: [2, 2],
+    keys: NO_KEYS,
+    about: "Waits until this many other nodes hold the connection's writes; returns how many do",
+    waits: true,
+    run: (session, [nodes, ms]) => waitFor(session, nodes!, ms!),
+  },
+  {
+    name: "WAITAOF",
+    usage: "local nodes milliseconds",
+    count: [3, 3],
+    keys: NO_KEYS,
+    about: "Like WAIT; also returns 1 if this node has the writes on disk",
+    waits: true,
+    run(session, [local, nodes, ms]) {
+      const { isDurable } = session.about;
+      if (parseInteger(local!) > 0 && !isDurable)
+        throw new CommandError("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled: start the node with --data");
+      return andThen(waitFor(session, nodes!, ms!), (peers) => [Number(isDurable), peers]);
+    },
+  },
+];
+
+function waitFor(session: Session, nodes: Buffer, ms: Buffer): number | Promise<number> {
+  const [peers, timeoutMs] = [parseInteger(nodes), parseInteger(ms)];
+  if (timeoutMs < 0) throw new CommandError("ERR timeout is negative");
+  return session.waitFor(peers, timeoutMs);
 }
 
-/** Each key costs a request to the peers. */
-const KEYS_MAX = 100;
+/** Remembers when a connection began to write, and where. The first write after a WAIT begins anew. */
+export class WriteTracker {
+  #sinceMs = Infinity;
+  #hasWaited = true;
+  #hasLocal = true;
+  /** One written key for each source other than this node. */
+  readonly #remote = new Map<RemoteKv, Buffer>();
 
-const POLL_INTERVAL_MS = 50;
-
-/** Bounds the polling for a client that has disconnected. */
-const WAIT_MS_MAX = 60_000;
-
-export function createWriteTracker(kv: Kv, keyspace: Keyspace): WriteTracker {
-  const keys = new Set<string>();
-
-  const count = async (): Promise<number> => {
-    const holders = new Map<string, number>();
-    let fewest = Infinity;
-    for (const key of keys) {
-      const same = (await keyspace.holderOf(key).holders(key)).filter(({ holds }) => holds === "same");
-      for (const { address } of same) holders.set(address, (holders.get(address) ?? 0) + 1);
-      fewest = Math.min(fewest, same.length);
+  /** Call before the write. */
+  note({ replication, keyspace }: Store, command: Command, args: readonly Buffer[]): void {
+    if (this.#hasWaited) {
+      this.#hasWaited = false;
+      this.#sinceMs = replication?.now() ?? 0;
+      this.#hasLocal = keyspace.router === undefined;
+      if (this.#remote.size > 0) this.#remote.clear();
     }
-    // Keys that are stored in different places have different holders.
-    if (keyspace.router !== undefined) return fewest;
-    return [...holders.values()].filter((held) => held === keys.size).length;
-  };
+    if (keyspace.router === undefined) return;
+    for (const key of keysOf(command, args)) {
+      const source = keyspace.route(key.toString("utf8"));
+      if (source === undefined) this.#hasLocal = true;
+      else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));
+    }
+  }
 
-  return {
-    note(command, args) {
-      if (keys.size > KEYS_MAX) return;
-      for (const key of keysOf(command, args)) if (keys.size <= KEYS_MAX) keys.add(key.toString("utf8"));
-    },
-
-    async waitFor(peers, timeoutMs) {
-      if (keys.size === 0) return kv.status().peers.filter(({ status }) => status === "alive").length;
-      if (keys.size > KEYS_MAX) {
-        keys.clear();
-        throw new CommandError(`ERR more than ${KEYS_MAX} keys were written since the last WAIT: send it sooner`);
-      }
-      const endMs = performance.now() + (timeoutMs === 0 ? WAIT_MS_MAX : Math.min(timeoutMs, WAIT_MS_MAX));
-      for (;;) {
-        const held = await count();
-        if (held >= peers || performance.now() >= endMs) {
-          keys.clear();
-          return held;
-        }
-        await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
-      }
-    },
-  };
+  /** Keys that are stored in different places have different holders, so the smallest count is the result. */
+  waitFor(store: Store, peers: number, timeoutMs: number): number | Promise<number> {
+    this.#hasWaited = true;
+    const here = () => awaitCopies(store, this.#sinceMs, peers, timeoutMs);
+    if (this.#remote.size === 0) return here();
+    const numbers = [peers, timeoutMs, Math.ceil((store.replication?.now() ?? 0) - this.#sinceMs)].map((one) => Buffer.from(String(one)));
+    const counts = [...this.#remote].map(async ([source, key]) => {
+      if (source.runCommands !== undefined) return (await runRouted(store, WAIT_AT_HOLDER, [key, ...numbers])) as number;
+      // An agreed write was on a majority before its reply.
+      return (await source.holders(key.toString("utf8"))).filter(({ holds }) => holds === "same").length;
+    });
+    return Promise.all([...counts, Promise.resolve(this.#hasLocal ? here() : Infinity)]).then((all) => Math.min(...all));
+  }
 }

@@ -95,8 +95,9 @@ export interface RemoteKv extends AsyncKv {
   /**
    * Has the holder run a Redis command, transaction or script whole: it passes `request` to `CommandRunner.runForwarded`, and returns the
    * result. Without this method, commands run on this node over a snapshot, and commit with a condition on each key that they read.
+   * With a `signal` the command may wait without limit, so no timeout applies. When it aborts, the holder's signal must abort too.
    */
-  runCommands?(request: Uint8Array, options: { readonly isWrite: boolean }): Promise<Uint8Array>;
+  runCommands?(request: Uint8Array, options: { readonly isWrite: boolean; readonly signal?: AbortSignal | undefined }): Promise<Uint8Array>;
 }
 
 export interface KeyRouter {

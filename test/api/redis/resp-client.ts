@@ -34,6 +34,15 @@ export async function connectResp(t: ExecutionContext, port: number): Promise<Se
     });
 }
 
+export type SendLine = (line: string) => Promise<string>;
+
+/** A client for words without spaces, whose replies are text such as `[$a :1]`. */
+export async function connectLines(t: ExecutionContext, port: number): Promise<SendLine> {
+  const send = await connectResp(t, port);
+  const shown = (reply: Resp): string => (typeof reply === "string" ? reply : `[${reply.items.map(shown).join(" ")}]`);
+  return (line) => send(...line.split(" ")).then(shown);
+}
+
 /** The elements of an aggregate; none for a scalar. */
 export function itemsOf(reply: Resp): readonly Resp[] {
   return typeof reply === "string" ? [] : reply.items;

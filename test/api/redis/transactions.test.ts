@@ -9,7 +9,8 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
 import { Connection } from "../../../lib/api/redis/connection.ts";
-import type { NodeInfo } from "../../../lib/api/redis/session.ts";
+import { Statistics } from "../../../lib/api/redis/statistics.ts";
+import type { NodeInfo } from "../../../lib/api/redis/session-types.ts";
 import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
@@ -178,7 +179,7 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   const counts = { read: 0, write: 0, other: 0, refused: 0 };
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 10, bytesMax: 1_000 };
-  const deps = { store, counts, gate, limits, access: undefined, about: {} as NodeInfo, log: logInto([]) };
+  const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
   const connection = new Connection(1, new PassThrough() as unknown as Socket, deps);
   const written: string[] = [];
   node.kv.watch("", ({ key }) => written.push(key));
@@ -212,7 +213,7 @@ test("after a failed SELECT no command touches database 0, until SELECT 0", asyn
   const send = await connectResp(t, port);
   await send("SET", "a", "1");
   const replies = await Promise.all(
-    ["SELECT 1", "FLUSHDB", "GET a", "MULTI", "DEL a", "EXEC", "PING", "PUBLISH c m"].map((line) => send(...line.split(" "))),
+    ["SELECT 16", "FLUSHDB", "GET a", "MULTI", "DEL a", "EXEC", "PING", "PUBLISH c m"].map((line) => send(...line.split(" "))),
   );
   t.deepEqual(
     replies.map((reply) => (reply as string).split(" ")[0]),

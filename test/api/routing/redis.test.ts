@@ -179,7 +179,9 @@ test("a holder refuses forwarded keys that it does not store, and never forwards
   const holder = createCommandRunner({ kv: node.kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const run = async (...words: readonly string[]) =>
     decodeForwardedReply(
-      await holder.runForwarded(encodeForwarded({ commands: [words.map((word) => Buffer.from(word))], watched: undefined })),
+      await holder.runForwarded(
+        encodeForwarded({ commands: [words.map((word) => Buffer.from(word))], databases: [0], watched: undefined }),
+      ),
     );
   await t.throwsAsync(run("SET", "y", "1"), { code: "elsewhere" });
   t.regex(((await run("EVAL", "redis.call('SET', KEYS[1], 1) return redis.call('GET', 'y')", "1", "a")) as Error).message, /^CROSSSLOT /);

@@ -8,7 +8,8 @@ export const PUBLISH: Command = {
   name: "PUBLISH",
   usage: "channel message",
   count: [2, 2],
-  effect: "write",
+  // It waits for the writes before it, so that a subscriber can read them.
+  effect: "change",
   keys: NO_KEYS,
   about: "Sends a message to the subscribers on all nodes; returns the number on this node",
   // Copied, because the arguments are views of a network packet and may be queued for a slow peer.

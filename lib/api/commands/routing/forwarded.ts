@@ -1,25 +1,29 @@
 /** The format in which a command, a script or a transaction travels to the node that holds its keys, and in which the reply returns. */
 import { ConcordError } from "../../../core/errors.ts";
+import { parseDatabase } from "../databases.ts";
 import { CommandError, Double, MultiReply, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
 
 export interface Forwarded {
   /** Each command with its name first. */
   readonly commands: readonly (readonly Buffer[])[];
+  /** The database of each command. */
+  readonly databases: readonly number[];
   /** For a transaction: the watched keys and their tags, undefined for an absent key. Undefined for a single command. */
   readonly watched: ReadonlyMap<string, string | undefined> | undefined;
 }
 
-export function encodeForwarded({ commands, watched }: Forwarded): Uint8Array {
+export function encodeForwarded({ commands, databases, watched }: Forwarded): Uint8Array {
   const words = commands.map((command) => command.map((word) => word.toString("base64")));
-  return Buffer.from(JSON.stringify({ commands: words, watched: watched && [...watched] }));
+  return Buffer.from(JSON.stringify({ commands: words, databases, watched: watched && [...watched] }));
 }
 
 /** Throws `malformed`. */
 export function decodeForwarded(bytes: Uint8Array): Forwarded {
   return decode(bytes, (json) => {
-    const { commands, watched } = json as { commands: string[][]; watched?: [string, string | null][] };
+    const { commands, databases, watched } = json as { commands: string[][]; databases: number[]; watched?: [string, string | null][] };
     return {
       commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
+      databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases[at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),
     };
   });

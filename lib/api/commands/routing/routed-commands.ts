@@ -6,12 +6,12 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
 import { callsOf, checkNotMixed, ElsewhereError, errorOfSplitWrite, isElsewhere, MOVES_MAX } from "../../../core/routing/spread.ts";
 import { sharesOf, sourceOfAll } from "../../../core/routing/spread.ts";
-import { checkArity, keysOf, type Command, type CommandRouting, type Queued, type Store, type Together } from "../command.ts";
+import { checkArity, effectOf, keysOf, type Command, type CommandRouting, type Queued, type Store, type Together } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, OK, toCommandError, type Reply } from "../reply.ts";
-import { effectOf } from "../strings.ts";
 import { runQueue, runTogether } from "../transactions/together.ts";
 import { keyOf } from "../values.ts";
+import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, decodeForwardedReply, encodeForwarded, encodeForwardedReply } from "./forwarded.ts";
 import { SnapshotRunner, writingTo } from "./on-snapshot.ts";
 
@@ -129,8 +129,9 @@ function unlessError(reply: Reply): Reply {
 }
 
 async function forward(source: RemoteKv, store: Store, command: Command, args: Args): Promise<Reply> {
-  const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], watched: undefined });
-  return unlessError(decodeForwardedReply(await source.runCommands!(request, { isWrite: command.effect !== "read" })));
+  const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], databases: [store.database], watched: undefined });
+  const signal = command.effect === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
+  return unlessError(decodeForwardedReply(await source.runCommands!(request, { isWrite: command.effect !== "read", signal })));
 }
 
 /** Commands about the connection, such as PING, are answered here. */
@@ -140,7 +141,10 @@ async function forwardTogether(source: RemoteKv, store: Store, { queue, watched,
   const commands: Args[] = [];
   for (const queued of sent) commands.push(await wordsOf(store, queued));
   const isWrite = sent.some(({ command }) => COMMANDS.get(command.name)!.effect !== "read");
-  const reply = unlessError(decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, watched }), { isWrite })));
+  const databases = sent.map(({ database = store.database }) => database);
+  const reply = unlessError(
+    decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, databases, watched }), { isWrite })),
+  );
   if (reply === NULL_ARRAY) return reply;
   const replies: Reply[] = [];
   let next = 0;
@@ -163,21 +167,21 @@ async function wordsOf({ scripts, values }: Store, { command: { name }, args }: 
 
 /** Runs what another node has forwarded. Rejects with `elsewhere`, having written nothing, if this node does not store its keys. */
 export async function runForwarded(store: Store, request: Uint8Array): Promise<Uint8Array> {
-  const { commands, watched } = decodeForwarded(request);
+  const { commands, databases, watched } = decodeForwarded(request);
   let declared: readonly string[] = [];
   try {
-    const queue = commands.map(([name, ...args]) => {
-      const command = COMMANDS.get(String(name));
+    const queue = commands.map(([name, ...args], at) => {
+      const command = String(name) === WAIT_AT_HOLDER.name ? WAIT_AT_HOLDER : COMMANDS.get(String(name));
       if (command === undefined) throw new CommandError(`ERR the node that holds the key does not know ${String(name).slice(0, 40)}`);
       checkArity(command, args);
-      return { command, args, keys: keysOf(command, args) };
+      return { command, args, keys: keysOf(command, args), database: databases[at]! };
     });
     declared = [...(watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(keyOf))];
     const away = declared.find((key) => store.keyspace.route(key) !== undefined);
     if (away !== undefined) throw new ElsewhereError(away);
     if (watched !== undefined) return encodeForwardedReply(await runTogether(store, { queue, watched }));
     if (queue.length !== 1) throw new ConcordError("malformed", "several forwarded commands must be a transaction");
-    return encodeForwardedReply(await queue[0]!.command.run(store, queue[0]!.args));
+    return encodeForwardedReply(await queue[0]!.command.run({ ...store, database: queue[0]!.database }, queue[0]!.args));
   } catch (error) {
     if (error instanceof ElsewhereError && !declared.includes(error.key))
       return encodeForwardedReply(new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`));

@@ -1,7 +1,7 @@
 /** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
 import { ConcordError } from "../../../core/errors.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
-import { checkArity, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
+import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
 import { OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
 import { runAtomically, withOwnQueues } from "../transactions/atomic.ts";
 import { unknownCommandMessage } from "../unsupported.ts";
@@ -32,6 +32,7 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
     count: [2, MANY],
     effect: role === "ro" ? "read" : "change",
     keys: NO_KEYS,
+    keyPositions: countedKeys(1),
     about: by === "script" ? "Runs a Lua script" : "Runs a cached script",
     run: (store, args) => evaluate(store, commands(), by, role, args),
   });

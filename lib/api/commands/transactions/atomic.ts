@@ -6,6 +6,9 @@ import type { Reply } from "../reply.ts";
 import { createChanges } from "./changes.ts";
 import { createDraft } from "./draft.ts";
 
+/** On a draft, a command's group is the transaction itself. */
+const IN_TRANSACTION: Store["groups"] = { isOpen: false, run: (draft, _, body) => body(draft), forClient: () => IN_TRANSACTION };
+
 /**
  * `body` may span many event loop iterations, and is called again with a new draft after a conflict. If it rejects, nothing is written.
  * The transaction waits behind others that use any of `keys`. The list need not be complete: every key that `body` reads is validated.
@@ -23,7 +26,8 @@ export async function runAtomically(store: Store, body: (draft: Store) => Promis
         return store.channels.countReceivers(publication.channel);
       },
     };
-    const reply = await body({ ...store, values, changes: createChanges(values), counters: createCounters(draft.kv), channels });
+    const writers = { changes: createChanges(values), counters: createCounters(draft.kv), groups: IN_TRANSACTION };
+    const reply = await body({ ...store, ...writers, values, channels, signal: undefined });
     return { reads: draft.reads(), writes: draft.writes(), result: { reply, published } };
   });
   for (const publication of committed.published) store.channels.publish(publication);

@@ -16,9 +16,9 @@ export function runTogether(store: Store, together: Together): Promise<Reply> {
 export async function runQueue(draft: Store, { queue, watched, wasCreated }: Together): Promise<Reply> {
   if (wasCreated?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
   const replies: Reply[] = [];
-  for (const { command, args } of queue) {
+  for (const { command, args, database = draft.database } of queue) {
     try {
-      replies.push(await command.run(draft, args));
+      replies.push(await command.run(database === draft.database ? draft : { ...draft, database }, args));
     } catch (error) {
       const commandError = isElsewhere(error) ? undefined : toCommandError(error);
       if (commandError === undefined) throw error;

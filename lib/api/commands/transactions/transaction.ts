@@ -35,11 +35,11 @@ export class Transaction {
     return OK;
   }
 
-  queue(command: Pick<Command, "name" | "keys" | "run">, args: readonly Buffer[]): Reply {
+  queue(command: Pick<Command, "name" | "keys" | "keyPositions" | "run">, args: readonly Buffer[], database = 0): Reply {
     if (this.#queue!.length >= QUEUED_MAX) throw new CommandError(`ERR a transaction is limited to ${QUEUED_MAX} commands`);
     // Copied, because a view would keep the whole network packet in memory.
     const copies = args.map((one) => Buffer.from(one));
-    this.#queue!.push({ command, args: copies, keys: keysOf(command, copies) });
+    this.#queue!.push({ command, args: copies, keys: keysOf(command, copies), database });
     return QUEUED;
   }
 

@@ -1,0 +1,195 @@
+/** INFO, CONFIG, SLOWLOG and LATENCY: the node's state under Redis's names, for monitoring programs. */
+import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts";
+import { parseGlob } from "../commands/glob.ts";
+import { CommandError, OK, type Reply } from "../commands/reply.ts";
+import type { Session, SessionCommand } from "./session-types.ts";
+import { SLOW_COMMANDS_MAX, type CommandStatistics } from "./statistics.ts";
+
+/** Clients use the version to decide which commands they can send. */
+export const REDIS_VERSION = "7.2.0";
+
+const KEY_EVENTS = "notify-keyspace-events";
+const SLOW_THRESHOLD = "slowlog-log-slower-than";
+
+export const INFO_COMMANDS: readonly SessionCommand[] = [
+  { name: "INFO", usage: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
+  {
+    name: "CONFIG",
+    usage: `GET pattern ... | SET ${KEY_EVENTS} flags | SET ${SLOW_THRESHOLD} microseconds | RESETSTAT`,
+    count: [1, MANY],
+    keys: NO_KEYS,
+    about: "Returns settings under their Redis names, or configures keyspace notifications and the slow log",
+    run: config,
+  },
+  {
+    name: "SLOWLOG",
+    usage: "GET [count] | LEN | RESET",
+    count: [1, 2],
+    keys: NO_KEYS,
+    about: "Returns the latest slow commands",
+    run: slowLog,
+  },
+  {
+    name: "LATENCY",
+    usage: "HISTOGRAM [command ...] | LATEST | HISTORY event | RESET",
+    count: [1, MANY],
+    keys: NO_KEYS,
+    about: "Returns the distribution of each command's time",
+    run: latency,
+  },
+];
+
+type Fields = Readonly<Record<string, string | number>>;
+
+const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<Fields>>> = {
+  Server: ({ about }) => ({
+    redis_version: REDIS_VERSION,
+    concord_version: about.version,
+    redis_mode: "standalone",
+    process_id: process.pid,
+    tcp_port: about.port,
+    uptime_in_seconds: Math.floor(about.uptimeMs() / 1000),
+    uptime_in_days: Math.floor(about.uptimeMs() / 86_400_000),
+  }),
+  Clients: ({ about }) => ({
+    connected_clients: about.clients().length,
+    maxclients: about.clientsMax,
+    pubsub_clients: about.clients().filter(({ subscriptions }) => subscriptions.count > 0).length,
+  }),
+  Memory: memory,
+  Persistence: ({ about }) => ({ loading: 0, aof_enabled: Number(about.isDurable) }),
+  Stats: ({ about: { statistics }, store: { channels } }) => {
+    const sum = (of: (one: CommandStatistics) => number): number =>
+      [...statistics.commands.values()].reduce((all, one) => all + of(one), 0);
+    return {
+      total_connections_received: statistics.connections,
+      total_commands_processed: sum(({ calls }) => calls),
+      rejected_connections: statistics.rejectedConnections,
+      evicted_keys: 0,
+      pubsub_channels: channels.channels().length,
+      pubsub_patterns: channels.patterns(),
+      total_error_replies: sum(({ rejected, failed }) => rejected + failed),
+    };
+  },
+  Replication: ({ about }) => ({ role: "master", connected_slaves: about.peersUp() }),
+  CPU() {
+    const { system, user } = process.cpuUsage();
+    return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
+  },
+  Commandstats: ({ about }) =>
+    Object.fromEntries(
+      [...about.statistics.commands].map(([name, { calls, microseconds, rejected, failed }]) => [
+        `cmdstat_${name.toLowerCase()}`,
+        `calls=${calls},usec=${microseconds},usec_per_call=${(microseconds / (calls || 1)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
+      ]),
+    ),
+  Cluster: () => ({ cluster_enabled: 0 }),
+  async Keyspace({ about }) {
+    const counts = await about.census.count();
+    return Object.fromEntries(
+      counts.flatMap(({ keys, expires, meanTtlMs }, database) =>
+        keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expires},avg_ttl=${Math.round(meanTtlMs)}`]],
+      ),
+    );
+  },
+};
+
+async function info(session: Session, args: readonly Buffer[]): Promise<Reply> {
+  const wanted = args.length === 0 ? ["DEFAULT"] : args.map(optionName);
+  const isWanted = (name: string): boolean =>
+    wanted.some((word) => [name.toUpperCase(), "ALL", "EVERYTHING"].includes(word) || (word === "DEFAULT" && name !== "Commandstats"));
+  const sections: string[] = [];
+  for (const [name, read] of Object.entries(SECTIONS)) {
+    if (!isWanted(name)) continue;
+    const lines = Object.entries(await read(session)).map(([field, value]) => `${field}:${value}\r\n`);
+    sections.push(`# ${name}\r\n${lines.join("")}`);
+  }
+  return sections.join("\r\n");
+}
+
+/** The memory of the process. The data is on disk, and counts in the resident size as far as it is cached. */
+function memory(): Fields {
+  const { heapUsed, external, rss } = process.memoryUsage();
+  const sizes = { used_memory: heapUsed + external, used_memory_rss: rss, used_memory_peak: process.resourceUsage().maxRSS * 1024 };
+  const fields = Object.entries(sizes).flatMap(([name, bytes]): [string, string | number][] => [
+    [name, bytes],
+    [`${name}_human`, `${(bytes / 2 ** 20).toFixed(2)}M`],
+  ]);
+  return { ...Object.fromEntries(fields), maxmemory: 0, maxmemory_policy: "noeviction" };
+}
+
+function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+  const { isDurable, clientsMax, statistics } = session.about;
+  const word = optionName(subcommand);
+  if (word === "SET") return configure(session, args);
+  if (word === "RESETSTAT" && args.length === 0) {
+    session.checkWriter();
+    statistics.reset();
+    return OK;
+  }
+  if (word !== "GET" || args.length === 0) throw new CommandError("ERR CONFIG takes GET and names, SET name value, and RESETSTAT");
+  const settings: Fields = {
+    save: "",
+    appendonly: isDurable ? "yes" : "no",
+    appendfsync: isDurable ? "always" : "no",
+    databases: 1,
+    maxclients: clientsMax,
+    maxmemory: 0,
+    "maxmemory-policy": "noeviction",
+    timeout: 0,
+    "latency-monitor-threshold": 0,
+    "slowlog-max-len": SLOW_COMMANDS_MAX,
+    [SLOW_THRESHOLD]: statistics.slowMicroseconds,
+    [KEY_EVENTS]: session.store.keyEvents.flags,
+  };
+  const globs = args.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
+  const matching = Object.entries(settings).filter(([name]) => globs.some((glob) => glob.matches(name)));
+  return new Map(matching.map(([name, value]) => [name, String(value)]));
+}
+
+function configure(session: Session, [name, value, ...more]: readonly Buffer[]): Reply {
+  session.checkWriter();
+  const setting = value === undefined || more.length > 0 ? "" : optionName(name).toLowerCase();
+  if (setting === KEY_EVENTS) session.store.keyEvents.flags = value!.toString("latin1");
+  else if (setting === SLOW_THRESHOLD) session.about.statistics.slowMicroseconds = parseInteger(value!);
+  else throw new CommandError(`ERR CONFIG SET takes ${KEY_EVENTS} or ${SLOW_THRESHOLD}: other settings are flags; see concord help serve`);
+  return OK;
+}
+
+function slowLog(session: Session, [subcommand, count]: readonly Buffer[]): Reply {
+  const entries = session.about.statistics.slowLog;
+  const word = optionName(subcommand);
+  if (word === "LEN" && count === undefined) return entries.length;
+  if (word === "RESET" && count === undefined) {
+    session.checkWriter();
+    entries.length = 0;
+    return OK;
+  }
+  if (word !== "GET") throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': SLOWLOG takes GET [count], LEN and RESET`);
+  const wanted = count === undefined ? 10 : parseInteger(count);
+  return entries
+    .slice(0, wanted < 0 ? undefined : wanted)
+    .map(({ id, atMs, microseconds, words, client }) => [id, Math.floor(atMs / 1000), microseconds, words, client.address, client.name]);
+}
+
+/** There is no monitor for latency events, so LATEST, HISTORY and RESET reply as Redis does while its monitor is off. */
+function latency({ about: { statistics } }: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+  const word = optionName(subcommand);
+  if (word === "LATEST" || word === "HISTORY") return [];
+  if (word === "RESET") return 0;
+  if (word !== "HISTOGRAM")
+    throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': LATENCY takes HISTOGRAM, LATEST, HISTORY and RESET`);
+  const names = new Set(args.map(optionName));
+  const wanted = [...statistics.commands].filter(([name, { calls }]) => calls > 0 && (names.size === 0 || names.has(name)));
+  return new Map(wanted.map(([name, one]) => [name.toLowerCase(), histogramOf(one)]));
+}
+
+/** The counts are cumulative. */
+function histogramOf({ calls, histogram }: CommandStatistics): Reply {
+  let sum = 0;
+  const buckets = new Map([...histogram].flatMap((count, power) => (count === 0 ? [] : [[2 ** power, (sum += count)] as const])));
+  return new Map<string, Reply>([
+    ["calls", calls],
+    ["histogram_usec", buckets],
+  ]);
+}

@@ -1,0 +1,66 @@
+/** What the commands in session.ts, info.ts and wait.ts see of their connection and their node. */
+import type { Command, Store } from "../commands/command.ts";
+import type { Subscriptions } from "../commands/pubsub/channels.ts";
+import type { Protocol, Reply } from "../commands/reply.ts";
+import type { Transaction } from "../commands/transactions/transaction.ts";
+import type { Census } from "./census.ts";
+import type { Statistics } from "./statistics.ts";
+
+/** The connection on which a command arrived. */
+export interface Session {
+  readonly id: number;
+  readonly protocol: Protocol;
+  /** The client's host and port. */
+  readonly address: string;
+  name: string;
+  /** Takes effect with the next reply. */
+  setProtocol(protocol: Protocol): void;
+  /** Throws CommandError. */
+  authenticate(token: string, namesUser: boolean): void;
+  /** Throws CommandError if the client still has to authenticate. */
+  checkAuthenticated(): void;
+  /** Throws CommandError unless the token may write. */
+  checkWriter(): void;
+  readonly transaction: Transaction;
+  readonly subscriptions: Subscriptions;
+  /** Has the selected database. */
+  readonly store: Store;
+  /** Throws CommandError. */
+  select(database: Buffer): void;
+  /** EXEC. */
+  execute(): Promise<Reply>;
+  /** Closes the connection after all earlier replies. */
+  end(): void;
+  /** Waits until `peers` other nodes hold this connection's writes, and returns how many do. */
+  waitFor(peers: number, timeoutMs: number): number | Promise<number>;
+  readonly about: NodeInfo;
+}
+
+export interface NodeInfo {
+  readonly version: string;
+  readonly port: number;
+  /** False when the data is in memory only. */
+  readonly isDurable: boolean;
+  uptimeMs(): number;
+  readonly clientsMax: number;
+  clients(): readonly Session[];
+  readonly statistics: Statistics;
+  readonly census: Census;
+  peersUp(): number;
+  /** Every command, for COMMAND. */
+  readonly commands: ReadonlyMap<string, CommandInfo>;
+}
+
+export type CommandInfo = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect" | "keyPositions">>;
+
+export interface SessionCommand extends Omit<Command, "effect" | "run"> {
+  /** Allowed before authentication. */
+  readonly allowedBeforeAuth?: boolean;
+  /** Runs immediately, even between MULTI and EXEC. */
+  readonly runsInsideMulti?: boolean;
+  /** Allowed for a RESP2 client that has subscriptions. */
+  readonly allowedWhileSubscribed?: boolean;
+  /** May wait without limit, until the client disconnects. */
+  readonly waits?: boolean;
+  run(session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;
+}

@@ -1,0 +1,48 @@
+/** INFO, SLOWLOG, LATENCY and WAIT. */
+import test from "ava";
+import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connectLines } from "./resp-client.ts";
+
+test("INFO counts keys, expiries and commands", async (t) => {
+  const send = await connectLines(t, (await startTestNode(t)).port);
+  const lines = ["SET a 1", "SET b 1 EX 1000", "HSET h f 1 g 2", "INCR h", "GET"];
+  for (const line of lines) await send(line);
+  const info = await send("INFO all");
+  t.regex(info, /^db0:keys=3,expires=1,avg_ttl=\d{6,7}/m);
+  t.regex(info, /^cmdstat_set:calls=2,usec=[1-9]\d*,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0\r$/m);
+  t.regex(info, /^cmdstat_incr:calls=1,.*failed_calls=1\r$/m);
+  t.regex(info, /^cmdstat_get:calls=0,.*rejected_calls=1,/m);
+  t.regex(info, /^used_memory:\d{7,}\r$/m);
+  t.regex(await send("INFO clients"), /^\$# Clients\r\nconnected_clients:1\r\n[^#]*$/);
+  t.regex(await send("LATENCY HISTOGRAM set"), /^\[\$set \[\$calls :2 \$histogram_usec \[.* :2\]\]\]$/);
+  t.regex(await send("CLIENT LIST"), /^\$id=1 addr=127\.0\.0\.1:\d+ name= db=0 /);
+});
+
+test("INFO counts the expiries of a large database in the background", async (t) => {
+  const { port, kv } = await startTestNode(t);
+  const value = Buffer.from("1");
+  await kv.write(Array.from({ length: 1_200 }, (_, i) => ({ key: `k${1_000 + i}`, value, ttlMs: i < 1_100 ? undefined : 1e7 })));
+  const send = await connectLines(t, port);
+  await until(t, "the pass has ended", async () => (await send("INFO keyspace")).includes("db0:keys=1200,expires=100,"));
+  t.pass();
+});
+
+test("the slow log has data commands, and never a token", async (t) => {
+  const send = await connectLines(t, (await startTestNode(t)).port);
+  for (const line of ["CONFIG SET slowlog-log-slower-than 0", "AUTH name secret", `SET a ${"x".repeat(200)}`]) await send(line);
+  t.regex(await send("SLOWLOG GET"), /^\[\[:0 :\d+ :\d+ \[\$SET \$a \$x{128}\] \$127\S+ \$\]\]$/);
+  t.deepEqual([await send("SLOWLOG RESET"), await send("SLOWLOG LEN")], ["+OK", ":0"]);
+});
+
+test("WAIT and WAITAOF return once a peer has any number of writes, and time out for a node that does not exist", async (t) => {
+  const nodes = await startCluster(t, 2);
+  await until(t, "the nodes have met", () => nodes.every(({ kv }) => kv.status().peers.some(({ inSync }) => inSync === true)), nodes);
+  const send = await connectLines(t, nodes[0]!.port);
+  const replies = await Promise.all([...Array.from({ length: 500 }, (_, i) => `SET k${i} 1`), "DEL k0", "WAIT 1 0"].map(send));
+  t.deepEqual([replies.at(-1), nodes[1]!.kv.status().keys], [":1", 499]);
+  t.deepEqual(
+    [await send("WAIT 2 20"), await send("WAITAOF 0 1 0"), await send("WAIT 1 -1")],
+    [":1", "[:0 :1]", "-ERR timeout is negative"],
+  );
+  t.regex(await send("WAITAOF 1 0 0"), /^-ERR .*--data/);
+});
