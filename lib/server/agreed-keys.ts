@@ -7,6 +7,7 @@ import { createAgreedRouter } from "../agree/keys/router.ts";
 import type { EtcdClient } from "../agree/client/client.ts";
 import { findProgram } from "../agree/member/program.ts";
 import { parseReport } from "../agree/member/report.ts";
+import { whyNoMajority } from "../agree/member/view.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import { DATABASES, databasePrefix } from "../core/data/reserved-keys.ts";
 import { ConcordError } from "../core/errors.ts";
@@ -118,7 +119,10 @@ function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: Agreed
 
 function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreement: Agreement, client: EtcdClient): AgreedKeys {
   const { agreedPlan, name: writer, kv, clock, log, valueBytesMax } = deps;
-  const about = { whyUnavailable: () => agreement.whyUnavailable(), majority: () => Math.max(1, agreement.view().needed) };
+  const about = {
+    whyUnavailable: (message: string) => explainOutage(agreement, message),
+    majority: () => Math.max(1, agreement.view().needed),
+  };
   const etcd = new EtcdKv({ client, clock, writer, valueBytesMax, namespace: agree?.namespace, ...about });
   const prefixes: Prefixes = new Prefixes({
     backend: etcd.backend,
@@ -156,6 +160,12 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
       etcd.close();
     },
   };
+}
+
+/** A request can meet the loss of the leader before the agreement's next check does. */
+function explainOutage(agreement: Agreement, message: string): string | undefined {
+  const { mode, members } = agreement.view();
+  return agreement.whyUnavailable() ?? (mode !== "external" && message.includes("no leader") ? whyNoMajority(members) : undefined);
 }
 
 function holdsKeys(kv: Kv, prefix: string, counts: (key: string) => boolean): boolean {

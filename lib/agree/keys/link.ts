@@ -15,8 +15,8 @@ export type Call<T> = (client: EtcdClient, options: CallOptions) => Promise<T>;
 
 export interface LinkDeps {
   readonly client: EtcdClient;
-  /** Names the members that are missing, if that is known. */
-  readonly whyUnavailable: () => string | undefined;
+  /** Given etcd's own message, names the members that are missing, if that is known. */
+  readonly whyUnavailable: (message: string) => string | undefined;
 }
 
 interface Running {
@@ -33,7 +33,7 @@ const CALL_MS_MAX = 4_000;
 
 export class Link {
   readonly client: EtcdClient;
-  readonly #whyUnavailable: () => string | undefined;
+  readonly #whyUnavailable: LinkDeps["whyUnavailable"];
   /** In the order of their start. */
   readonly #running = new Set<Running>();
   #timer: NodeJS.Timeout | undefined;
@@ -94,7 +94,7 @@ export class Link {
   errorOf(error: unknown): unknown {
     if (!isEtcdError(error)) return error;
     const cause = { cause: error };
-    const why = this.#whyUnavailable() ?? error.message;
+    const why = this.#whyUnavailable(error.message) ?? error.message;
     switch (error.kind) {
       case "not-sent":
       case "unavailable":

@@ -111,8 +111,7 @@ test.serial("a key ends although its writer is gone", async (t) => {
   const [writer, reader] = [open(), open()];
   await writer.write([put("k", "1", { ttlMs: 500 })]);
   writer.close();
-  await eventually(async () => (await valueOf(reader, "k")) === undefined);
-  t.pass();
+  await t.notThrowsAsync(eventually(async () => (await valueOf(reader, "k")) === undefined));
 });
 
 test("the lease bounds the remaining time, and the clock only refines it", (t) => {

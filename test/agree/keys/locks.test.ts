@@ -87,8 +87,9 @@ test.serial("a waiter whose lease expires before it learns of its grant goes on 
   const reasons: string[] = [];
   // The first answer is delivered only when another client has the lock, as happens to a paused process.
   let delay: Promise<unknown> | undefined;
+  let requests = 0;
   const lateFetch = async (url: string, init: RequestInit): Promise<Response> => {
-    const isFirst = delay === undefined;
+    const isFirst = requests++ === 0;
     const response = await fetch(url, isFirst ? { ...init, signal: null } : init);
     if (isFirst) await (delay = connect(node!.url).lock("lock:a", LONG));
     return response;
@@ -111,6 +112,7 @@ test.serial("a lock outlasts a restart of etcd and the loss of its node", async 
   t.teardown(() => lock.release());
   await Promise.all([first.stop(), etcd.kill()]);
   await etcd.start();
+  await eventually(async () => (await second.command("EXISTS lock:a")) === "(integer) 1");
   await t.throwsAsync(connect(second.url).lock("lock:a", { waitMs: 0 }), { code: "condition-failed" });
   t.true(await lock.release());
   t.is(await second.command("GET lock:a"), "(nil)");
