@@ -45,8 +45,6 @@ function onlyLocalKeys<K extends Kv & SeparateWrites>(kv: K, router: KeyRouter):
     holders: async (key) => kv.holders(local(key)),
     // A node that joins late may bring keys under an agreed prefix. Their changes are not changes of the agreed keys.
     watch: (prefix, listener) => kv.watch(prefix, (event) => void (router.route(event.key)?.kind === "agreed" || listener(event))),
-    // Repair may deliver such a key from a node that does not know the prefix.
-    watch: (prefix, listener) => kv.watch(prefix, (event) => void (router.route(event.key)?.kind === "agreed" || listener(event))),
     write(operations, options) {
       const remote = operations.find(isRemote);
       return remote === undefined ? kv.write(operations, options) : Promise.reject(new ElsewhereError(remote.key));
