@@ -1,0 +1,223 @@
+/** Keeps the derived rows of collections (rows.ts) in step with the entries, in the same batch, whatever has changed them. */
+import { ByteReader, ByteWriter, siblingsIn } from "../data/codec.ts";
+import type { Context } from "../data/context.ts";
+import { Digest, DotHasher, type DigestKey, type Hash128 } from "../data/digest.ts";
+import { isExpired, NO_SIBLINGS, type Siblings } from "../data/entry.ts";
+import { ENTRY, entryAt, prefixEnd, type EntryKey } from "../data/layout.ts";
+import { isMemberKey, MEMBERS, membersPrefix } from "../data/reserved-keys.ts";
+import type { StorageKey } from "../ports.ts";
+import type { Overlay } from "../rows/overlay.ts";
+import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
+import { additionsIn, deadlineIn, memberIn, placeOf, type Place } from "./entries.ts";
+import { endsWith, scoreChars } from "./ids.ts";
+import {
+  CLEARING,
+  decodeClearing,
+  decodeSummary,
+  DUE,
+  emptySummary,
+  encodeClearing,
+  encodeSummary,
+  LEFTOVER,
+  LISTED,
+  memberCount,
+  orderPrefix,
+  SUMMARY,
+  TOTALS,
+  type Clearing,
+  type Summary,
+} from "./rows.ts";
+
+/** The value of a row whose key says everything. */
+export const PRESENT = Uint8Array.of(1);
+
+const PAGE_ROWS = 512;
+
+export class DerivedRows {
+  /** False if the store has had no member entry since it was opened. Plain keys then need no lookup. */
+  isUsed = false;
+  /** The rows do not describe the entries, and must be rebuilt. */
+  isStale = false;
+  /** The number of entries under reserved member keys. */
+  entries = 0;
+  /** The number of `kl` rows. */
+  listed = 0;
+  readonly overlay: Overlay;
+  readonly #ownName: string;
+  readonly #hasher: DotHasher;
+
+  /** `dotRoot`: the store's digest of its dots; undefined for a new store. */
+  constructor(overlay: Overlay, { name, digestKey }: { name: string; digestKey: DigestKey }, dotRoot: Hash128 | undefined) {
+    this.overlay = overlay;
+    this.#ownName = name;
+    this.#hasher = new DotHasher(digestKey);
+    if (dotRoot === undefined) return;
+    const totals = valueAt(overlay, TOTALS);
+    if (totals === undefined || totals === "damaged") {
+      const { rows, damaged } = readPastDamage(overlay, ENTRY + MEMBERS, prefixEnd(ENTRY + MEMBERS), 1);
+      this.isUsed = this.isStale = totals !== undefined || rows.length > 0 || damaged !== undefined;
+      return;
+    }
+    const reader = new ByteReader(totals);
+    this.isUsed = true;
+    this.isStale = reader.fixedChars(16) !== dotRoot;
+    this.entries = reader.varint(Number.MAX_SAFE_INTEGER);
+    this.listed = reader.varint(Number.MAX_SAFE_INTEGER);
+  }
+
+  /** What to add to the number of entries to get the number of keys that clients see. */
+  get keyCountOffset(): number {
+    return this.listed - this.entries;
+  }
+
+  /** Call this for each batch. */
+  writeTotals(dotRoot: Digest): void {
+    if (!this.isUsed || this.isStale) return;
+    const writer = new ByteWriter(32);
+    writer.fixedChars(dotRoot.toHash());
+    writer.varint(this.entries);
+    writer.varint(this.listed);
+    this.overlay.set(TOTALS, this.entries === 0 ? undefined : writer.view());
+  }
+
+  /** Includes pending changes. Throws `damaged`. */
+  summaryOf(key: EntryKey): Summary | undefined {
+    const bytes = this.isUsed ? this.overlay.get(SUMMARY + key) : undefined;
+    return bytes && decodeSummary(bytes);
+  }
+
+  has(key: EntryKey): boolean {
+    return this.isUsed && valueAt(this.overlay, SUMMARY + key) !== undefined;
+  }
+
+  clearingOf(key: EntryKey): Clearing | undefined {
+    const bytes = valueAt(this.overlay, CLEARING + key);
+    return bytes === undefined || bytes === "damaged" ? undefined : decodeClearing(bytes);
+  }
+
+  /** Call this after the entry's row has been set. Never throws `damaged`, because the entry has already changed. */
+  onChange(entryKey: EntryKey, before: Siblings, after: Siblings): void {
+    if (!isMemberKey(entryKey)) {
+      if ((before.length === 0) !== (after.length === 0)) this.onOwnEntry(entryKey);
+      return;
+    }
+    this.isUsed = true;
+    this.entries += Math.sign(after.length) - Math.sign(before.length);
+    const place = placeOf(entryKey);
+    const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
+    if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);
+    if (newRow !== undefined && oldRow !== newRow) this.overlay.set(newRow, PRESENT);
+    this.#update(place.key, (summary) => {
+      const seen = summary.isClearing ? this.clearingOf(place.key)?.seen : undefined;
+      this.count(summary, place, unlessCleared(before, seen), -1);
+      this.count(summary, place, unlessCleared(after, seen), 1);
+    });
+  }
+
+  /** Call this when a key has gained or lost its own entry. */
+  onOwnEntry(key: EntryKey): void {
+    const bytes = this.isUsed ? valueAt(this.overlay, SUMMARY + key) : undefined;
+    if (bytes !== undefined) this.#setFlags(key, bytes === "damaged" ? this.summarise(key) : decodeSummary(bytes));
+  }
+
+  /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
+  setClearing(key: EntryKey, clearing: Clearing | undefined, isStart = false): void {
+    this.overlay.set(CLEARING + key, clearing && encodeClearing(clearing));
+    this.#update(key, (summary) => Object.assign(summary, isStart ? emptySummary() : {}, { isClearing: clearing !== undefined }));
+  }
+
+  /** Computes a key's summary from its entries. */
+  summarise(key: EntryKey): Summary {
+    const seen = this.clearingOf(key)?.seen;
+    const summary = { ...emptySummary(), isClearing: seen !== undefined };
+    for (const [entryKey, siblings] of this.entriesUnder(membersPrefix(key)))
+      this.count(summary, placeOf(entryKey), unlessCleared(siblings, seen), 1);
+    return summary;
+  }
+
+  /** Skips damaged entries. */
+  *entriesUnder(prefix: EntryKey): Iterable<readonly [EntryKey, Siblings]> {
+    for (let from: StorageKey | undefined = ENTRY + prefix; from !== undefined;) {
+      const { rows, next } = readPastDamage(this.overlay, from, `${ENTRY}${prefix}\xff`, PAGE_ROWS);
+      yield* rows.map(({ key, value }) => [key.slice(ENTRY.length), siblingsIn(Buffer.from(value))] as const);
+      from = next;
+    }
+  }
+
+  /** Adds an entry to a summary, or subtracts it. */
+  count(summary: Summary, { part, id }: Place, siblings: Siblings, sign: 1 | -1): void {
+    if (siblings.length === 0) return;
+    const sum = Digest.fromHash(summary.sum);
+    for (const { dot } of siblings) {
+      this.#hasher.hash(dot.incarnation, dot.counter);
+      if (sign === 1) sum.addDot(this.#hasher);
+      else sum.subtractDot(this.#hasher);
+      const { live = 0, highest = 0 } = summary.writers.get(dot.incarnation) ?? {};
+      if (live + sign <= 0) summary.writers.delete(dot.incarnation);
+      else summary.writers.set(dot.incarnation, { live: live + sign, highest: Math.max(highest, dot.counter) });
+    }
+    summary.sum = sum.toHash();
+    if (part === "deadline") summary.deadline = sign === 1 ? deadlineIn(siblings) : undefined;
+    if (part === "deadline" || part === "unknown" || additionsIn(siblings).length === 0) return;
+    summary.counts[part] = Math.max(0, summary.counts[part] + sign);
+    if (part === "hash" && lastExpiryOf(siblings) !== 0) summary.expiring = Math.max(0, summary.expiring + sign);
+    if (part === "list" && sign === 1) summary.ends = endsWith(summary.ends, id);
+  }
+
+  /** The rows, apart from the summary itself, that follow from a summary. */
+  flagsOf(key: EntryKey, summary: Summary): StorageKey[] {
+    const hasOwnEntry = valueAt(this.overlay, entryAt(key)) !== undefined;
+    const flag = hasOwnEntry || summary.writers.size === 0 ? [] : [(memberCount(summary) > 0 ? LISTED : LEFTOVER) + key];
+    const due = this.#dueRow(key, summary);
+    return due === undefined ? flag : [...flag, due];
+  }
+
+  #dueRow(key: EntryKey, { deadline }: Summary): StorageKey | undefined {
+    if (deadline === undefined || deadline.expiresAtMs === 0) return undefined;
+    return DUE + scoreChars(deadline.expiresAtMs + (deadline.writer === this.#ownName ? 0 : SWEEP_FOREIGN_AFTER_MS)) + key;
+  }
+
+  #update(key: EntryKey, change: (summary: Summary) => void): void {
+    const bytes = valueAt(this.overlay, SUMMARY + key);
+    const isDamaged = bytes === "damaged";
+    const summary = isDamaged ? this.summarise(key) : bytes === undefined ? emptySummary() : decodeSummary(bytes);
+    const [hadMembers, oldDue] = [memberCount(summary) > 0, this.#dueRow(key, summary)];
+    if (!isDamaged) change(summary);
+    this.overlay.set(SUMMARY + key, encodeSummary(summary));
+    const due = this.#dueRow(key, summary);
+    if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
+    if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);
+    if (isDamaged || !hadMembers || memberCount(summary) === 0) this.#setFlags(key, summary);
+  }
+
+  #setFlags(key: EntryKey, summary: Summary): void {
+    const flags = this.flagsOf(key, summary);
+    for (const kind of [LISTED, LEFTOVER]) {
+      const isWanted = flags.includes(kind + key);
+      if (isWanted === (valueAt(this.overlay, kind + key) !== undefined)) continue;
+      this.overlay.set(kind + key, isWanted ? PRESENT : undefined);
+      if (kind === LISTED) this.listed = Math.max(0, this.listed + (isWanted ? 1 : -1));
+    }
+  }
+}
+
+/** No siblings if a deletion under way has seen them all. */
+export function unlessCleared(siblings: Siblings, seen: Context | undefined): Siblings {
+  return seen !== undefined && siblings.every(({ dot }) => seen.has(dot)) ? NO_SIBLINGS : siblings;
+}
+
+export function orderRowOf({ key, part, id }: Place, siblings: Siblings): StorageKey | undefined {
+  if (siblings.length === 0) return undefined;
+  const expiresAtMs = part === "hash" ? lastExpiryOf(siblings) : 0;
+  if (expiresAtMs !== 0) return orderPrefix(key, "hash") + scoreChars(expiresAtMs) + id;
+  const member = part === "zset" ? memberIn(part, id, siblings, 0) : undefined;
+  return member && orderPrefix(key, "zset") + scoreChars(member.score) + id;
+}
+
+/** When the last of a field's concurrent values expires; 0 for never. */
+function lastExpiryOf(siblings: Siblings): number {
+  const additions = additionsIn(siblings);
+  if (!additions.every((sibling) => isExpired(sibling, Infinity))) return 0;
+  return additions.reduce((last, { expiresAtMs }) => Math.max(last, expiresAtMs), 0);
+}

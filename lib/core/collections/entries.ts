@@ -1,0 +1,152 @@
+/**
+ * The replicated entries of a collection (lib/core/data/reserved-keys.ts): one for each member, and one for the key's deadline.
+ *
+ * A member's entry holds an ordinary value, so concurrent writes, increments and TTLs follow the rules of any key. If the id is a hash, the
+ * value is wrapped together with the full name. A removal mark hides a member of the whole value that an older version stored.
+ */
+import { ByteReader, ByteWriter } from "../data/bytes.ts";
+import type { Dot } from "../data/dot.ts";
+import { dotsOf, isExpired, type Sibling, type Siblings } from "../data/entry.ts";
+import { keyFromBytes, keyToBytes, type EntryKey } from "../data/layout.ts";
+import { membersPrefix, ownerOf } from "../data/reserved-keys.ts";
+import type { Stamp } from "../data/time.ts";
+import type { Ttl } from "../data/ttl-version.ts";
+import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
+import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO } from "../policy/decimal.ts";
+import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
+import { increment, show, stored } from "../policy/policy.ts";
+import { COUNTER_TYPE, plainNumberIn, textOf, type Stored } from "../policy/stored.ts";
+import { bufferOf, type Step } from "./changes.ts";
+import { isHashed } from "./ids.ts";
+import { bytesOfJson } from "./member-json.ts";
+import { NO_BYTES, type Held } from "./source.ts";
+
+const LETTERS = { hash: "h", set: "s", zset: "z", list: "l" } as const;
+const DEADLINE_LETTER = "t";
+
+/** Any bytes are stored as this type, because a counter can start from it. */
+const BYTES_TYPE = "text/plain";
+const NAMED_TYPE = `${CONTENT_TYPE_PREFIX}named`;
+
+export const REMOVAL_MARK: Stored = { contentType: `${CONTENT_TYPE_PREFIX}removed`, value: NO_BYTES };
+
+export function memberKey(key: EntryKey, type: CollectionType, id: string): EntryKey {
+  return membersPrefix(key) + LETTERS[type] + keyToBytes(id);
+}
+
+export function deadlineKey(key: EntryKey): EntryKey {
+  return membersPrefix(key) + DEADLINE_LETTER;
+}
+
+export interface Place {
+  readonly key: EntryKey;
+  /** `unknown`: a part that this version does not write. */
+  readonly part: CollectionType | "deadline" | "unknown";
+  readonly id: string;
+}
+
+export function placeOf(entryKey: EntryKey): Place {
+  const key = ownerOf(entryKey);
+  const at = membersPrefix(key).length;
+  const rest = entryKey.slice(at);
+  const part = rest === DEADLINE_LETTER ? "deadline" : (COLLECTION_TYPES.find((type) => LETTERS[type] === rest[0]) ?? "unknown");
+  return { key, part, id: keyFromBytes(rest.slice(1)) };
+}
+
+export function isRemovalMark({ contentType }: Sibling): boolean {
+  return contentType === REMOVAL_MARK.contentType;
+}
+
+/** The siblings that add the member. An addition wins over a concurrent removal mark. */
+export function additionsIn(siblings: Siblings): Siblings {
+  return siblings.some(isRemovalMark) ? siblings.filter((sibling) => !isRemovalMark(sibling)) : siblings;
+}
+
+/** Undefined if the member is removed or has expired. */
+export function memberIn(type: CollectionType, id: string, siblings: Siblings, nowMs: number): Held | undefined {
+  const additions = additionsIn(siblings);
+  const isNamed = isHashed(type, id);
+  const shown = show("latest", isNamed ? additions.map(unwrap) : additions, nowMs);
+  if (shown === undefined) return undefined;
+  const name = isNamed ? ((shown.latest as Named).name ?? NO_BYTES) : Buffer.from(id, "latin1");
+  const origin = { dots: dotsOf(additions), stamp: shown.latest.stamp };
+  if (type === "zset") return { id, name, value: NO_BYTES, score: Number(textOf(shown)) || 0, expiresAtMs: 0, origin };
+  const json = shown.contentType === "" ? textOf(shown) : undefined;
+  const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(shown.value) : bytesOfJson(json);
+  return { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
+}
+
+/** What to store for a step that leaves a member. `held`: the entry's siblings. `dot` and `stamp` name the new write. */
+export function contentAfter(type: CollectionType, step: Step, held: Siblings, dot: Dot, stamp: Stamp): Stored {
+  const after = step.after!;
+  const isNamed = isHashed(type, step.id);
+  const live = step.before === undefined ? [] : additionsIn(held).filter((sibling) => !isExpired(sibling, stamp.ms));
+  const content = numberAfter(type, step, isNamed ? live.map(unwrap) : live, dot, stamp) ?? plainContent(type, after);
+  return isNamed ? wrap(after.name, content) : content;
+}
+
+function plainContent(type: CollectionType, { value, score, json }: Held): Stored {
+  if (type === "zset") return { contentType: BYTES_TYPE, value: Buffer.from(String(score)) };
+  return json === undefined ? { contentType: BYTES_TYPE, value } : { contentType: "", value: Buffer.from(json, "utf8") };
+}
+
+/** The member as a counter (lib/core/policy/counter.ts); undefined if it needs none, or a counter cannot show its number. */
+function numberAfter(type: CollectionType, { change, before, after }: Step, held: Siblings, dot: Dot, stamp: Stamp): Stored | undefined {
+  const isIncrement = change.kind === "increment";
+  if (!isIncrement && held.every(({ contentType }) => contentType !== COUNTER_TYPE)) return undefined;
+  const text = textOf(plainContent(type, after!));
+  const number = text.length > 100 ? undefined : decimalOf(text);
+  if (number === undefined || !isCountable(number) || (type === "hash" && textOfDecimal(number) !== text)) return undefined;
+  const numbers = held.filter((sibling) => sibling.contentType === COUNTER_TYPE || plainNumberIn(sibling) !== undefined);
+  if (!isIncrement) return stored("counter", { contentType: "", value: Buffer.from(textOfDecimal(number)), held: numbers, read: undefined, dot, stamp });
+  const counted = numbers.length > 0 ? numbers : startingNumber(type, before);
+  const shown = show("latest", counted, 0);
+  const total = shown === undefined ? ZERO : decimalOf(textOf(shown));
+  return total && increment(counted, dot, textOfDecimal(addDecimals(number, negative(total))));
+}
+
+/** A number in a whole value or in a JSON string. Nodes that increment it concurrently start from the same write, and count it once. */
+function startingNumber(type: CollectionType, before: Held | undefined): Siblings {
+  if (before?.origin === undefined) return [];
+  const { dots, stamp } = before.origin;
+  const content = plainContent(type, { ...before, json: undefined });
+  return plainNumberIn(content) === undefined ? [] : [{ ...content, dot: dots[0]!, stamp, expiresAtMs: 0, writer: "", digest: "" }];
+}
+
+type Named = Sibling & { readonly name?: Buffer };
+
+function wrap(name: Buffer, { contentType, value }: Stored): Stored {
+  const writer = new ByteWriter(name.length + value.length + 64);
+  writer.bytes(name);
+  writer.text(contentType);
+  writer.raw(value);
+  return { contentType: NAMED_TYPE, value: writer.view() };
+}
+
+function unwrap(sibling: Sibling): Named {
+  if (sibling.contentType !== NAMED_TYPE) return sibling;
+  const reader = new ByteReader(sibling.value);
+  const name = reader.bytes(reader.left);
+  return { ...sibling, name, contentType: reader.text(reader.left), value: reader.raw(reader.left) };
+}
+
+/** The key's TTL, and the node that wrote it. */
+export interface Deadline extends Ttl {
+  readonly writer: string;
+}
+
+/** The entry itself never expires: the members must go first. */
+export function deadlineContent({ version, expiresAtMs }: Ttl): Stored {
+  return { contentType: BYTES_TYPE, value: Buffer.from(`${version} ${expiresAtMs}`) };
+}
+
+/** The highest version wins, and within it the latest time, as for any key (lib/core/data/ttl-version.ts). */
+export function deadlineIn(siblings: Siblings): Deadline | undefined {
+  let best: Deadline | undefined;
+  for (const sibling of siblings) {
+    const [, version = "0", atMs = "0"] = /^(\d{1,15}) (\d{1,15})$/.exec(textOf(sibling)) ?? [];
+    const one = { version: Number(version), expiresAtMs: Number(atMs), writer: sibling.writer };
+    if (best === undefined || (one.version - best.version || one.expiresAtMs - best.expiresAtMs) > 0) best = one;
+  }
+  return best;
+}

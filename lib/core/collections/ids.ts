@@ -1,0 +1,104 @@
+/**
+ * Member ids and sort keys. Both are byte strings, one byte per character, so `<` compares them in the collection's order.
+ *
+ * A member's id is its name. A long name is cut and followed by its hash, so that the id fits into a key. A list element's id is its
+ * position: a number that follows the clock, and a random suffix that keeps the pushes of different nodes apart.
+ */
+import { hash } from "node:crypto";
+import { charsOfBytes } from "../data/bytes.ts";
+import { ConcordError } from "../errors.ts";
+import type { CollectionType } from "../interface/collections.ts";
+
+/** Names that share this many bytes are ordered by their hashes. */
+export const NAME_BYTES_INLINE = 192;
+
+/** Sorts after every id and sort key. */
+export const END = "\u0100";
+
+export function idOf(type: CollectionType, name: Uint8Array): string {
+  if (type === "list" || name.length <= NAME_BYTES_INLINE) return charsOfBytes(name, 0, name.length);
+  return charsOfBytes(name, 0, NAME_BYTES_INLINE) + hash("sha256", name, "base64url").slice(0, 22);
+}
+
+export function isHashed(type: CollectionType, id: string): boolean {
+  return type !== "list" && id.length > NAME_BYTES_INLINE;
+}
+
+export const SCORE_BYTES = 8;
+
+const scratch = Buffer.alloc(SCORE_BYTES);
+
+/** The bits of a double, changed so that they sort like the number. */
+export function scoreChars(score: number): string {
+  scratch.writeDoubleBE(score === 0 ? 0 : score);
+  if (score < 0) for (let i = 0; i < SCORE_BYTES; i++) scratch[i]! ^= 0xff;
+  else scratch[0]! ^= 0x80;
+  return scratch.toString("latin1");
+}
+
+/** The first sort key after all members with this score. No score's bits are all ones. */
+export function afterScore(score: number): string {
+  const chars = scoreChars(score).replace(/\xff+$/, "");
+  return chars.slice(0, -1) + String.fromCharCode(chars.charCodeAt(chars.length - 1) + 1);
+}
+
+/** Bounds on the positions in a list. They need not be tight. */
+export interface Ends {
+  readonly low: number;
+  readonly high: number;
+}
+
+const [BASE, ZERO_DIGIT] = [64, 0x30];
+const POSITION_DIGITS = 9;
+const MIDDLE = 2 ** 52;
+const POSITIONS_PER_MS = 1024;
+const LIST_ID_BYTES_MAX = 400;
+
+export const NO_ENDS: Ends = { low: MIDDLE, high: MIDDLE };
+
+/** Six digits. The last is not 0, so there is always room before an id. */
+export function suffixOf(random32: number): string {
+  return digitsOf(random32 * 2 + 1, 6);
+}
+
+export function pushedId(end: "left" | "right", { low, high }: Ends, nowMs: number, suffix: string): string {
+  const distance = Math.floor(nowMs) * POSITIONS_PER_MS;
+  const position = end === "right" ? Math.max(high + 1, MIDDLE + distance) : Math.min(low - 1, MIDDLE - distance);
+  return digitsOf(position, POSITION_DIGITS) + suffix;
+}
+
+export function endsWith(ends: Ends, id: string): Ends {
+  let position = 0;
+  for (let i = 0; i < POSITION_DIGITS; i++) position = position * BASE + Math.max(0, digitAt(id, i));
+  position = Math.min(position, Number.MAX_SAFE_INTEGER);
+  return { low: Math.min(ends.low, position), high: Math.max(ends.high, position) };
+}
+
+/** An id between two others. Throws `too-large` after about 2,000 insertions into one gap. */
+export function idBetween(left: string, right: string, suffix: string): string {
+  let id = "";
+  for (let at = 0, isBounded = true; at + suffix.length < LIST_ID_BYTES_MAX; at++) {
+    const [below, above]: readonly [number, number] = [digitAt(left, at), isBounded ? digitAt(right, at) : BASE];
+    if (above - below > 1) return id + digitsOf(Math.floor((below + above) / 2), 1) + suffix;
+    const digit = Math.max(0, below);
+    id += digitsOf(digit, 1);
+    isBounded &&= digit === above;
+  }
+  throw new ConcordError("too-large", "too many elements were inserted at this place of the list; copy the list to another key to renumber it");
+}
+
+/** Whether a client's bytes can be a position. */
+export function isListId(id: string): boolean {
+  return id.length <= LIST_ID_BYTES_MAX && /^[0-o]+$/.test(id);
+}
+
+/** -1 after the end. */
+function digitAt(id: string, at: number): number {
+  return at < id.length ? id.charCodeAt(at) - ZERO_DIGIT : -1;
+}
+
+function digitsOf(number: number, length: number): string {
+  let digits = "";
+  for (let rest = number; digits.length < length; rest = Math.floor(rest / BASE)) digits = String.fromCharCode(ZERO_DIGIT + (rest % BASE)) + digits;
+  return digits;
+}

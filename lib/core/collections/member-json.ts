@@ -1,0 +1,82 @@
+/**
+ * A collection as JSON: a hash is an object, a sorted set an object of scores, and a set or a list an array.
+ *
+ * Bytes become a number if they spell a small integer, and a string otherwise. Bytes that are not UTF-8 become a string of BINARY_MARK and
+ * their base64, and so does text that starts with the mark. Any other JSON that a client writes is kept as it is.
+ */
+import type { CollectionType, Member } from "../interface/collections.ts";
+import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
+import { idOf } from "./ids.ts";
+import { NO_BYTES, type Held } from "./source.ts";
+
+/** Starts with a Unicode noncharacter, which ordinary text does not contain. */
+const BINARY_MARK = "\uFDD0base64:";
+
+/** Small enough to increment exactly. */
+const SMALL_INTEGER = /^(?:0|-?[1-9]\d{0,14})$/;
+
+export function textOfBytes(bytes: Buffer): string {
+  const text = bytes.toString("utf8");
+  const isText = !text.startsWith(BINARY_MARK) && (!text.includes("\ufffd") || Buffer.from(text, "utf8").equals(bytes));
+  return isText ? text : BINARY_MARK + bytes.toString("base64");
+}
+
+export function bytesOfText(text: string): Buffer {
+  const bytes = text.startsWith(BINARY_MARK) ? Buffer.from(text.slice(BINARY_MARK.length), "base64") : undefined;
+  return bytes !== undefined && textOfBytes(bytes) === text ? bytes : Buffer.from(text, "utf8");
+}
+
+export function jsonOfBytes(bytes: Buffer): string {
+  const text = textOfBytes(bytes);
+  return SMALL_INTEGER.test(text) ? text : JSON.stringify(text);
+}
+
+/** The content of a string, or the text of other JSON. */
+export function bytesOfJson(json: string): Buffer {
+  return json.startsWith('"') ? bytesOfText(JSON.parse(json) as string) : Buffer.from(json, "utf8");
+}
+
+/** The name of a set's element. Objects that differ only in the order of their properties are one element. */
+export function nameOfElement(json: string): Buffer {
+  return bytesOfJson(json.startsWith('"') ? json : canonicalPart(json));
+}
+
+export function isObjectType(type: CollectionType): boolean {
+  return type === "hash" || type === "zset";
+}
+
+/** The member's value, score or element. */
+export function valueJson(type: CollectionType, { name, value, score, json }: Member): string {
+  if (type === "zset") return Number.isFinite(score) ? String(score) : score > 0 ? '"inf"' : '"-inf"';
+  return json ?? jsonOfBytes(type === "set" ? name : value);
+}
+
+/** The text between two commas. */
+export function memberJson(type: CollectionType, member: Member): string {
+  return isObjectType(type) ? `${JSON.stringify(textOfBytes(member.name))}:${valueJson(type, member)}` : valueJson(type, member);
+}
+
+export function collectionJson(type: CollectionType, members: Iterable<Member>): string {
+  const parts = Array.from(members, (member) => memberJson(type, member)).join(",");
+  return isObjectType(type) ? `{${parts}}` : `[${parts}]`;
+}
+
+/** The members in valid JSON text; undefined if it has another shape. List elements get no name. */
+export function membersInJson(type: CollectionType, json: string): Held[] | undefined {
+  if (!isObjectType(type)) return elementsOf(json)?.map((element) => memberOfJson(type, "", element));
+  const members = propertiesOf(json)?.map(({ name, value }) => memberOfJson(type, name, value));
+  return members?.some(({ score }) => Number.isNaN(score)) === true ? undefined : members;
+}
+
+/** `nameJson` counts only for a hash or a sorted set. */
+export function memberOfJson(type: CollectionType, nameJson: string, json: string): Held {
+  const name = isObjectType(type) ? bytesOfJson(nameJson) : type === "set" ? nameOfElement(json) : NO_BYTES;
+  const id = idOf(type, name);
+  if (type === "zset") return { id, name, value: NO_BYTES, score: scoreOfJson(json), expiresAtMs: 0 };
+  return { id, name, value: type === "set" ? NO_BYTES : bytesOfJson(json), score: 0, expiresAtMs: 0, json };
+}
+
+function scoreOfJson(json: string): number {
+  if (json === '"inf"' || json === '"-inf"') return json === '"inf"' ? Infinity : -Infinity;
+  return /^-?\d/.test(json) ? Number(json) : NaN;
+}

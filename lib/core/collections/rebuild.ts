@@ -1,0 +1,99 @@
+/**
+ * Rebuilds the derived rows of collections from the entries: after an older version has changed the folder, and after disk damage.
+ * Only rows that differ are written. The totals are written last, so a crash restarts the rebuild.
+ */
+import { siblingsIn } from "../data/codec.ts";
+import { entryAt, prefixEnd, type EntryKey } from "../data/layout.ts";
+import { MEMBERS, membersPrefix, ownerOf } from "../data/reserved-keys.ts";
+import type { StorageKey } from "../ports.ts";
+import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { orderRowOf, PRESENT, unlessCleared, type DerivedRows } from "./derived.ts";
+import { memberKey, placeOf } from "./entries.ts";
+import { SCORE_BYTES } from "./ids.ts";
+import {
+  CLEARING,
+  COLLECTION_ROWS,
+  DUE,
+  emptySummary,
+  encodeSummary,
+  LISTED,
+  ORDER,
+  orderPrefix,
+  SUMMARY,
+  TOTALS,
+  type Summary,
+} from "./rows.ts";
+
+const SLICE_ROWS = 4_096;
+
+/** Yields after each slice, so that the caller can write the changes so far. Nothing else may change the store meanwhile. */
+export function* rebuildDerived(derived: DerivedRows): Generator<void> {
+  derived.isStale = true;
+  derived.overlay.set(TOTALS, undefined);
+  derived.entries = derived.listed = 0;
+  yield* addMissingRows(derived);
+  yield* removeSurplusRows(derived);
+  derived.isStale = false;
+}
+
+function* addMissingRows(derived: DerivedRows): Generator<void> {
+  let current: { key: EntryKey; summary: Summary; clearing: ReturnType<DerivedRows["clearingOf"]> } | undefined;
+  for (const [entryKey, siblings] of derived.entriesUnder(MEMBERS)) {
+    const place = placeOf(entryKey);
+    if (current?.key !== place.key) {
+      if (current !== undefined) writeSummary(derived, current.key, current.summary);
+      const clearing = derived.clearingOf(place.key);
+      current = { key: place.key, summary: { ...emptySummary(), isClearing: clearing !== undefined }, clearing };
+    }
+    derived.count(current.summary, place, unlessCleared(siblings, current.clearing?.seen), 1);
+    const order = orderRowOf(place, siblings);
+    if (order !== undefined) ensure(derived, order, PRESENT);
+    if (++derived.entries % SLICE_ROWS === 0) yield;
+  }
+  if (current !== undefined) writeSummary(derived, current.key, current.summary);
+}
+
+function writeSummary(derived: DerivedRows, key: EntryKey, summary: Summary): void {
+  ensure(derived, SUMMARY + key, encodeSummary(summary)!);
+  for (const flag of derived.flagsOf(key, summary)) {
+    ensure(derived, flag, PRESENT);
+    if (flag.startsWith(LISTED)) derived.listed++;
+  }
+}
+
+function ensure({ overlay }: DerivedRows, at: StorageKey, value: Uint8Array): void {
+  const stored = valueAt(overlay, at);
+  if (stored === undefined || stored === "damaged" || Buffer.compare(stored, value) !== 0) overlay.set(at, value);
+}
+
+/** The summaries sort first, so the rows that follow from them are checked against corrected ones. */
+function* removeSurplusRows(derived: DerivedRows): Generator<void> {
+  for (let from: StorageKey | undefined = COLLECTION_ROWS; from !== undefined;) {
+    const { rows, damaged, next } = readPastDamage(derived.overlay, from, prefixEnd(COLLECTION_ROWS), SLICE_ROWS);
+    for (const { key } of rows) if (!isNeeded(derived, key)) derived.overlay.set(key, undefined);
+    if (damaged !== undefined) derived.overlay.set(damaged, undefined);
+    from = next;
+    yield;
+  }
+}
+
+function isNeeded(derived: DerivedRows, at: StorageKey): boolean {
+  const [kind, rest] = [at.slice(0, SUMMARY.length), at.slice(SUMMARY.length)];
+  if (kind === ORDER) return isOrderRowNeeded(derived, at);
+  if (kind === SUMMARY || kind === CLEARING) {
+    const prefix = entryAt(membersPrefix(rest));
+    return readPastDamage(derived.overlay, prefix, `${prefix}\xff`, 1).rows.length > 0;
+  }
+  const key = kind === DUE ? rest.slice(SCORE_BYTES) : rest;
+  const summary = derived.summaryOf(key);
+  return summary !== undefined && derived.flagsOf(key, summary).includes(at);
+}
+
+function isOrderRowNeeded({ overlay }: DerivedRows, at: StorageKey): boolean {
+  const key = ownerOf(MEMBERS + at.slice(ORDER.length));
+  return (["zset", "hash"] as const).some((part) => {
+    const id = at.slice(orderPrefix(key, part).length + SCORE_BYTES);
+    const record = at.startsWith(orderPrefix(key, part)) ? valueAt(overlay, entryAt(memberKey(key, part, id))) : undefined;
+    return record !== "damaged" && orderRowOf({ key, part, id }, siblingsIn(record)) === at;
+  });
+}

@@ -1,0 +1,128 @@
+/**
+ * The local rows that make collections fast. They share the row letter `k` (lib/core/data/layout.ts), and are never sent to peers.
+ *
+ *   kh <key>                       the summary: counts by type, the sum of the members' dots, the deadline
+ *   ko <member's prefix> <order>   a sorted set's members by score; a hash's expiring fields by time
+ *   kl <key>                       the key has members and no entry of its own, so lists and counts must add it
+ *   kt <time> <key>                when this node removes the expired collection
+ *   kz <key>                       no member is left, but a deadline or a removal mark is
+ *   km                             totals, and the digest of the store that the rows describe
+ *   kx <key>                       a deletion that is under way: the context that it had seen
+ *
+ * All except kx are derived from the entries (derived.ts), and rebuilt if a version without them has changed the store (rebuild.ts).
+ */
+import { ByteReader, ByteWriter, readContext, writeContext } from "../data/codec.ts";
+import type { Context } from "../data/context.ts";
+import { Digest, type Hash128 } from "../data/digest.ts";
+import type { Incarnation } from "../data/dot.ts";
+import type { EntryKey } from "../data/layout.ts";
+import { MEMBERS } from "../data/reserved-keys.ts";
+import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
+import type { StorageKey } from "../ports.ts";
+import { memberKey, type Deadline } from "./entries.ts";
+import { NO_ENDS, type Ends } from "./ids.ts";
+
+export const COLLECTION_ROWS = "k";
+export const SUMMARY = "kh";
+export const ORDER = "ko";
+export const LISTED = "kl";
+export const DUE = "kt";
+export const LEFTOVER = "kz";
+export const TOTALS = "km";
+export const CLEARING = "kx";
+
+/** Describes a key's entries, apart from those that a deletion under way has seen. */
+export interface Summary {
+  /** The sum of the hashes of their dots. It changes with every write, and is equal on nodes that hold the same entries. */
+  sum: Hash128;
+  /** Members by type. Fields that have expired count until they are removed. */
+  readonly counts: Record<CollectionType, number>;
+  /** Fields with a TTL. */
+  expiring: number;
+  ends: Ends;
+  /** For each incarnation: how many of the live dots it issued, and at least the highest of their counters. */
+  readonly writers: Map<Incarnation, { live: number; highest: number }>;
+  deadline: Deadline | undefined;
+  isClearing: boolean;
+}
+
+const ZERO_SUM = new Digest().toHash();
+
+export function emptySummary(): Summary {
+  const counts = { hash: 0, set: 0, zset: 0, list: 0 };
+  return { sum: ZERO_SUM, counts, expiring: 0, ends: NO_ENDS, writers: new Map(), deadline: undefined, isClearing: false };
+}
+
+export function memberCount({ counts }: Summary): number {
+  return counts.hash + counts.set + counts.zset + counts.list;
+}
+
+/** The number of live values, including removal marks and the deadline. */
+export function valueCount({ writers }: Summary): number {
+  let count = 0;
+  for (const { live } of writers.values()) count += live;
+  return count;
+}
+
+const writer = new ByteWriter();
+
+/** Undefined if the key needs no summary. */
+export function encodeSummary({ sum, counts, expiring, ends, writers, deadline, isClearing }: Summary): Uint8Array | undefined {
+  if (writers.size === 0 && !isClearing) return undefined;
+  writer.reset();
+  writer.fixedChars(sum);
+  for (const type of COLLECTION_TYPES) writer.varint(counts[type]);
+  writer.varint(expiring);
+  if (counts.list > 0) for (const end of [ends.low, ends.high]) writer.varint(end);
+  writer.varint(writers.size);
+  for (const [incarnation, { live, highest }] of writers) {
+    writer.fixedChars(incarnation);
+    writer.varint(live);
+    writer.varint(highest);
+  }
+  writer.uint8(Number(isClearing));
+  if (deadline !== undefined) {
+    writer.varint(deadline.version);
+    writer.varint(deadline.expiresAtMs);
+    writer.text(deadline.writer);
+  }
+  return writer.copy();
+}
+
+export function decodeSummary(bytes: Uint8Array): Summary {
+  const reader = new ByteReader(bytes);
+  const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
+  const sum = reader.fixedChars(16);
+  const counts = { hash: number(), set: number(), zset: number(), list: number() };
+  const expiring = number();
+  const ends = counts.list > 0 ? { low: number(), high: number() } : NO_ENDS;
+  const writers: Summary["writers"] = new Map();
+  for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
+  const isClearing = reader.uint8() === 1;
+  const deadline = reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), writer: reader.text(reader.left) };
+  return { sum, counts, expiring, ends, writers, deadline, isClearing };
+}
+
+/** The prefix of the order rows of one collection. A sort key follows (ids.ts). */
+export function orderPrefix(key: EntryKey, type: CollectionType): StorageKey {
+  return ORDER + memberKey(key, type, "").slice(MEMBERS.length);
+}
+
+export interface Clearing {
+  /** Members whose dots are all in here are deleted, although their entries may still be stored. */
+  readonly seen: Context;
+  /** The first entry that has not been examined yet. */
+  readonly next: EntryKey;
+}
+
+export function encodeClearing({ seen, next }: Clearing): Uint8Array {
+  writer.reset();
+  writeContext(writer, seen);
+  writer.fixedChars(next);
+  return writer.copy();
+}
+
+export function decodeClearing(bytes: Uint8Array): Clearing {
+  const reader = new ByteReader(bytes);
+  return { seen: readContext(reader), next: reader.fixedChars(reader.left) };
+}

@@ -1,0 +1,142 @@
+/**
+ * Where a collection's members come from. Entries in the storage (stored-members.ts), a whole value (whole.ts) and uncommitted changes
+ * on top of either all have this shape, so commands read them through one view (view.ts).
+ */
+import { firstAtOrAfter } from "../data/bytes.ts";
+import type { Dot } from "../data/dot.ts";
+import type { Stamp } from "../data/time.ts";
+import type { CollectionType, Member } from "../interface/collections.ts";
+import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
+
+export interface Held extends Member {
+  readonly id: string;
+  /** The writes that added the member, and the time of the latest. Unknown for members that are not stored here. */
+  readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp } | undefined;
+}
+
+export type Order = "name" | "score";
+
+/** The members whose sort key is at least `from` and less than `to`. */
+export interface Span {
+  readonly by: Order;
+  readonly from: string;
+  readonly to: string;
+  readonly reverse: boolean;
+}
+
+export interface Source {
+  readonly type: CollectionType;
+  readonly count: number;
+  readonly ends: Ends;
+  get(id: string): Held | undefined;
+  walk(span: Span): Iterable<Held>;
+  /** Returns undefined if it is no faster than walking. */
+  countIn?(span: Span): number | undefined;
+}
+
+export const ALL_BY_NAME: Span = { by: "name", from: "", to: END, reverse: false };
+
+export const NO_BYTES = Buffer.alloc(0);
+
+export function sortKey(by: Order, { id, score }: Held): string {
+  return by === "name" ? id : scoreChars(score) + id;
+}
+
+export function emptySource(type: CollectionType): Source {
+  return { type, count: 0, ends: NO_ENDS, get: () => undefined, walk: () => [] };
+}
+
+/** Merges two walks of one span that have no member in common. */
+export function* mergeWalks({ by, reverse }: Span, first: Iterable<Held>, second: Iterable<Held>): Iterable<Held> {
+  const others = second[Symbol.iterator]();
+  let other = others.next();
+  for (const member of first) {
+    for (; other.done !== true && sortKey(by, other.value) < sortKey(by, member) !== reverse; other = others.next()) yield other.value;
+    yield member;
+  }
+  for (; other.done !== true; other = others.next()) yield other.value;
+}
+
+/** Changes in memory, on top of another source. */
+export class ChangedSource implements Source {
+  readonly type: CollectionType;
+  ends: Ends;
+  readonly #below: Source;
+  /** Undefined for a removed member. */
+  readonly #changed = new Map<string, Held | undefined>();
+  #added = 0;
+  /** The sort keys of the added members, from the first walk in that order on. */
+  readonly #sorted = new Map<Order, string[]>();
+  /** The last walk began with changed members, up to `rest`. Without it, each of many pops would pass all earlier ones. */
+  #passed: { readonly span: Span; rest: Span } | undefined;
+
+  constructor(below: Source) {
+    this.type = below.type;
+    this.ends = below.ends;
+    this.#below = below;
+  }
+
+  get count(): number {
+    return this.#below.count + this.#added;
+  }
+
+  get(id: string): Held | undefined {
+    return this.#changed.has(id) ? this.#changed.get(id) : this.#below.get(id);
+  }
+
+  /** `before` is what `get` returns now. */
+  set(id: string, before: Held | undefined, after: Held | undefined): void {
+    const replaced = this.#changed.get(id);
+    for (const [by, keys] of this.#sorted) {
+      if (replaced !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, replaced)), 1);
+      if (after !== undefined) keys.splice(firstAtOrAfter(keys, sortKey(by, after)), 0, sortKey(by, after));
+    }
+    this.#changed.set(id, after);
+    this.#added += Number(after !== undefined) - Number(before !== undefined);
+    if (after !== undefined && this.type === "list") this.ends = endsWith(this.ends, id);
+  }
+
+  walk(span: Span): Iterable<Held> {
+    return this.#changed.size === 0 ? this.#below.walk(span) : mergeWalks(span, this.#unchanged(span), this.#own(span));
+  }
+
+  countIn(span: Span): number | undefined {
+    return this.#changed.size === 0 ? this.#below.countIn?.(span) : undefined;
+  }
+
+  *#unchanged(span: Span): Iterable<Held> {
+    const last = this.#passed?.span;
+    const isSame = last?.by === span.by && last.from === span.from && last.to === span.to && last.reverse === span.reverse;
+    const passed = (this.#passed = isSame ? this.#passed! : { span, rest: span });
+    let isAtStart = true;
+    for (const member of this.#below.walk(passed.rest)) {
+      if (!this.#changed.has(member.id)) {
+        isAtStart = false;
+        yield member;
+      } else if (isAtStart) {
+        const key = sortKey(span.by, member);
+        passed.rest = span.reverse ? { ...span, to: key } : { ...span, from: `${key}\0` };
+      }
+    }
+  }
+
+  *#own({ by, from, to, reverse }: Span): Iterable<Held> {
+    let keys = this.#sorted.get(by);
+    if (keys === undefined) {
+      keys = [...this.#changed.values()].flatMap((member) => (member === undefined ? [] : [sortKey(by, member)])).sort();
+      this.#sorted.set(by, keys);
+    }
+    const [start, end] = [firstAtOrAfter(keys, from), firstAtOrAfter(keys, to)];
+    for (let i = 0; i < end - start; i++) {
+      const key = keys[reverse ? end - 1 - i : start + i]!;
+      yield this.#changed.get(by === "name" ? key : key.slice(SCORE_BYTES))!;
+    }
+  }
+}
+
+/** Of several members with one id, the last stays. */
+export function sourceOf(type: CollectionType, members: Iterable<Held>): Source {
+  const source = new ChangedSource(emptySource(type));
+  for (const member of members) source.set(member.id, source.get(member.id), member);
+  return source;
+}

@@ -1,0 +1,105 @@
+/**
+ * What a key with member entries shows. The result depends only on the entries, so nodes that hold the same ones agree.
+ *
+ * Concurrent writes can leave several types in one key. One wins: the key's own value, then hash, set, sorted set and list in this order.
+ */
+import { dotsShown, tagOf } from "../data/condition.ts";
+import type { Context } from "../data/context.ts";
+import type { DigestKey } from "../data/digest.ts";
+import type { Dot } from "../data/dot.ts";
+import { isExpired, type Siblings } from "../data/entry.ts";
+import type { EntryKey } from "../data/layout.ts";
+import { winningTtl, type Ttl } from "../data/ttl-version.ts";
+import { COLLECTION_TYPES } from "../interface/collections.ts";
+import type { Policies } from "../policy/names.ts";
+import { show } from "../policy/policy.ts";
+import { dotsSeenIn } from "../policy/stored.ts";
+import { baseOf, JoinedSource } from "./base.ts";
+import type { Summary } from "./rows.ts";
+import type { Source } from "./source.ts";
+import { StoredMembers, type RowReader } from "./stored-members.ts";
+import { wholeTypeOf } from "./whole.ts";
+
+export interface Reading {
+  readonly reader: RowReader;
+  readonly digestKey: DigestKey;
+  readonly policies: Policies;
+  readonly nowMs: number;
+}
+
+export class KeyState {
+  readonly key: EntryKey;
+  /** The key's own values. */
+  readonly own: Siblings;
+  readonly summary: Summary | undefined;
+  /** The key shows a value of its own that is no collection. */
+  readonly isPlain: boolean;
+  /** The members of the key's own value, if that is a hash or a set. */
+  readonly base: Source | undefined;
+  /** The visible collection, which is never empty. */
+  readonly source: Source | undefined;
+  readonly ttl: Ttl;
+  readonly #reading: Reading;
+  readonly #live: Siblings;
+  #tag: string | undefined;
+
+  constructor(reading: Reading, key: EntryKey, own: Siblings, summary: Summary | undefined) {
+    const { nowMs } = reading;
+    this.key = key;
+    this.own = own;
+    this.summary = summary;
+    this.#reading = reading;
+    this.#live = own.filter((sibling) => !isExpired(sibling, nowMs));
+    const policy = reading.policies.of(key);
+    const shown = show(policy, own, nowMs);
+    const baseType = shown && wholeTypeOf(shown, policy);
+    this.isPlain = shown !== undefined && baseType === undefined;
+    this.base = baseType && baseOf(baseType, own, nowMs);
+    this.ttl = summary?.deadline ?? winningTtl(this.#live);
+    this.source = this.isPlain || this.hasExpired ? undefined : this.#visibleSource();
+  }
+
+  get hasExpired(): boolean {
+    return this.ttl.expiresAtMs !== 0 && this.ttl.expiresAtMs <= this.#reading.nowMs;
+  }
+
+  /** Changes with each write, and when a field expires. */
+  get tag(): string {
+    const { digestKey, nowMs } = this.#reading;
+    const members = this.summary && !this.isPlain ? `${this.summary.sum} ${this.#stored("hash").expired}` : "";
+    return (this.#tag ??= tagOf(digestKey, this.key + members, dotsShown(this.#live, nowMs)));
+  }
+
+  /**
+   * A version vector that covers the key's writes: the last dot of each writer. It stops at a gap in the context, because a member in the
+   * gap has not been seen.
+   */
+  seenDots(context: Context): Dot[] {
+    const highest = new Map([...(this.summary?.writers ?? [])].map(([incarnation, writer]) => [incarnation, writer.highest]));
+    for (const { incarnation, counter } of dotsSeenIn(this.own)) highest.set(incarnation, Math.max(counter, highest.get(incarnation) ?? 0));
+    return [...highest].flatMap(([incarnation, counter]) => {
+      const [first, last = 0] = context.rangesOf(incarnation);
+      return first === 1 ? [{ incarnation, counter: Math.min(counter, last) }] : [];
+    });
+  }
+
+  #visibleSource(): Source | undefined {
+    const { base, summary } = this;
+    const joined = base && summary ? new JoinedSource(base, this.#stored(base.type), () => this.tag) : base;
+    if (joined !== undefined && joined.count > 0) return joined;
+    for (const type of COLLECTION_TYPES) {
+      const stored = summary !== undefined && summary.counts[type] > 0 && type !== base?.type ? this.#stored(type) : undefined;
+      if (stored !== undefined && stored.count > 0) return stored;
+    }
+    return undefined;
+  }
+
+  #stored(type: Source["type"]): StoredMembers {
+    return new StoredMembers(this.#reading.reader, this.key, type, this.summary!, this.#reading.nowMs);
+  }
+}
+
+/** Whether a version vector covers the dot. */
+export function isCovered(vector: readonly Dot[], { incarnation, counter }: Dot): boolean {
+  return vector.some((last) => last.incarnation === incarnation && last.counter >= counter);
+}

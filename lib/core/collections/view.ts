@@ -1,0 +1,131 @@
+/** The reads of a collection (lib/core/interface/collections.ts), over any source of members. */
+import type { Collection, CollectionType, Member, MemberRange } from "../interface/collections.ts";
+import { afterScore, END, idOf, scoreChars } from "./ids.ts";
+import { ALL_BY_NAME, sortKey, type Held, type Source, type Span } from "./source.ts";
+
+/** Up to this size, random members are drawn uniformly from all of them. */
+const UNIFORM_MAX = 128;
+
+/** A random descent ends at a range of at most this many members. */
+const LEAF_MAX = 16;
+
+export class CollectionView implements Collection {
+  readonly type: CollectionType;
+  readonly source: Source;
+
+  constructor(source: Source) {
+    this.type = source.type;
+    this.source = source;
+  }
+
+  get count(): number {
+    return this.source.count;
+  }
+
+  get(name: Uint8Array): Held | undefined {
+    return this.source.get(idOf(this.type, name));
+  }
+
+  members(range?: MemberRange): Iterable<Held> {
+    return this.source.walk(this.#spanOf(range));
+  }
+
+  countIn(range: MemberRange): number {
+    return this.#count(this.#spanOf(range));
+  }
+
+  slice(start: number, stop: number, reverse = false): Member[] {
+    const { count } = this;
+    const first = Math.max(0, start < 0 ? count + start : start);
+    const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
+    if (first > last) return [];
+    const isFromFarEnd = count - 1 - last < first;
+    const walk = this.source.walk({ ...this.#spanOf(undefined), reverse: reverse !== isFromFarEnd });
+    const members = take(walk, last - first + 1, isFromFarEnd ? count - 1 - last : first);
+    return isFromFarEnd ? members.reverse() : members;
+  }
+
+  rank(name: Uint8Array): number | undefined {
+    const member = this.get(name);
+    if (member === undefined) return undefined;
+    const all = this.#spanOf(undefined);
+    const key = sortKey(all.by, member);
+    // The top of a leaderboard is at the far end.
+    const after = take(this.source.walk({ ...all, from: `${key}\0` }), UNIFORM_MAX).length;
+    return after < UNIFORM_MAX ? this.count - 1 - after : this.#count({ ...all, to: key });
+  }
+
+  random(count: number, mayRepeat: boolean, random: () => number): Member[] {
+    if (this.count === 0) return [];
+    if (this.count <= Math.max(UNIFORM_MAX, LEAF_MAX * count)) return draw([...this.source.walk(ALL_BY_NAME)], count, mayRepeat, random);
+    const drawn = Array.from({ length: count }, () => this.#descend(random));
+    if (mayRepeat) return drawn;
+    const distinct = new Map(drawn.map((member) => [member.id, member]));
+    // Members that were drawn twice are replaced by the ones that follow a random member.
+    for (const from of distinct.size < count ? [this.#descend(random).id, ""] : []) {
+      for (const member of this.source.walk({ ...ALL_BY_NAME, from })) if (distinct.size >= count || !distinct.set(member.id, member)) break;
+    }
+    return [...distinct.values()];
+  }
+
+  /** Narrows the range to one random branch of the ids until few are left. Any member can be drawn, but not with equal chance. */
+  #descend(random: () => number): Held {
+    for (let span = ALL_BY_NAME; ;) {
+      const leaf = take(this.source.walk(span), LEAF_MAX + 1);
+      if (leaf.length <= LEAF_MAX) return leaf[Math.floor(random() * leaf.length)]!;
+      const [first, last] = [leaf[0]!.id, take(this.source.walk({ ...span, reverse: true }), 1)[0]!.id];
+      let at = 0;
+      while (first[at] === last[at]) at++;
+      const low = at < first.length ? first.charCodeAt(at) : -1;
+      const branch = low + Math.floor(random() * (last.charCodeAt(at) - low + 1));
+      if (branch < 0) return leaf[0]!;
+      const [next] = take(this.source.walk({ ...span, from: last.slice(0, at) + String.fromCharCode(branch) }), 1);
+      const from = next!.id.slice(0, at + 1);
+      span = { ...span, from, to: from + END };
+    }
+  }
+
+  #count(span: Span): number {
+    if (span.from >= span.to) return 0;
+    const counted = this.source.countIn?.(span);
+    if (counted !== undefined) return counted;
+    let count = 0;
+    for (const walk = this.source.walk(span)[Symbol.iterator](); walk.next().done !== true;) count++;
+    return count;
+  }
+
+  #spanOf(range: MemberRange = { by: this.type === "zset" ? "score" : "name" }): Span {
+    const { by, reverse = false } = range;
+    if (range.by === "name") {
+      const { min, max } = range;
+      const from = min === undefined ? "" : idOf(this.type, min.at) + (min.isExclusive === true ? "\0" : "");
+      return { by, from, to: max === undefined ? END : idOf(this.type, max.at) + (max.isExclusive === true ? "" : "\0"), reverse };
+    }
+    const { min, max } = range;
+    const from = min === undefined ? "" : (min.isExclusive === true ? afterScore : scoreChars)(min.at);
+    return { by, from, to: max === undefined ? END : (max.isExclusive === true ? scoreChars : afterScore)(max.at), reverse };
+  }
+}
+
+/** Every collection is a view. */
+export function sourceIn(collection: Collection): Source {
+  return (collection as CollectionView).source;
+}
+
+function take(walk: Iterable<Held>, count: number, skip = 0): Held[] {
+  const taken: Held[] = [];
+  let skipped = 0;
+  for (const member of walk) if (skipped++ >= skip && taken.push(member) >= count) break;
+  return taken;
+}
+
+function draw(members: Held[], count: number, mayRepeat: boolean, random: () => number): Held[] {
+  const indexFrom = (from: number): number => from + Math.floor(random() * (members.length - from));
+  if (mayRepeat) return Array.from({ length: count }, () => members[indexFrom(0)]!);
+  const wanted = Math.min(count, members.length);
+  for (let i = 0; i < wanted; i++) {
+    const other = indexFrom(i);
+    [members[i], members[other]] = [members[other]!, members[i]!];
+  }
+  return members.slice(0, wanted);
+}
