@@ -43,6 +43,8 @@ export class DerivedRows {
   entries = 0;
   /** The number of `kl` rows. */
   listed = 0;
+  /** A deletion in steps may be under way. */
+  mayBeClearing = false;
   readonly overlay: Overlay;
   readonly #ownName: string;
   readonly #hasher: DotHasher;
@@ -123,6 +125,7 @@ export class DerivedRows {
 
   /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
   setClearing(key: EntryKey, clearing: Clearing | undefined, isStart = false): void {
+    this.mayBeClearing = true;
     this.overlay.set(CLEARING + key, clearing && encodeClearing(clearing));
     this.#update(key, (summary) => Object.assign(summary, isStart ? emptySummary() : {}, { isClearing: clearing !== undefined }));
   }
@@ -149,7 +152,8 @@ export class DerivedRows {
   count(summary: Summary, { part, id }: Place, siblings: Siblings, sign: 1 | -1): void {
     if (siblings.length === 0) return;
     const sum = Digest.fromHash(summary.sum);
-    for (const { dot } of siblings) {
+    for (const { dot, value } of siblings) {
+      summary.bytes = Math.max(0, summary.bytes + sign * (id.length + value.length));
       this.#hasher.hash(dot.incarnation, dot.counter);
       if (sign === 1) sum.addDot(this.#hasher);
       else sum.subtractDot(this.#hasher);

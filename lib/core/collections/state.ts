@@ -36,27 +36,35 @@ export class KeyState {
   readonly isPlain: boolean;
   /** The members of the key's own value, if that is a hash or a set. */
   readonly base: Source | undefined;
-  /** The visible collection, which is never empty. */
-  readonly source: Source | undefined;
   readonly ttl: Ttl;
   readonly #reading: Reading;
   readonly #live: Siblings;
   #tag: string | undefined;
+  #source: Source | undefined | "unknown" = "unknown";
 
-  constructor(reading: Reading, key: EntryKey, own: Siblings, summary: Summary | undefined) {
+  /** `policy` can make a plain object or array count as a base. */
+  constructor(reading: Reading, key: EntryKey, own: Siblings, summary: Summary | undefined, policy = reading.policies.of(key)) {
     const { nowMs } = reading;
     this.key = key;
     this.own = own;
     this.summary = summary;
     this.#reading = reading;
     this.#live = own.filter((sibling) => !isExpired(sibling, nowMs));
-    const policy = reading.policies.of(key);
     const shown = show(policy, own, nowMs);
     const baseType = shown && wholeTypeOf(shown, policy);
     this.isPlain = shown !== undefined && baseType === undefined;
     this.base = baseType && baseOf(baseType, own, nowMs);
     this.ttl = summary?.deadline ?? winningTtl(this.#live);
-    this.source = this.isPlain || this.hasExpired ? undefined : this.#visibleSource();
+  }
+
+  /** The visible collection, which is never empty. */
+  get source(): Source | undefined {
+    if (this.#source === "unknown") this.#source = this.isPlain || this.hasExpired ? undefined : this.#visibleSource();
+    return this.#source;
+  }
+
+  get exists(): boolean {
+    return this.isPlain || this.source !== undefined || (this.base !== undefined && this.summary === undefined);
   }
 
   get hasExpired(): boolean {

@@ -81,8 +81,7 @@ export class StoredMembers implements Source {
     const { prefix, from, to } = this.#rangeOf(span);
     for (const { key, value } of rowsIn(this.#reader, from, to, span.reverse)) {
       const id = span.by === "name" ? keyFromBytes(key.slice(prefix.length)) : key.slice(prefix.length + SCORE_BYTES);
-      // A page's memory may be reused, and members outlive it.
-      const siblings = span.by === "name" ? unlessCleared(siblingsIn(Buffer.from(value)), this.#cleared) : this.siblingsOf(id);
+      const siblings = span.by === "name" ? unlessCleared(siblingsIn(value), this.#cleared) : this.siblingsOf(id);
       if (siblings.length > 0) yield [id, siblings];
     }
   }
@@ -112,7 +111,8 @@ export function* rowsIn(reader: RowReader, start: StorageKey, end: StorageKey, r
   if (reverse && reader.rangeBack === undefined) throw new ConcordError("invalid", "this node's storage does not support reading in reverse");
   for (let from = start, to = end, limit = 1; from < to;) {
     const { rows, more } = reverse ? reader.rangeBack!(from, to, limit) : reader.range(from, to, limit);
-    yield* rows;
+    // A page's memory may be reused, and members outlive it.
+    yield* rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }));
     if (!more) return;
     if (reverse) to = rows.at(-1)!.key;
     else from = `${rows.at(-1)!.key}\0`;

@@ -1,0 +1,140 @@
+/** The part of a node's Kv that knows about collections: what a key with member entries shows, and what a write to one needs. */
+import { deadlineIn, deadlineKey } from "../../core/collections/entries.ts";
+import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
+import { KeyState } from "../../core/collections/state.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { isExpired, type Siblings } from "../../core/data/entry.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
+import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-keys.ts";
+import { decodeToken } from "../../core/data/token.ts";
+import { ConcordError } from "../../core/errors.ts";
+import { COLLECTION_TYPES, type CollectionWrite } from "../../core/interface/collections.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import { validateJson } from "../../core/json/json.ts";
+import type { PolicyName } from "../../core/policy/names.ts";
+import type { Clock } from "../../core/ports.ts";
+import { wholeTypeOf } from "../../core/collections/whole.ts";
+import type { Changed } from "../../core/store/change.ts";
+import type { CollectionRequest, Operation } from "../replica/input.ts";
+import { CollectionValue, tokenKeyOf } from "./collection-value.ts";
+import type { KvStores } from "./kv-stores.ts";
+import type { Node } from "./node.ts";
+
+export class KvCollections {
+  readonly #node: Node;
+  readonly #stores: KvStores;
+  readonly #clock: Clock;
+
+  constructor(node: Node, stores: KvStores, clock: Clock) {
+    this.#node = node;
+    this.#stores = stores;
+    this.#clock = clock;
+  }
+
+  /** The durable state of a key; undefined unless it has member entries. */
+  stateOf(key: EntryKey, own: Siblings, nowMs?: number): KeyState | undefined {
+    const { collections, options, policies } = this.#stores.storeOf(key);
+    const reader = this.#stores.readerOf(key);
+    const row = collections.isUsed ? reader.get(SUMMARY + key) : undefined;
+    if (row === undefined) return undefined;
+    const reading = { reader, digestKey: options.digestKey, policies, nowMs: nowMs ?? this.#clock.now().wallMs };
+    return new KeyState(reading, key, own, decodeSummary(row));
+  }
+
+  /** What a key shows, given what its own values show. A plain value wins, so reading one costs no further lookup. */
+  readonly show = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
+    if (shown !== undefined && (shown.contentType !== "" || wholeTypeOf(shown, this.#policyOf(key)) === undefined)) return shown;
+    const store = this.#stores.storeOf(key);
+    if (!store.collections.isUsed) return shown;
+    const nowMs = this.#clock.now().wallMs;
+    const state = this.stateOf(key, own, nowMs);
+    return state === undefined ? shown : state.source && new CollectionValue(state, store, nowMs);
+  };
+
+  #policyOf(key: EntryKey): PolicyName {
+    return this.#stores.options.policies?.of(key) ?? "latest";
+  }
+
+  /** Whether all members can store member entries. A member that is up and was never pinged, as in a large cluster, is assumed to. */
+  get peers(): CollectionRequest["peers"] {
+    const members = this.#node.replica.membership.members();
+    if (members.some(({ storesMembers }) => storesMembers === false)) return "older";
+    return members.some(({ storesMembers, isUp, leadsToSelf }) => storesMembers === undefined && !isUp && !leadsToSelf) ? "unknown" : "ready";
+  }
+
+  /** The version vector in a collection's token; undefined for any other token. */
+  seenIn(key: EntryKey, token: string): Dot[] | undefined {
+    try {
+      return key.length > COLLECTION_KEY_BYTES_MAX ? undefined : decodeToken(this.#stores.options.digestKey, tokenKeyOf(key), token);
+    } catch (error) {
+      if (error instanceof ConcordError) return undefined;
+      throw error;
+    }
+  }
+
+  /** Returns the keys of a write whose deletion needs more steps. */
+  clearingIn(operations: readonly Operation[]): EntryKey[] {
+    return operations.flatMap(({ key }) => (this.#isClearing(key) ? [key] : []));
+  }
+
+  #isClearing(key: EntryKey): boolean {
+    const collections = this.#stores.isHere(key) ? this.#stores.storeOf(key).collections : undefined;
+    return collections?.mayBeClearing === true && collections.clearingOf(key) !== undefined;
+  }
+
+  /** Runs the remaining steps of a deletion as writes of their own, so that it is acknowledged only when all have their copies. */
+  async finishClearing(key: EntryKey, copies: number): Promise<void> {
+    const { driven } = this.#stores.storeOf(key).collections;
+    const step: Operation = { key, write: undefined, collection: { peers: "ready", continuesClearing: true } };
+    driven.add(key);
+    try {
+      while (this.#isClearing(key)) {
+        const result = await this.#node.write([step], copies);
+        if (!result.ok) throw result.error;
+      }
+    } finally {
+      driven.delete(key);
+    }
+  }
+}
+
+/** Whether a change removed something because its time was up. */
+export function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
+  if ("isExpiry" in change) return true;
+  if (change.key !== deadlineKey(owner)) return change.before.length > 0 && change.before.every((sibling) => isExpired(sibling, nowMs));
+  const { expiresAtMs = 0 } = deadlineIn(change.before) ?? {};
+  return expiresAtMs !== 0 && expiresAtMs <= nowMs;
+}
+
+/** Whether a change may have affected a collection, so that its event must be built from the key's state. */
+export function isOfCollection(change: Changed): boolean {
+  return isMemberKey(change.key) || "entries" in change || "isExpiry" in change;
+}
+
+/** Returns the size of the names and values. Throws `invalid` or `too-large`. */
+export function checkCollectionWrite({ type, changes }: CollectionWrite, policy: PolicyName, bytesMax: number, operation: number): number {
+  const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
+  if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
+  if (policy !== "latest" && policy !== "siblings" && policy !== (type === "hash" ? "fields" : type === "set" ? "union" : ""))
+    throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
+  let total = 0;
+  for (const change of changes) {
+    const json = "json" in change ? change.json : undefined;
+    const checked = json === undefined ? undefined : validateJson(json);
+    if (checked?.ok === false) throw invalid(`a member is not JSON (${checked.problem})`);
+    const value = json === undefined ? ("value" in change ? (change.value?.length ?? 0) : 0) : Buffer.byteLength(json) - 2;
+    const name = "name" in change && type !== "list" ? change.name.length : 0;
+    if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
+      const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value-size)`;
+      throw new ConcordError("too-large", message, { operation });
+    }
+    if (name + value > MEMBER_BYTES_MAX) throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
+    total += name + value;
+  }
+  return total;
+}
+
+/** Like any entry, a member must fit into one message. */
+const MEMBER_BYTES_MAX = 8 * 1024 * 1024;
+
+const NEEDS = { fields: "a JSON object", union: "a JSON array", max: "a number", min: "a number", counter: "a whole number" } as const;

@@ -1,0 +1,158 @@
+/** Writes a collection's entries. Each change is an ordinary write or deletion of one entry, and replicates like any other. */
+import { siblingsIn } from "../data/codec.ts";
+import type { Dot } from "../data/dot.ts";
+import { dotsOf, isExpired, type Siblings } from "../data/entry.ts";
+import { ENTRY, entryAt, MARK, type EntryKey } from "../data/layout.ts";
+import { membersPrefix } from "../data/reserved-keys.ts";
+import type { Stamp } from "../data/time.ts";
+import type { Ttl } from "../data/ttl-version.ts";
+import type { CollectionType } from "../interface/collections.ts";
+import type { PolicyName } from "../policy/names.ts";
+import { asMergeable } from "../policy/policy.ts";
+import { policyOf } from "../policy/stored.ts";
+import type { Change, LocalWrite } from "../store/change.ts";
+import type { Store } from "../store/store.ts";
+import { byOriginal } from "../store/touches.ts";
+import type { Step } from "./changes.ts";
+import { additionsIn, contentAfter, deadlineContent, deadlineKey, memberKey, REMOVAL_MARK } from "./entries.ts";
+import { valueCount } from "./rows.ts";
+import type { Source } from "./source.ts";
+import { KeyState } from "./state.ts";
+import { rowsIn } from "./stored-members.ts";
+
+/** A deletion removes this many entries in one step, which takes a few milliseconds. */
+export const CLEAR_STEP_ENTRIES = 1_024;
+const CLEAR_STEP_BYTES = 16 * 1024 * 1024;
+
+/** An entry to push to the peers. */
+export interface ChangedEntry {
+  readonly key: EntryKey;
+  readonly gone: readonly Dot[];
+}
+
+/** The key's state, including changes that are not durable yet. */
+export function pendingState(store: Store, key: EntryKey, nowMs: number, policy?: PolicyName): KeyState {
+  const reading = { reader: store.reader, digestKey: store.options.digestKey, policies: store.policies, nowMs };
+  return new KeyState(reading, key, store.read(key), store.collections.summaryOf(key), policy);
+}
+
+export class CollectionWriter {
+  readonly entries: ChangedEntry[] = [];
+  readonly #store: Store;
+  readonly #key: EntryKey;
+  readonly #nowMs: number;
+
+  constructor(store: Store, key: EntryKey, nowMs: number) {
+    this.#store = store;
+    this.#key = key;
+    this.#nowMs = nowMs;
+  }
+
+  /** `base`: the members of the key's own value, which only a removal mark can remove. */
+  apply(type: CollectionType, step: Step, base: Source | undefined): void {
+    const { change, id, before, after } = step;
+    const key = memberKey(this.#key, type, id);
+    const isInBase = base?.get(id) !== undefined;
+    if (after === undefined) {
+      if (before === undefined) return;
+      return isInBase ? this.#put(key, { ...REMOVAL_MARK, expiresAtMs: 0 }) : this.#remove(key);
+    }
+    const held = this.#store.read(key);
+    const additions = additionsIn(held);
+    const { expiresAtMs } = after;
+    // When the field has expired, the mark stays and hides the base's.
+    const needsMark = isInBase && expiresAtMs !== 0;
+    if (needsMark && additions.length === held.length) this.#put(key, { ...REMOVAL_MARK, expiresAtMs: 0, observed: [] });
+    if (change.kind === "expire" && additions.length > 0) return this.#touch(key, additions, expiresAtMs);
+    const isTtlKept = before !== undefined && (change.kind === "increment" || (change.kind === "set" && change.ttlMs === "keep"));
+    const content = (dot: Dot, stamp: Stamp) => contentAfter(type, step, held, dot, stamp);
+    const keptExpiryMs = isTtlKept ? expiresAtMs : undefined;
+    this.#put(key, { ...REMOVAL_MARK, content, expiresAtMs, keptExpiryMs, observed: needsMark ? dotsOf(additions) : undefined });
+  }
+
+  setDeadline(ttl: Ttl): void {
+    this.#put(deadlineKey(this.#key), { ...deadlineContent(ttl), expiresAtMs: 0 });
+  }
+
+  /** Makes the key's plain object or array a base. The copy yields to a concurrent deletion, as any touch does. */
+  adoptOwnValue(policy: PolicyName, ttl: Ttl): void {
+    for (const touches of byOriginal(this.#store.read(this.#key))) {
+      const content = asMergeable(policy, touches[0]!);
+      const observed = dotsOf(touches);
+      if (policyOf(content) !== policy || isExpired(touches[0]!, this.#nowMs)) this.#remove(this.#key, observed);
+      else this.#put(this.#key, { ...content, expiresAtMs: ttl.expiresAtMs, ttlVersion: ttl.version, observed, touches });
+    }
+  }
+
+  removeOwnValue(): void {
+    this.#remove(this.#key);
+  }
+
+  /** Deletes all member entries. Of a large collection they are only hidden, and `continueClearing` removes them. */
+  clear(): void {
+    const { collections, context, quarantine } = this.#store;
+    const prefix = membersPrefix(this.#key);
+    // Members that the disk has lost would otherwise be restored from a peer.
+    if (quarantine.isUsed)
+      for (const { key } of [...rowsIn(this.#store.reader, MARK + prefix, `${MARK}${prefix}\xff`, false)]) this.#remove(key.slice(MARK.length));
+    const summary = collections.summaryOf(this.#key);
+    if (summary === undefined || valueCount(summary) === 0) return;
+    if (summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {
+      collections.setClearing(this.#key, { seen: context, next: prefix }, true);
+      this.continueClearing();
+    } else this.removeSeen(() => true);
+  }
+
+  /** Removes the values that `isSeen` accepts from all entries, in one step. */
+  removeSeen(isSeen: (dot: Dot) => boolean): void {
+    for (let next: EntryKey | undefined = membersPrefix(this.#key); next !== undefined;) next = this.#removeSlice(next, isSeen);
+  }
+
+  /** One step of a deletion. Returns false if none is under way. */
+  continueClearing(): boolean {
+    const { collections } = this.#store;
+    const clearing = collections.clearingOf(this.#key);
+    if (clearing === undefined) return false;
+    const next = this.#removeSlice(clearing.next, (dot) => clearing.seen.has(dot));
+    collections.setClearing(this.#key, next === undefined ? undefined : { ...clearing, next });
+    return true;
+  }
+
+  /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
+  #removeSlice(from: EntryKey, isSeen: (dot: Dot) => boolean): EntryKey | undefined {
+    const deadline = deadlineKey(this.#key);
+    const found: [EntryKey, Siblings][] = [];
+    let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
+    for (const row of rowsIn(this.#store.reader, entryAt(from), `${entryAt(membersPrefix(this.#key))}\xff`, false)) {
+      const key = row.key.slice(ENTRY.length);
+      if (found.length >= CLEAR_STEP_ENTRIES || bytes > CLEAR_STEP_BYTES) {
+        next = key;
+        break;
+      }
+      bytes += row.value.length;
+      if (key !== deadline) found.push([key, siblingsIn(row.value)]);
+    }
+    if (next === undefined) found.push([deadline, this.#store.read(deadline)]);
+    for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings).filter(isSeen));
+    return next;
+  }
+
+  #touch(key: EntryKey, additions: Siblings, expiresAtMs: number): void {
+    for (const touches of byOriginal(additions.filter((sibling) => !isExpired(sibling, this.#nowMs)))) {
+      const { contentType, value } = touches[0]!;
+      this.#put(key, { contentType, value, expiresAtMs, observed: dotsOf(touches), touches });
+    }
+  }
+
+  #put(key: EntryKey, write: LocalWrite): void {
+    this.#record(this.#store.put(key, { ...write, isStored: true }, this.#nowMs));
+  }
+
+  #remove(key: EntryKey, observed?: readonly Dot[]): void {
+    this.#record(this.#store.remove(key, observed, this.#nowMs));
+  }
+
+  #record(change: Change | undefined): void {
+    if (change !== undefined) this.entries.push({ key: change.key, gone: change.entry.gone });
+  }
+}
