@@ -21,6 +21,7 @@ const layers: Readonly<Record<string, Layer>> = {
   core: {
     from: [],
     node: {
+      "lib/core/collections/ids.ts": ["node:crypto"],
       "lib/core/data/byte-views.ts": ["node:worker_threads"],
       "lib/core/data/digest.ts": ["node:crypto"],
       "lib/core/rows/row-table.ts": ["node:crypto"],

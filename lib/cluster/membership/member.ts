@@ -25,6 +25,8 @@ export class Member {
   reads = 0;
   /** Whether it accepts counters as deltas in pushes. */
   takesDeltas = false;
+  /** Whether it shows member entries as collections. Undefined until it has replied. */
+  storesMembers: boolean | undefined;
   /** The last reported status. Only changes are reported. */
   status: MemberStatus = "unknown";
   /** The wall time at which the peer last went up or down. */

@@ -264,6 +264,7 @@ export class Pinger {
     if (from === member.route && /^https?:[^#]*$/.test(from)) member.currentAddress = from;
     member.reads = pong.extras?.reads ?? 0;
     member.takesDeltas = pong.extras?.takesDeltas === true;
+    member.storesMembers = pong.extras?.storesMembers === true;
     outputs.push(...this.#updateStatus(member, "", now));
     if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
     const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;
@@ -336,7 +337,7 @@ export class Pinger {
       address,
       instance,
       summary,
-      extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true }) },
+      extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true, storesMembers: true }) },
     };
   }
 

@@ -9,7 +9,7 @@ import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-
 import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { COLLECTION_TYPES, type CollectionWrite } from "../../core/interface/collections.ts";
-import type { KvValue } from "../../core/interface/kv.ts";
+import type { KvEvent, KvValue } from "../../core/interface/kv.ts";
 import { validateJson } from "../../core/json/json.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -18,6 +18,7 @@ import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
 import { CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { KvStores } from "./kv-stores.ts";
+import { tokenOf } from "./kv-view.ts";
 import type { Node } from "./node.ts";
 
 export class KvCollections {
@@ -72,6 +73,53 @@ export class KvCollections {
     }
   }
 
+  /**
+   * A quorum read fetches one entry, so members are fetched by repairs: from enough peers for `copies`, and until this node has the writes
+   * in `seen`. Rejects with `behind` or `too-few-copies`.
+   */
+  async catchUp(key: EntryKey, copies: number, seen: readonly Dot[] | undefined, repair: (peer: string) => Promise<unknown>): Promise<void> {
+    const { collections, context } = this.#stores.storeOf(key);
+    const isBehind = (): boolean => seen?.some(({ incarnation, counter }) => {
+        const [first, last = 0] = context.rangesOf(incarnation);
+        return first !== 1 || last < counter;
+      }) === true;
+    let missing = collections.has(key) || seen !== undefined ? copies - 1 : 0;
+    for (const { address, isUp } of this.#node.replica.membership.members()) {
+      if (missing <= 0 && !isBehind()) break;
+      if (!isUp) continue;
+      try {
+        await repair(address);
+        missing--;
+      } catch (error) {
+        if (!(error instanceof ConcordError)) throw error;
+      }
+    }
+    if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
+    if (missing > 0) throw new ConcordError("too-few-copies", `${copies} nodes were to be read, but only ${copies - missing} answered`);
+    // What a push has delivered may not be durable yet.
+    if (seen !== undefined) await this.#node.write([], 1);
+  }
+
+  /** Whether a change may have affected a collection, so that its event must be built from the key's state. */
+  isAffectedBy(change: Changed): boolean {
+    const { key } = change;
+    return isMemberKey(key) || "entries" in change || "isExpiry" in change || this.#stores.storeOf(key).collections.has(key);
+  }
+
+  /** One event for all changes of a key, or none if clients have seen no change. `own`: the key's own values now. */
+  eventOf(key: EntryKey, own: Siblings, shown: KvValue | undefined, changes: readonly Changed[]): Omit<KvEvent, "key"> | undefined {
+    const value = this.show(key, own, shown);
+    if (value === undefined) {
+      const nowMs = this.#clock.now().wallMs;
+      const hasExpired = changes.some((change) => isExpiry(key, change, nowMs));
+      // The members of an expired collection are removed in steps, and its deadline last.
+      if (!hasExpired && (this.stateOf(key, own, nowMs)?.hasExpired === true || (own.length === 0 && changes.every(isArrival)))) return undefined;
+      return { kind: hasExpired ? "expire" : "delete", value, token: tokenOf(this.#stores.options.digestKey, key, own) };
+    }
+    if (value.collection === undefined && changes.every((change) => change.key !== key)) return undefined;
+    return { kind: "put", value, token: value.token };
+  }
+
   /** Returns the keys of a write whose deletion needs more steps. */
   clearingIn(operations: readonly Operation[]): EntryKey[] {
     return operations.flatMap(({ key }) => (this.#isClearing(key) ? [key] : []));
@@ -98,26 +146,24 @@ export class KvCollections {
   }
 }
 
+function isArrival({ key, before }: Changed): boolean {
+  return isMemberKey(key) && before.length === 0;
+}
+
 /** Whether a change removed something because its time was up. */
-export function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
+function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
   if ("isExpiry" in change) return true;
   if (change.key !== deadlineKey(owner)) return change.before.length > 0 && change.before.every((sibling) => isExpired(sibling, nowMs));
   const { expiresAtMs = 0 } = deadlineIn(change.before) ?? {};
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** Whether a change may have affected a collection, so that its event must be built from the key's state. */
-export function isOfCollection(change: Changed): boolean {
-  return isMemberKey(change.key) || "entries" in change || "isExpiry" in change;
-}
-
-/** Returns the size of the names and values. Throws `invalid` or `too-large`. */
-export function checkCollectionWrite({ type, changes }: CollectionWrite, policy: PolicyName, bytesMax: number, operation: number): number {
+/** Throws `invalid` or `too-large`. */
+export function checkCollectionWrite({ type, changes }: CollectionWrite, policy: PolicyName, bytesMax: number, operation: number): void {
   const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
   if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
-  if (policy !== "latest" && policy !== "siblings" && policy !== (type === "hash" ? "fields" : type === "set" ? "union" : ""))
+  if (policy !== "latest" && policy !== "siblings" && policy !== "agreed" && policy !== (type === "hash" ? "fields" : type === "set" ? "union" : ""))
     throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
-  let total = 0;
   for (const change of changes) {
     const json = "json" in change ? change.json : undefined;
     const checked = json === undefined ? undefined : validateJson(json);
@@ -125,13 +171,11 @@ export function checkCollectionWrite({ type, changes }: CollectionWrite, policy:
     const value = json === undefined ? ("value" in change ? (change.value?.length ?? 0) : 0) : Buffer.byteLength(json) - 2;
     const name = "name" in change && type !== "list" ? change.name.length : 0;
     if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
-      const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value-size)`;
+      const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
       throw new ConcordError("too-large", message, { operation });
     }
     if (name + value > MEMBER_BYTES_MAX) throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
-    total += name + value;
   }
-  return total;
 }
 
 /** Like any entry, a member must fit into one message. */

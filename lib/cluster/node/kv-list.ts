@@ -50,7 +50,7 @@ export function listKeys(storage: RangeReader, showOptions: ShowOptions, options
       if (lastFolder !== undefined) folders?.push(keyFromBytes(lastFolder));
       else if (value !== undefined) entries.push({ key: keyFromBytes(key), value });
       rowsLeft--;
-      bytesLeft -= key.length + (lastFolder === undefined ? row.value.length : 0);
+      bytesLeft -= key.length + (lastFolder === undefined ? (value?.approximateBytes ?? row.value.length) : 0);
       const isLast = !more && i === rows.length - 1;
       // A cursor equal to a folder's name means that the folder has been listed.
       const isUnlistedFolder = value === undefined && folderOf(key) === key;

@@ -16,21 +16,26 @@ import { dotsSeenIn, expiriesIn } from "../../core/policy/stored.ts";
 import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
+import type { CollectionDots } from "../replica/input.ts";
+import { collectionToken } from "./collection-value.ts";
 
 /** The inputs that determine a key's visible value. */
 export interface ShowOptions {
   readonly digestKey: DigestKey;
   readonly policies: Policies;
   readonly nowMs: number;
+  /** Joins what the key's own values show with its member entries. */
+  readonly withMembers?: (key: EntryKey, own: Siblings, shown: KvValue | undefined) => KvValue | undefined;
 }
 
 /**
  * The visible value of a key, or undefined. Reads, lists and watchers all call this, so it is the only place that applies the key's merge
  * policy.
  */
-export function show(options: ShowOptions, key: EntryKey, siblings: Siblings): KvView | undefined {
+export function show(options: ShowOptions, key: EntryKey, siblings: Siblings): KvValue | undefined {
   const shown = shownBy(options.policies.of(key), siblings, options.nowMs);
-  return shown === undefined ? undefined : new KvView(options, key, siblings, shown);
+  const view = shown === undefined ? undefined : new KvView(options, key, siblings, shown);
+  return options.withMembers === undefined ? view : options.withMembers(key, siblings, view);
 }
 
 /** Each sibling as a separate value, latest first. Equal values appear once. */
@@ -133,15 +138,20 @@ export class WriteReceipt implements KvReceipt {
   }
 
   get changed(): readonly boolean[] {
-    return this.#dots.map((some) => some !== undefined);
+    return this.#dots.map((some) => (isOfCollection(some) ? some.isChanged : some !== undefined));
+  }
+
+  get collections(): KvReceipt["collections"] {
+    return this.#dots.map((some) => (isOfCollection(some) ? some.result : undefined));
   }
 
   get tokens(): readonly string[] {
-    return this.#dots.map((dots, i) => encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)));
+    return this.#dots.map((dots, i) => 
+ isOfCollection(dots) ? collectionToken(this.#digestKey, this.#keys[i]!, dots) : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)));
   }
 
   get tags(): readonly string[] {
-    return this.#dots.map((dots, i) => tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))));
+    return this.#dots.map((dots, i) => isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))));
   }
 }
 
@@ -152,10 +162,14 @@ export function writeErrorOf(result: Extract<WriteResult, { ok: false }>, digest
   const { tokens } = new WriteReceipt(
     digestKey,
     keys,
-    dots.map((some) => asRepeatable(listOf(some))),
+    dots.map((some) => isOfCollection(some) ? some : asRepeatable(listOf(some))),
     result.copies,
   );
   return new ConcordError(error.code, error.message, { cause: error.cause, tokens });
+}
+
+function isOfCollection(dots: Dots): dots is CollectionDots {
+  return dots !== undefined && "state" in dots;
 }
 
 function listOf(dots: Dots): readonly Dot[] {

@@ -6,7 +6,7 @@
  */
 import { formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
 import { byTime, dotsOf, isExpired, type Siblings } from "../../core/data/entry.ts";
-import type { KvHolder, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
+import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
 import { isTextType } from "../../core/json/text.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Held } from "../../core/interface/output.ts";
@@ -40,6 +40,7 @@ export interface WhyAbout {
 
 export function explain({ showing, key, siblings, gone }: WhyAbout): KvWhy {
   const shown = show(showing, key, siblings);
+  const own = shown?.collection !== undefined && siblings.length === 0 ? [{ value: shown, isExpired: false, replaced: [], seen: undefined }] : [];
   const writes = [...siblings]
     .sort((a, b) => byTime(b, a))
     .map((sibling): KvWhyWrite => {
@@ -51,7 +52,7 @@ export function explain({ showing, key, siblings, gone }: WhyAbout): KvWhy {
       return { value: new KvView(showing, key, siblings, alone), isExpired: expired, replaced, seen: seenOf(sibling) };
     });
   const goneLast = gone.slice(-GONE_MAX).reverse().map(goneOf);
-  return { shown, because: becauseOf(shown, siblings, showing.nowMs), writes, gone: goneLast };
+  return { shown, because: becauseOf(shown, siblings, showing.nowMs), writes: [...own, ...writes], gone: goneLast };
 }
 
 function goneOf({ dot, by, written }: Removal): KvWhyGone {
@@ -61,8 +62,12 @@ function goneOf({ dot, by, written }: Removal): KvWhyGone {
   return { dot: formatDot(dot), writer: written?.writer, writtenMs: written?.stamp.ms, held, by: by.map((write: Dot) => formatDot(write)) };
 }
 
-function becauseOf(shown: KvView | undefined, siblings: Siblings, nowMs: number): string {
+function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number): string {
   if (shown === undefined) return siblings.length === 0 ? "the key holds nothing" : "all values of the key have expired";
+  if (shown.collection !== undefined) {
+    const { type, count } = shown.collection;
+    return `a ${type === "zset" ? "sorted set" : type} of ${count}: each member is a write of its own, and stays until a write that has seen it removes it`;
+  }
   const isMerged = shown.rule === "fields" || shown.rule === "union" || shown.rule === "counter";
   if (isMerged || shown.siblings > 1) return EXPLANATIONS[shown.rule];
   const live = siblings.filter((sibling) => !isExpired(sibling, nowMs)).length;

@@ -3,6 +3,8 @@
  *
  * Keys, tokens and values are validated here. Reads go directly to the storage and see only durable data. Writes go to the node's inbox.
  */
+import { bytesOfChange } from "../../core/collections/changes.ts";
+import { isMemberKey, ownerOf } from "../../core/data/reserved-keys.ts";
 import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
@@ -26,6 +28,8 @@ import type { MemberView } from "../../core/interface/status.ts";
 import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
+import { clientKeys, isCoveredBy } from "./collection-keys.ts";
+import { checkCollectionWrite, KvCollections } from "./collection-kv.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
@@ -88,20 +92,25 @@ export function createKv(deps: KvDeps): NodeKv {
     return record === undefined ? NO_SIBLINGS : decodeSiblings(record);
   };
 
-  const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs });
-  const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0 };
+  const collections = new KvCollections(node, stores, clock);
+  const withMembers: ShowOptions["withMembers"] = (key, own, shown) =>
+    shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 ? shown : rejectIfDamaged(node, () => collections.show(key, own, shown));
+  const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs, withMembers });
+  const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0, withMembers };
+  const rowsOf = (partitions: readonly Partition[] | undefined, { prefix }: { readonly prefix?: string }) =>
+    clientKeys(stores.merged(partitions), prefix, stores.serving(partitions).some((store) => store.collections.isUsed));
 
   const within = (partitions?: readonly Partition[]): ReturnType<NodeKv["within"]> => ({
     list: (options) =>
       rejectIfDamaged(node, () => {
-        const storage = stores.merged(partitions);
+        const storage = rowsOf(partitions, options);
         const listing = listKeys(storage, showing(), options);
         const isQuarantineUsed = stores.serving(partitions).some(({ quarantine }) => quarantine.isUsed);
         return isQuarantineUsed ? { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor) } : listing;
       }),
-    count: (options) => rejectIfDamaged(node, () => countKeys(stores.merged(partitions), options)),
+    count: (options) => rejectIfDamaged(node, () => countKeys(rowsOf(partitions, options), options)),
     conflicts: (options) =>
-      rejectIfDamaged(node, () => listConflicts(stores.merged(partitions), showing(), options, (key) => stores.readerOf(key))),
+      rejectIfDamaged(node, () => listConflicts(rowsOf(partitions, options), showing(), options, (key) => stores.readerOf(key))),
   });
 
   return {
@@ -118,14 +127,18 @@ export function createKv(deps: KvDeps): NodeKv {
 
     siblings(key) {
       const bytes = checkKey(key);
-      return showEach(showing(), bytes, read(bytes));
+      const own = read(bytes);
+      const shown = show(showing(), bytes, own);
+      return shown === undefined ? [] : shown.collection === undefined ? showEach(showing(), bytes, own) : [shown];
     },
 
     async refresh(key, { copies, token }) {
       const bytes = checkKey(key);
-      const seen = token === undefined ? [] : decodeToken(digestKey, bytes, token);
+      const vector = token === undefined ? undefined : collections.seenIn(bytes, token);
+      const seen = token === undefined || vector !== undefined ? [] : decodeToken(digestKey, bytes, token);
       const result = await node.read(bytes, copies, seen);
       if (!result.ok) throw result.error;
+      await collections.catchUp(bytes, copies, vector, (peer) => operatorRepairs.repair(peer));
       return result.copies;
     },
 
@@ -175,16 +188,12 @@ export function createKv(deps: KvDeps): NodeKv {
     hash: () => hashOf(stores.totals()),
 
     onChanges(changes) {
-      if (watchers.size > 0) for (const change of changes) notifyChange(change);
+      if (watchers.size > 0) notifyChanges(changes);
     },
 
     onArrivals(keys) {
       if (watchers.size === 0) return;
-      for (const key of keys) {
-        if (!stores.isHere(key)) continue;
-        const record = valueAt(stores.readerOf(key), entryAt(key));
-        if (record !== "damaged") notifyChange({ key, before: NO_SIBLINGS, after: siblingsIn(record) });
-      }
+      notifyChanges(keys.flatMap((key) => (stores.isHere(key) ? { key, before: NO_SIBLINGS, after: isMemberKey(key) ? NO_SIBLINGS : intact(key) } : [])));
     },
 
     onEvent(event) {
@@ -193,7 +202,7 @@ export function createKv(deps: KvDeps): NodeKv {
         lastRepair = newestUsefulRepair(event.receipt, lastRepair);
       }
       operatorRepairs.onEvent(event);
-      if (event.kind === "lost-deleted")
+      if (event.kind === "lost-deleted" && !isMemberKey(event.key))
         notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
     },
@@ -201,22 +210,50 @@ export function createKv(deps: KvDeps): NodeKv {
 
   async function write(operations: readonly KvOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
     const { wallMs } = clock.now();
-    const translated = operations.map((operation, at) => translate(operation, at, wallMs));
+    const translated = operations.map((operation, at) => withCollection(operation, at, wallMs));
     const keys = translated.map(({ key }) => key);
-    const bytes = translated.reduce((sum, operation) => sum + (operation.write?.value.length ?? 0), 0);
+    const bytes = translated.reduce((sum, operation) => sum + bytesOf(operation), 0);
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);
     waitingBytes += bytes;
     try {
       const result = await node.write(translated, options.copies ?? 1, options.local);
       if (!result.ok) throw writeErrorOf(result, digestKey, keys);
+      for (const key of collections.clearingIn(translated)) await collections.finishClearing(key, options.copies ?? 1);
       return new WriteReceipt(digestKey, keys, result.dots, result.copies);
     } finally {
       waitingBytes -= bytes;
     }
   }
 
+  /** The key's own values; none if they are damaged. */
+  function intact(key: EntryKey): Siblings {
+    const record = valueAt(stores.readerOf(key), entryAt(key));
+    return record === "damaged" ? NO_SIBLINGS : siblingsIn(record);
+  }
+
+  /** Changes of members that arrive together become one event of their key. */
+  function notifyChanges(changes: readonly Changed[]): void {
+    let byKey: Map<EntryKey, Changed[]> | undefined;
+    for (const change of changes) {
+      if (!stores.isHere(change.key)) continue;
+      const key = ownerOf(change.key);
+      if (!collections.isAffectedBy(change)) notifyChange(change);
+      else if (byKey?.get(key)?.push(change) === undefined) (byKey ??= new Map()).set(key, [change]);
+    }
+    for (const [key, together] of byKey ?? []) {
+      try {
+        const own = intact(key);
+        const event = collections.eventOf(key, own, show({ digestKey, policies, nowMs: clock.now().wallMs }, key, own), together);
+        if (event !== undefined) notifyWatchers(key, event);
+      } catch (error) {
+        if (!(error instanceof DamagedRecordError)) throw error;
+        node.scrub("damage");
+      }
+    }
+  }
+
   function notifyChange({ key, before, after }: Changed): void {
-    if ((after.length === 0 && before.length === 0) || !stores.isHere(key)) return;
+    if (after.length === 0 && before.length === 0) return;
     const nowMs = clock.now().wallMs;
     const value = show({ digestKey, policies, nowMs }, key, after);
     // A value that arrived already expired and replaced nothing was never visible.
@@ -227,7 +264,21 @@ export function createKv(deps: KvDeps): NodeKv {
 
   function notifyWatchers(key: EntryKey, about: Omit<KvEvent, "key">): void {
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
-    for (const watcher of watchers) if (key.startsWith(watcher.prefix)) call(watcher.listener, event, deps.onWatcherError);
+    for (const watcher of watchers) if (isCoveredBy(watcher.prefix, key)) call(watcher.listener, event, deps.onWatcherError);
+  }
+
+  function withCollection(operation: KvOperation, at: number, nowMs: number): Operation {
+    const { collection: write, token, ttlMs, touch, parts, increments, condition } = operation;
+    if (write !== undefined) {
+      const key = checkKey(operation.key);
+      checkCollectionWrite(write, policies.of(key), valueBytesMax, at);
+      const expiresAtMs = ttlMs === undefined && touch !== true ? undefined : expiryOf(ttlMs, nowMs);
+      return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs } };
+    }
+    const seen = token === undefined ? undefined : collections.seenIn(checkKey(operation.key), token);
+    const translated = translate(seen === undefined ? operation : { ...operation, token: undefined }, at, nowMs);
+    const isOrdinary = seen === undefined && parts === undefined && increments === undefined && touch !== true;
+    return isOrdinary ? translated : { ...translated, collection: { peers: collections.peers, seen } };
   }
 
   function translate(operation: KvOperation, at: number, nowMs: number): Operation {
@@ -263,6 +314,10 @@ function sizesOf(stores: KvStores): Pick<NodeStatus, "keys" | "count" | "hash" |
     incarnations: Math.max(0, ...contexts.map(({ incarnationCount }) => incarnationCount)),
     exceptions: Math.max(0, ...contexts.map(({ exceptionCount }) => exceptionCount)),
   };
+}
+
+function bytesOf({ write, collection }: Operation): number {
+  return collection?.write?.changes.reduce((sum, change) => sum + bytesOfChange(change), 0) ?? write?.value.length ?? 0;
 }
 
 function hashOf({ root, count }: Totals): string {

@@ -3,6 +3,7 @@
  * share one queue per key, so neither starves the other and writes of one key keep their order.
  */
 import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Exempt, Reserve } from "../../core/interface/reserve.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
 
@@ -44,8 +45,8 @@ export class Reservations {
 
   /** If a key is reserved or has delayed writes, calls `submit` after them and returns its result. Otherwise does nothing and returns undefined. */
   delay<T>(writes: readonly { readonly key: EntryKey }[], submit: () => T | Promise<T>): Promise<T> | undefined {
-    if (this.#isExempt || this.#queue.isEmpty || !writes.some(({ key }) => this.#queue.has(key))) return undefined;
-    const keys = writes.map(({ key }) => key);
+    if (this.#isExempt || this.#queue.isEmpty || !writes.some(({ key }) => this.#queue.has(ownerOf(key)))) return undefined;
+    const keys = writes.map(({ key }) => ownerOf(key));
     // The result is wrapped, so that the next write need not wait for this one to be durable.
     return this.#queue.run(keys, async () => ({ result: submit() })).then(({ result }) => result);
   }

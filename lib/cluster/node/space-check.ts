@@ -3,6 +3,7 @@
  *
  * Deletions that are still being written may free enough space. A write therefore waits for them once, and is rejected only if the disk is still full.
  */
+import { bytesOfChange } from "../../core/collections/changes.ts";
 import type { Storage, StorageReader } from "../../core/ports.ts";
 import { diskFull, hasDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Operation } from "../replica/replica.ts";
@@ -47,7 +48,9 @@ export class SpaceCheck {
 /** Deletions count as zero. */
 function addedBytes(operations: readonly Operation[]): number {
   let bytes = 0;
-  for (const { write, touch } of operations)
+  for (const { write, touch, collection } of operations) {
     if (write !== undefined || touch !== undefined) bytes += OVERHEAD_BYTES + (write?.value.length ?? 0);
+    for (const change of collection?.write?.changes ?? []) if (change.kind !== "remove") bytes += OVERHEAD_BYTES + bytesOfChange(change);
+  }
   return bytes;
 }

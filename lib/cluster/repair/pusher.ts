@@ -117,10 +117,10 @@ export class Pusher {
   }
 
   /** Called after the write is applied locally. Returns the reply to the client, or undefined if it must wait for a quorum. */
-  replyOrWait(ticket: number, dots: readonly (Dot | readonly Dot[] | undefined)[], copies: number, now: Now): Output | undefined {
+  replyOrWait(ticket: number, dots: WaitingWrite["dots"], copies: number, now: Now, pushedEntries?: number): Output | undefined {
     const reply: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
     if (copies <= 1) return reply;
-    const parts = dots.filter((dot) => dot !== undefined).length;
+    const parts = pushedEntries ?? dots.filter((dot) => dot !== undefined).length;
     if (parts === 0) return reply;
     if (this.#waiting.size >= this.#options.waitingWritesMax) {
       const error = new ConcordError("overloaded", "too many writes are waiting for copies; the write is stored on this node");

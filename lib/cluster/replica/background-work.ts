@@ -11,6 +11,7 @@ import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import type { Sketches } from "../repair/sketches.ts";
+import type { CollectionSweep } from "./collection-sweep.ts";
 
 export interface SweepOptions {
   readonly sweepEveryMs: number;
@@ -27,6 +28,7 @@ export class Sweeper {
   readonly #store: Store;
   readonly #pusher: Pusher;
   readonly #options: SweepOptions;
+  readonly #collections: CollectionSweep;
   #sweptMs = -Infinity;
   /** The last slice was full, so more values have probably expired. */
   #isBehind = false;
@@ -35,7 +37,8 @@ export class Sweeper {
   /** This node's write counter after the last slice. */
   #counter = 0;
 
-  constructor(store: Store, pusher: Pusher, options: SweepOptions) {
+  constructor(store: Store, pusher: Pusher, options: SweepOptions, collections: CollectionSweep) {
+    this.#collections = collections;
     this.#store = store;
     this.#pusher = pusher;
     this.#options = options;
@@ -76,12 +79,15 @@ export class Sweeper {
     if (!hasIncarnationCapacity(this.#store)) return [];
     const changes = this.#store.sweep(now.wallMs, limit, now.wallMs);
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
-    this.#isBehind = 2 * changes.length >= limit;
-    this.#counter = this.#store.counter;
-    if (changes.length === 0) return [];
     const outputs: Output[] = [];
     for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, undefined, outputs);
-    return [...outputs, { type: "changed", changes }, { type: "event", event: { kind: "swept", siblings: changes.length } }];
+    const collections = this.#collections.slice(now, limit);
+    for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, undefined, outputs);
+    const siblings = changes.length + collections.entries.length;
+    this.#isBehind = 2 * siblings >= limit;
+    this.#counter = this.#store.counter;
+    if (siblings === 0) return [];
+    return [...outputs, { type: "changed", changes: [...changes, ...collections.changes] }, { type: "event", event: { kind: "swept", siblings } }];
   }
 }
 

@@ -68,7 +68,7 @@ export class CollectionOperation {
     checkIncarnationCapacity(this.#store);
     if (request?.continuesClearing === true) return () => (this.#writer.continueClearing() ? this.#applied(undefined, true) : undefined);
     if (condition !== undefined || request?.write !== undefined) this.#store.quarantine.checkKnown(key);
-    if (condition !== undefined && !isMetBy(condition, this.#state.exists, () => this.#state.tag))
+    if (condition !== undefined && !isMetBy(condition, this.#state.exists ? () => this.#state.tag : undefined))
       throw new ConcordError("condition-failed", unmetText(condition), { operation: at });
     if (request?.write !== undefined) return this.#planChanges(request.write, request.expiresAtMs);
     if (touch !== undefined) return this.#planTouch(touch.expiresAtMs);
@@ -88,6 +88,7 @@ export class CollectionOperation {
     const { key, collection: request } = this.#operation;
     if (this.#state.summary !== undefined) return undefined;
     if (key.length > COLLECTION_KEY_BYTES_MAX) return `its name has over ${COLLECTION_KEY_BYTES_MAX} bytes`;
+    if (this.#store.policies.of(key) === "agreed") return "it is under an agreed prefix";
     if (request?.peers === "older") return "a member of the cluster runs version 0.3.0 or older; upgrade it first";
     // Older versions store a list's entries without showing them, which is better than refusing it while a peer is down.
     const mayWait = (type === "hash" || type === "set") && !this.#store.collections.isUsed;
@@ -108,7 +109,7 @@ export class CollectionOperation {
   }
 
   #planTouch(expiresAtMs: number): Apply {
-    if (this.#state.isPlain) return () => this.#applyOwn({ key: this.#state.key, write: undefined, touch: { expiresAtMs } });
+    if (this.#state.isPlain || (this.#state.summary === undefined && this.#state.source === undefined)) return () => this.#applyOwn({ key: this.#state.key, write: undefined, touch: { expiresAtMs } });
     if (this.#state.source === undefined) return () => undefined;
     return () => {
       this.#setTtl(this.#state.ttl, expiresAtMs);
@@ -122,8 +123,7 @@ export class CollectionOperation {
     return () => {
       this.#own({ key, write: undefined, observed: this.#observedOwn });
       removeMembers();
-      const isChanged = this.#writer.entries.length > 0;
-      return isChanged ? this.#applied(undefined, !exists) : undefined;
+      return this.#writer.entries.length > 0 ? this.#applied(undefined, !exists) : undefined;
     };
   }
 

@@ -13,6 +13,7 @@ import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
 import { Pusher, type PusherOptions, type PushPeers } from "../repair/pusher.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
+import { CollectionSweep } from "./collection-sweep.ts";
 import { isDamageFound } from "./operations.ts";
 import { MergeReports, OwnDotsCheck, receivePush } from "./peer-entries.ts";
 import { Reads, type ReadPeers } from "./reads.ts";
@@ -67,7 +68,10 @@ export class Copy {
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, options, nextExchange);
-    this.#sweeper = new Sweeper(store, this.pusher, options);
+    const collections = new CollectionSweep(store, () => peers.members().flatMap(({ address, agreedMs }) => {
+ const member = membership.find(address);
+ return member === undefined ? [] : { status: member.status, sinceMs: member.sinceMs, agreedMs };}), () => this.puller.activePeer !== undefined);
+    this.#sweeper = new Sweeper(store, this.pusher, options, collections);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
     const { sketches, puller, comparer, freeze } = this;

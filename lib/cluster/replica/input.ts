@@ -1,4 +1,8 @@
 /** The inputs of the replica state machine: client requests, peer messages, transport events and timers. */
+import type { KeyState } from "../../core/collections/state.ts";
+import type { ChangedEntry } from "../../core/collections/writer.ts";
+import type { Siblings } from "../../core/data/entry.ts";
+import type { CollectionResult, CollectionWrite } from "../../core/interface/collections.ts";
 import type { Condition } from "../../core/data/condition.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -16,7 +20,44 @@ export interface Operation {
   readonly condition?: Condition | undefined;
   /** Keeps the values and only changes their expiry time (0 means never). Used instead of a write or a deletion. */
   readonly touch?: { readonly expiresAtMs: number } | undefined;
+  /** Set if the operation may create member entries, or carries a collection's token. */
+  readonly collection?: CollectionRequest | undefined;
 }
+
+export interface CollectionRequest {
+  /** Whether the other members support member entries: all do, some have not answered yet, or one does not. */
+  readonly peers: "ready" | "unknown" | "older";
+  /** Used instead of a write or a deletion. */
+  readonly write?: CollectionWrite | undefined;
+  /** With `write`: the key's new expiry time (0 means never). By default it is kept. */
+  readonly expiresAtMs?: number | undefined;
+  /** The version vector in a collection's token. */
+  readonly seen?: readonly Dot[] | undefined;
+  /** Only runs the next step of a deletion. */
+  readonly continuesClearing?: boolean;
+}
+
+/** What one operation has changed. */
+export interface Applied {
+  readonly key: EntryKey;
+  readonly before: Siblings;
+  readonly after: Siblings;
+  /** The writes that it replaced or deleted, for the peers. */
+  readonly gone: readonly Dot[];
+  /** The dot of the new write. A touch creates one per value. */
+  readonly dots: Dot | readonly Dot[];
+  /** Set for a collection: the entries to push, instead of `key` and `gone`. */
+  readonly entries?: readonly ChangedEntry[];
+  /** Clients see no change. */
+  readonly isSilent?: boolean;
+}
+
+/** The `dots` of an operation on a collection: a version vector, with what the client's receipt needs. */
+export type CollectionDots = readonly Dot[] & {
+  readonly state: KeyState;
+  readonly result: CollectionResult | undefined;
+  readonly isChanged: boolean;
+};
 
 export type Input =
   /** A client write. Its operations are stored together, and the reply waits until `copies` nodes hold them. `local`: do not push. */

@@ -17,21 +17,11 @@ import { mergesByParts, dotsSeenIn } from "../../core/policy/stored.ts";
 import { checkIncarnationCapacity, hasIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Operation } from "./input.ts";
+import { CollectionOperation, concernsCollection } from "./collection-operations.ts";
+import type { Applied, Operation } from "./input.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { damageFound } from "../repair/puller.ts";
-
-/** What one operation has changed. */
-export interface Applied {
-  readonly key: EntryKey;
-  readonly before: Siblings;
-  readonly after: Siblings;
-  /** The writes that it replaced or deleted, for the peers. */
-  readonly gone: readonly Dot[];
-  /** The dot of the new write. A touch creates one per value. */
-  readonly dots: Dot | readonly Dot[];
-}
 
 /** The key's values before the operation. Undefined if an earlier operation of the same request may change them. */
 type HeldBefore = Siblings | undefined;
@@ -45,8 +35,11 @@ export function checkOperations(store: Store, operations: readonly Operation[], 
     const { key, write } = operations[at]!;
     try {
       heldBefore.push(undefined);
-      const planned = checkOperation(store, operations[at]!, at, nowMs);
+      const isOfCollection = planCollection(store, operations[at]!, at, nowMs) !== undefined;
+      const planned = isOfCollection ? undefined : checkOperation(store, operations[at]!, at, nowMs);
       const isFirst = keys?.has(key) !== true;
+      if (isOfCollection && (operations[at]!.collection?.write !== undefined || (write !== undefined && isIncrement(write))))
+        checkSoleOperationOnKey(operations, at);
       keys?.add(key);
       if (planned === undefined) continue;
       if (isFirst) heldBefore[at] = planned.before;
@@ -91,6 +84,8 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 export function applySingleOperation(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
   let planned: PlannedWrite | undefined;
   try {
+    const apply = planCollection(store, operation, 0, nowMs);
+    if (apply !== undefined) return apply();
     const applied = tryFastPath(store, operation, nowMs);
     if (applied !== undefined) return applied;
     planned = checkOperation(store, operation, 0, nowMs);
@@ -100,7 +95,7 @@ export function applySingleOperation(store: Store, operation: Operation, nowMs: 
     throw error;
   }
   try {
-    return applyOperation(store, operation, nowMs, planned?.before);
+    return applyToEntry(store, operation, nowMs, planned?.before);
   } catch (error) {
     if (error instanceof DamagedRecordError) return error;
     throw error;
@@ -113,8 +108,26 @@ function tryFastPath(store: Store, { key, write, condition, touch }: Operation, 
   return store.putFast(key, write, nowMs);
 }
 
+/** Returns undefined for an operation on an ordinary key. Throws ConcordError. */
+function planCollection(store: Store, operation: Operation, at: number, nowMs: number): (() => Applied | undefined) | undefined {
+  if (!concernsCollection(store, operation)) return undefined;
+  return new CollectionOperation(store, operation, nowMs, (own) => applyToEntry(store, own, nowMs, undefined)).plan(at);
+}
+
+/** Applies an operation that `checkOperations` has accepted. A collection is planned again, because earlier operations may have changed it. */
+export function applyOperation(store: Store, operation: Operation, nowMs: number, heldBefore: HeldBefore): Applied | ConcordError | undefined {
+  try {
+    const apply = concernsCollection(store, operation) ? planCollection(store, { ...operation, condition: undefined }, 0, nowMs) : undefined;
+    if (apply !== undefined) return apply();
+  } catch (error) {
+    if (error instanceof ConcordError) return error;
+    throw error;
+  }
+  return applyToEntry(store, operation, nowMs, heldBefore);
+}
+
 /** Returns undefined if there was nothing to delete or to touch. */
-export function applyOperation(
+function applyToEntry(
   store: Store,
   { key, write, observed, touch }: Operation,
   nowMs: number,
@@ -168,7 +181,9 @@ function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: num
 /** An increment is validated against the state before the request, so no other operation may change its key. */
 function checkSoleOperationOnKey(operations: readonly Operation[], at: number): void {
   if (operations.every(({ key }, i) => i === at || key !== operations[at]!.key)) return;
-  const message = "a key that is incremented can have only this one operation in a batch; combine the increments into one";
+  const message = operations[at]!.collection?.write === undefined
+    ? "a key that is incremented can have only this one operation in a batch; combine the increments into one"
+    : "a collection that is changed can have only this one operation in a batch; combine the changes into one";
   throw new ConcordError("invalid", message, { operation: at });
 }
 

@@ -4,8 +4,8 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Copy } from "./copy.ts";
-import type { Input } from "./input.ts";
-import { applyOperation, applySingleOperation, checkOperations, rejectClient, type Applied } from "./operations.ts";
+import type { Applied, Input } from "./input.ts";
+import { applyOperation, applySingleOperation, checkOperations, rejectClient } from "./operations.ts";
 
 export type WriteInput = Extract<Input, { readonly type: "write" }>;
 
@@ -29,22 +29,24 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
   const dots: (Applied["dots"] | undefined)[] = [];
   const changes: Applied[] = [];
   const outputs: Output[] = [];
+  let pushed = 0;
   try {
     for (const operation of operations) {
       const applied =
         validated === undefined
           ? applySingleOperation(store, operation, now.wallMs)
           : applyOperation(store, operation, now.wallMs, validated[dots.length]);
-      if (applied instanceof ConcordError) return rejectClient(ticket, applied);
+      if (applied instanceof ConcordError) return [...outputs, ...rejectClient(ticket, applied, dots.length)];
       dots.push(applied?.dots);
       if (applied === undefined) continue;
-      if (!local) pusher.add(applied.key, applied.gone, copies > 1 ? ticket : undefined, outputs);
-      if (changes.push(applied) === 1) outputs.push({ type: "changed", changes });
+      pushed += applied.entries?.length ?? 1;
+      if (!local) for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, copies > 1 ? ticket : undefined, outputs);
+      if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
   } catch (error) {
     if (!(error instanceof DamagedRecordError)) throw error;
     return [...outputs, ...rejectClient(ticket, error, dots.length)];
   }
-  const reply = pusher.replyOrWait(ticket, dots, copies, now);
+  const reply = pusher.replyOrWait(ticket, dots, copies, now, pushed);
   return reply === undefined ? outputs : [...outputs, reply];
 }

@@ -118,6 +118,11 @@ function expiryOf(ttlMs: number | undefined, nowMs: number): number {
   throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
 }
 
+export function bytesOfChange(change: MemberChange): number {
+  const name = "name" in change ? change.name.length : 0;
+  return name + (("json" in change ? change.json?.length : undefined) ?? ("value" in change ? change.value?.length : undefined) ?? 0);
+}
+
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -45,12 +45,17 @@ export class DerivedRows {
   listed = 0;
   /** A deletion in steps may be under way. */
   mayBeClearing = false;
+  /** Keys whose deletion in steps a client's write is waiting for. That write runs the steps. */
+  readonly driven = new Set<EntryKey>();
   readonly overlay: Overlay;
+  /** Tells the store that it has rows to write. */
+  readonly touch: () => void;
   readonly #ownName: string;
   readonly #hasher: DotHasher;
 
   /** `dotRoot`: the store's digest of its dots; undefined for a new store. */
-  constructor(overlay: Overlay, { name, digestKey }: { name: string; digestKey: DigestKey }, dotRoot: Hash128 | undefined) {
+  constructor(overlay: Overlay, { name, digestKey }: { name: string; digestKey: DigestKey }, dotRoot: Hash128 | undefined, touch: () => void) {
+    this.touch = touch;
     this.overlay = overlay;
     this.#ownName = name;
     this.#hasher = new DotHasher(digestKey);
@@ -117,6 +122,17 @@ export class DerivedRows {
     });
   }
 
+  /** Like `onChange` for a new key, whose value is decoded only if it is a member. */
+  onArrival(arrival: { readonly key: EntryKey; readonly after: Siblings }): void {
+    if (isMemberKey(arrival.key)) this.onChange(arrival.key, NO_SIBLINGS, arrival.after);
+    else this.onOwnEntry(arrival.key);
+  }
+
+  dropRow(at: StorageKey): void {
+    this.overlay.set(at, undefined);
+    this.touch();
+  }
+
   /** Call this when a key has gained or lost its own entry. */
   onOwnEntry(key: EntryKey): void {
     const bytes = this.isUsed ? valueAt(this.overlay, SUMMARY + key) : undefined;
@@ -126,6 +142,7 @@ export class DerivedRows {
   /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
   setClearing(key: EntryKey, clearing: Clearing | undefined, isStart = false): void {
     this.mayBeClearing = true;
+    this.touch();
     this.overlay.set(CLEARING + key, clearing && encodeClearing(clearing));
     this.#update(key, (summary) => Object.assign(summary, isStart ? emptySummary() : {}, { isClearing: clearing !== undefined }));
   }

@@ -7,6 +7,7 @@ import { entryAt, prefixEnd, type EntryKey } from "../data/layout.ts";
 import { MEMBERS, membersPrefix, ownerOf } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
+import type { ScrubFix } from "../store/change.ts";
 import { orderRowOf, PRESENT, unlessCleared, type DerivedRows } from "./derived.ts";
 import { memberKey, placeOf } from "./entries.ts";
 import { SCORE_BYTES } from "./ids.ts";
@@ -31,9 +32,16 @@ export function* rebuildDerived(derived: DerivedRows): Generator<void> {
   derived.isStale = true;
   derived.overlay.set(TOTALS, undefined);
   derived.entries = derived.listed = 0;
-  yield* addMissingRows(derived);
-  yield* removeSurplusRows(derived);
+  for (const pass of [addMissingRows, removeSurplusRows]) {
+    for (const slices = pass(derived); slices.next().done !== true; yield) derived.touch();
+  }
   derived.isStale = false;
+  derived.touch();
+}
+
+/** A scrub removes damaged rows without knowing what they held. */
+export function rebuildAfterFix(derived: DerivedRows, { rows, lost }: ScrubFix): void {
+  if (derived.isUsed && rows.length + lost.length > 0) Array.from(rebuildDerived(derived));
 }
 
 function* addMissingRows(derived: DerivedRows): Generator<void> {

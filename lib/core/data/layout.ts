@@ -8,6 +8,7 @@
  *   x <ms> <dot>           → the key of a value that expires at that time
  *   s <key>                marks a key with several values, for listing conflicts
  *   d <key>                records the deletion of a value that would have expired later
+ *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
  *
  * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree.

@@ -40,6 +40,8 @@ export interface KvValue {
   readonly writtenTick?: number;
   /** Set if the key's members are stored one by one. `value` is then their JSON, which is built when it is first read. */
   readonly collection?: Collection | undefined;
+  /** With `collection`: about the size of `value`, without building it. */
+  readonly approximateBytes?: number | undefined;
 }
 
 export interface KvOperation {

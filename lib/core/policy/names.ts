@@ -1,5 +1,6 @@
 /** The names of the merge policies, and the rules that assign them to keys: `--merge 'cart:=union'` applies to the prefix `cart:`. */
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
+import { isMemberKey, userKeyOf } from "../data/reserved-keys.ts";
 
 /** `agreed` keys have no concurrent values to merge: etcd orders their writes (lib/agree). */
 export const POLICY_NAMES = ["latest", "siblings", "fields", "union", "max", "min", "counter", "agreed"] as const;
@@ -31,7 +32,7 @@ export function parsePolicyRule(text: string): PolicyRule | string {
     : { prefix: text.slice(0, at), policy };
 }
 
-/** Looks up the policy of a key. The longest matching prefix wins. */
+/** Looks up the policy of a key. The longest matching prefix wins, in every database. */
 export class Policies {
   readonly rules: readonly PolicyRule[];
   readonly #byLength: readonly { readonly prefix: EntryKey; readonly policy: PolicyName }[];
@@ -44,7 +45,9 @@ export class Policies {
   }
 
   of(key: EntryKey): PolicyName {
-    for (const { prefix, policy } of this.#byLength) if (key.startsWith(prefix)) return policy;
+    if (this.#byLength.length === 0 || isMemberKey(key)) return "latest";
+    const name = userKeyOf(key);
+    for (const { prefix, policy } of this.#byLength) if (name.startsWith(prefix)) return policy;
     return "latest";
   }
 }

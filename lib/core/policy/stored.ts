@@ -22,7 +22,7 @@ import {
   type Counter,
 } from "./counter.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
-import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
+import { CONTENT_TYPE_PREFIX, type PartsPolicy, type PolicyName } from "./names.ts";
 import { heldDots, hasMoreThanHeld, seenList } from "../data/token.ts";
 import {
   decodeParts,
@@ -35,6 +35,7 @@ import {
   unexpiredParts,
   writeParts,
   readDot,
+  type Part,
   type Parts,
   type PartsFormat,
   type WriterSeen,
@@ -171,6 +172,12 @@ export function expiriesIn(siblings: Siblings, nowMs: number): Expiries {
   for (const { name, expiresAtMs } of latestParts(unexpiredParts(parts, nowMs)).values())
     if (expiresAtMs !== undefined) expiries.set(JSON.parse(name) as string, expiresAtMs);
   return expiries;
+}
+
+/** The visible parts of the siblings that are objects (`fields`) or arrays (`union`). */
+export function partsShown(policy: PartsPolicy, siblings: Siblings, nowMs: number): Part[] {
+  const states = siblings.flatMap((sibling) => (policy === "fields" ? FIELDS : UNION).read(sibling) ?? []);
+  return [...latestParts(unexpiredParts(joinParts(states), nowMs)).values()];
 }
 
 /** The dots of properties that have expired. Their expiry changes the visible value without any write. */

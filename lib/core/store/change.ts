@@ -5,8 +5,9 @@ import type { EntryKey } from "../data/layout.ts";
 import type { Mark } from "../rows/mark.ts";
 import type { WireEntry } from "../wire/message.ts";
 import type { PartsPolicy } from "../policy/names.ts";
-import type { Expiries, Increments } from "../policy/policy.ts";
+import type { Expiries, Increments, Stored } from "../policy/policy.ts";
 import type { StorageChange } from "../ports.ts";
+import type { Stamp } from "../data/time.ts";
 import type { Tally } from "../data/tally.ts";
 
 export interface LocalWrite {
@@ -28,6 +29,8 @@ export interface LocalWrite {
   readonly parts?: PartsPolicy | undefined;
   /** Expiry times by property name; 0 means never. Requires `parts`. */
   readonly expiries?: Expiries | undefined;
+  /** Replaces `contentType` and `value`, for content that depends on the write's dot. Requires `isStored`. */
+  readonly content?: ((dot: Dot, stamp: Stamp) => Stored) | undefined;
   /** The value comes from the store itself and is stored unchanged under any policy. */
   readonly isStored?: boolean;
   /** The original write time of an imported value. 0 or a future time means now. */

@@ -109,7 +109,7 @@ function withMark(sibling: Sibling, mark: TtlMark): Sibling {
 export function contentOf(planned: PlannedWrite, dot: Dot, stamp: Stamp): Stored {
   const { before, input, nowMs } = planned;
   const policy = mergingPolicy(planned);
-  if (policy === undefined) return input;
+  if (policy === undefined) return input.content?.(dot, stamp) ?? input;
   const held = unexpired(before, nowMs);
   if (input.increment !== undefined) return increment(held, dot, input.increment);
   if (input.increments !== undefined) return incrementFields({ held, dot, stamp }, input.increments);

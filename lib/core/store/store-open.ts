@@ -7,6 +7,8 @@
  *
  * A small store is checked completely before use. A large one is opened immediately and scrubbed in the background (scrub.ts).
  */
+import { rebuildDerived } from "../collections/rebuild.ts";
+import { TOTALS } from "../collections/rows.ts";
 import { shareOf } from "./budget.ts";
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
@@ -64,11 +66,22 @@ export interface Opened {
 /** Throws ConcordError: `malformed` for an entry that cannot be decoded, or an error from the storage. */
 export async function openStore(storage: Storage, options: StoreOptions): Promise<Opened> {
   const loaded = await load(storage, options);
-  if (loaded.problem === undefined) return { store: loaded.store, rebuilt: undefined, healed: loaded.healed };
+  if (loaded.problem === undefined) return { store: await withDerivedRows(storage, loaded.store), rebuilt: undefined, healed: loaded.healed };
   await rebuild(storage, options);
   const again = await load(storage, options);
   if (again.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${again.problem}`);
-  return { store: again.store, rebuilt: loaded.problem, healed: again.healed };
+  return { store: await withDerivedRows(storage, again.store), rebuilt: loaded.problem, healed: again.healed };
+}
+
+/** An older version, or a rebuild, may have changed member entries without the rows that are derived from them. */
+async function withDerivedRows(storage: Storage, store: Store): Promise<Store> {
+  if (!store.collections.isStale) return store;
+  for (let steps = rebuildDerived(store.collections), isDone = false; !isDone;) {
+    isDone = steps.next().done === true;
+    await storage.write(store.takeChanges());
+    store.markDurable();
+  }
+  return store;
 }
 
 type Loaded =
@@ -109,7 +122,7 @@ async function rebuild(storage: Storage, options: StoreOptions): Promise<void> {
   const known = recordedMeta(storage);
   await storage.write([{ key: META, value: undefined }]);
   await markLost(storage);
-  for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL]) await clear(storage, prefix);
+  for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);
   const sameKey = known?.keyFingerprint === shortHash(options.digestKey, EMPTY);
   const sums: Sums = { tally: new Tally(options.digestKey), stamp: known?.stamp ?? STAMP_ZERO };
   let batch: StorageChange[] = [];

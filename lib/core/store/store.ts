@@ -8,6 +8,8 @@
  * Only the context, the digests and short lists of recent removals are kept in memory. Values are read from disk on demand, so a store may
  * be larger than memory.
  */
+import { DerivedRows } from "../collections/derived.ts";
+import { rebuildAfterFix } from "../collections/rebuild.ts";
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
 import { digestAfter, firstDotIn, lastingTypeAt, NO_RECORD, siblingsIn } from "../data/codec.ts";
@@ -52,6 +54,7 @@ export class Store {
   readonly recentDeletions: RecentDeletions;
   readonly recentRemovals: RecentRemovals;
   readonly touches: TouchState;
+  readonly collections: DerivedRows;
   readonly removals = new RemovalGuard();
   readonly rotations = new RotationGuard();
   /** Called when `takeChanges` begins to have something to return. */
@@ -79,7 +82,8 @@ export class Store {
     this.#dots = new DotSource(options.random);
     this.#fastRecords = new FastRecordEncoder(options.name);
     this.tally = new Tally(options.digestKey, meta);
-    this.durable = this.#written = this.tally.totals();
+    this.collections = new DerivedRows(this.#overlay, options, meta?.dotRoot, () => this.#touch());
+    this.durable = this.#written = this.#totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context, options.budget?.deletions);
     this.#stamps = new Stamps(meta?.stamp);
     this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined, options.budget);
@@ -124,7 +128,12 @@ export class Store {
     return this.tally.count;
   }
 
-  /** Number of keys that have a value. */
+  /** Number of keys as clients see them: a collection counts once. */
+  get visibleKeyCount(): number {
+    return this.tally.keyCount + this.collections.keyCountOffset;
+  }
+
+  /** Number of entries. */
   get keyCount(): number {
     return this.tally.keyCount;
   }
@@ -179,6 +188,7 @@ export class Store {
     const change = new FastChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
     this.#live.replaceFast(key, old, this.#fastRecords.encode(dot, this.#stamps.latest, input, digest));
     this.quarantine.onChange(key, true);
+    if (old === undefined) this.collections.onOwnEntry(key);
     return change;
   }
 
@@ -227,6 +237,7 @@ export class Store {
     this.#see(arrival.arrived);
     this.#live.add(arrival, digest);
     this.quarantine.onChange(arrival.key, true);
+    this.collections.onArrival(arrival);
     return arrival;
   }
 
@@ -292,6 +303,7 @@ export class Store {
     for (const incarnation of this.quarantine.applyFix(fix)) this.#changedIncarnations.add(incarnation);
     this.tally.adopt(fix.tally);
     for (const { dot, key } of fix.lost) this.#live.lose(dot, key);
+    rebuildAfterFix(this.collections, fix);
     this.#touch();
   }
 
@@ -302,7 +314,8 @@ export class Store {
     this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.#stamps.latest, this.options.digestKey)));
     this.#changedIncarnations.clear();
     this.#changed = false;
-    this.#written = this.tally.totals();
+    this.#written = this.#totals();
+    this.collections.writeTotals(this.tally.dotRoot);
     return this.#overlay.take();
   }
 
@@ -329,6 +342,10 @@ export class Store {
     return true;
   }
 
+  #totals(): Totals {
+    return { ...this.tally.totals(), keyCount: this.visibleKeyCount };
+  }
+
   #touch(): void {
     if (!this.#changed) this.onFirstChange?.();
     this.#changed = true;
@@ -339,6 +356,7 @@ export class Store {
   #apply(key: EntryKey, before: Siblings, siblings: Siblings, by: readonly Dot[], received?: Uint8Array): Uint8Array {
     const record = this.#live.replace(key, before, siblings, by, received);
     this.quarantine.onChange(key, siblings.length > 0);
+    this.collections.onChange(key, before, siblings);
     this.#touch();
     return record;
   }

@@ -66,10 +66,12 @@ export function createChanges(values: Values, reserve?: Reserve): Changes {
       const proposal = await attempt(snapshot);
       const { reads, writes } = proposal;
       // The attempt only read a snapshot, so it takes effect at the instant of that snapshot.
-      if (writes.length === 0 && reads.size === snapshot.length) return proposal;
+      // Members are read on demand, so a collection is no snapshot.
+      const isSnapshot = writes.length === 0 && [...reads.values()].every((read) => read?.collection === undefined);
+      if (isSnapshot && reads.size === snapshot.length) return proposal;
       if (await exempt(() => commit(kv, proposal))) return proposal;
       // A reader retries on a snapshot, and so never makes others wait.
-      if (writes.length === 0) snapshot = [...reads.keys()];
+      if (isSnapshot) snapshot = [...reads.keys()];
       else for (const key of reads.keys()) contended.add(key);
       return undefined;
     };

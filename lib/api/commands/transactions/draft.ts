@@ -2,11 +2,15 @@
  * The private workspace of a transaction: a Kv that buffers writes and records reads. Commands see the node's durable state plus their own changes.
  * Each key is read from the node once, so reads are repeatable.
  */
+import { bytesOfChange } from "../../../core/collections/changes.ts";
+import type { CollectionResult, CollectionWrite } from "../../../core/interface/collections.ts";
 import type { Condition } from "../../../core/data/condition.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvReceipt, KvValue } from "../../../core/interface/kv.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "../../../core/policy/decimal.ts";
+import type { PolicyName } from "../../../core/policy/names.ts";
+import { asWholeWrite, collectionValue, DraftedCollection, planOn } from "./draft-collection.ts";
 import { unquoteJson, textOf } from "../values.ts";
 
 type Increments = NonNullable<KvOperation["increments"]>;
@@ -17,6 +21,15 @@ interface Drafted {
   current: KvValue | undefined;
   /** One operation that turns `base` into `current`; undefined if nothing has changed. */
   operation: KvOperation | undefined;
+  /** Set while `operation` changes members. */
+  members?: DraftedCollection | undefined;
+}
+
+export interface DraftOptions {
+  /** The configured merge policy of a key, which decides whether a JSON value is a hash or a set. */
+  readonly policyOf?: (key: string) => PolicyName;
+  /** The store has no member entries: hashes and sets are written whole, and other collections are refused. */
+  readonly wholeValues?: boolean | undefined;
 }
 
 export interface Draft {
@@ -32,7 +45,7 @@ const KEYS_MAX = 100_000;
 const BYTES_MAX = 128 * 1024 * 1024;
 
 /** `nowMs` returns the cluster time. */
-export function createDraft(real: Kv, nowMs: () => number): Draft {
+export function createDraft(real: Kv, nowMs: () => number, { policyOf = () => "latest", wholeValues = false }: DraftOptions = {}): Draft {
   const keys = new Map<string, Drafted>();
   let changes = 0;
   let bytes = 0;
@@ -47,7 +60,7 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
     if (drafted === undefined) {
       if (keys.size >= KEYS_MAX) throw new ConcordError("too-large", `a transaction is limited to ${KEYS_MAX} keys`);
       const base = real.get(key);
-      grow(base?.value.length ?? 0);
+      grow(bytesHeld(base));
       keys.set(key, (drafted = { base, current: base, operation: undefined }));
     }
     return drafted;
@@ -60,11 +73,37 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
     const isChange = op.touch === true || (op.value === undefined && !isIncrement(op));
     // A delete with `beside` has seen no value, and so removes none.
     if (isChange && (current === undefined || op.beside === true)) return false;
+    if (op.touch === true && drafted.members !== undefined) return touchMembers(drafted, drafted.members, op);
     const after = valueAfter(current, op, `draft ${++changes}`, nowMs());
-    grow((after?.value.length ?? 0) - (current === drafted.base ? 0 : (current?.value.length ?? 0)));
+    grow(bytesHeld(after) - (current === drafted.base ? 0 : bytesHeld(current)));
     drafted.current = after;
+    drafted.members = undefined;
     drafted.operation = combineOperations(drafted, op, nowMs());
     return true;
+  };
+
+  const touchMembers = (drafted: Drafted, members: DraftedCollection, { key, touch, ttlMs }: KvOperation): true => {
+    if (touch === true || ttlMs !== undefined) members.setTtl(ttlMs, nowMs());
+    drafted.current = members.value(`draft ${++changes}`);
+    drafted.operation = members.operation(key);
+    return true;
+  };
+
+  const changeMembers = (op: KvOperation, write: CollectionWrite): CollectionResult => {
+    const drafted = entryFor(op.key);
+    const plan = planOn(drafted.current, policyOf(op.key), write, nowMs());
+    const result = { count: plan.result.count, outcomes: plan.steps };
+    const isIdle = write.replaces !== true && plan.steps.every(({ before, after }) => before === undefined && after === undefined);
+    if (isIdle && (plan.held === undefined || (op.touch !== true && op.ttlMs === undefined))) return result;
+    if (wholeValues) apply(asWholeWrite(op, plan, drafted.current, nowMs()));
+    else if (result.count === 0) apply({ key: op.key, value: undefined });
+    else {
+      grow(write.changes.reduce((sum, change) => sum + bytesOfChange(change), 0));
+      const members = (plan.held && drafted.members) ?? new DraftedCollection(plan, drafted.current, drafted.operation, nowMs());
+      members.add(plan);
+      touchMembers(drafted, (drafted.members = members), op);
+    }
+    return result;
   };
 
   const write = async (operations: readonly KvOperation[]): Promise<KvReceipt> => {
@@ -72,7 +111,9 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
       if (condition !== undefined && !isMet(condition, entryFor(key).current))
         throw new ConcordError("condition-failed", "the key does not meet the condition");
     }
-    return { changed: operations.map(apply), tokens: [], tags: [], copies: 1 };
+    const collections: (CollectionResult | undefined)[] = operations.map(() => undefined);
+    const changed = operations.map((op, at) => (op.collection === undefined ? apply(op) : !!(collections[at] = changeMembers(op, op.collection))));
+    return { changed, collections, tokens: [], tags: [], copies: 1 };
   };
 
   return {
@@ -80,6 +121,11 @@ export function createDraft(real: Kv, nowMs: () => number): Draft {
     reads: () => new Map([...keys].map(([key, { base }]) => [key, base])),
     writes: () => [...keys.values()].flatMap(({ operation }) => operation ?? []),
   };
+}
+
+/** A collection's members stay in the store. */
+function bytesHeld(value: KvValue | undefined): number {
+  return value === undefined || value.collection !== undefined ? 0 : value.value.length;
 }
 
 /** The commit validates keys, so it would miss a key that has appeared in a range. */
@@ -91,10 +137,12 @@ function valueAfter(current: KvValue | undefined, op: KvOperation, tag: string, 
   const { value, touch, increments, contentType = "", ttlMs, parts } = op;
   const expiry = { expiresInMs: ttlMs, expiresAtMs: ttlMs === undefined ? 0 : nowMs + ttlMs };
   const rule = increments === undefined ? (parts ?? "latest") : "fields";
+  if (touch === true && current!.collection !== undefined) return collectionValue(current!.collection, expiry, tag);
+  if (value === undefined && touch !== true && !isIncrement(op)) return undefined;
   if (touch === true) return { ...current!, ...expiry, tag, partsExpireAtMs: new Map(current!.partsExpireAtMs) };
   const partsExpireAtMs = expiriesAfter(current, op, nowMs);
   const fresh = { token: "", tag, dot: "", siblings: 1, writer: "", writtenMs: 0, rule, partsExpireAtMs } as const;
-  if (!isIncrement(op)) return value === undefined ? undefined : { ...fresh, ...expiry, contentType, value };
+  if (!isIncrement(op)) return { ...fresh, ...expiry, contentType, value: value! };
   const kept =
     ttlMs === undefined && current !== undefined ? { expiresInMs: current.expiresInMs, expiresAtMs: current.expiresAtMs } : expiry;
   const text = increments === undefined ? incremented(current, op.increment!) : fieldsAfter(current, increments);
@@ -153,6 +201,7 @@ function combineOperations({ base, current, operation: before }: Drafted, op: Kv
   const { key, touch, ttlMs } = op;
   if (current === undefined) return base === undefined ? undefined : { key, value: undefined };
   const isTouch = touch === true;
+  if (current.collection !== undefined) return { ...op, condition: undefined };
   const partTtlsMs = ttlsAfter(base, before, op, current, nowMs);
   if (before === undefined || (!isTouch && !isIncrement(op)) || (isTouch && before.touch === true))
     return { ...op, partTtlsMs, condition: undefined };
