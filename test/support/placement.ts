@@ -38,6 +38,7 @@ export class Placement {
   /** Applies a client operation at one node. Returns the dots that the client has seen afterwards. */
   apply(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
     const applied = applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
+    if (applied instanceof Error) throw applied;
     if (applied === undefined) return [];
     this.#note(at, applied.gone);
     return "counter" in applied.dots ? [applied.dots] : applied.dots;

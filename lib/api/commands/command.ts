@@ -23,6 +23,8 @@ import type { Values } from "./values.ts";
 export type Effect = "read" | "write" | "change" | "grouped" | "blocking";
 
 export interface Store {
+  /** The keys are stored where collections have no member entries, such as in etcd. */
+  readonly wholeValues?: boolean | undefined;
   readonly values: Values;
   /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
   readonly keyspace: Keyspace;

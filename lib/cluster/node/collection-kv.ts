@@ -60,7 +60,9 @@ export class KvCollections {
   get peers(): CollectionRequest["peers"] {
     const members = this.#node.replica.membership.members();
     if (members.some(({ storesMembers }) => storesMembers === false)) return "older";
-    return members.some(({ storesMembers, isUp, leadsToSelf }) => storesMembers === undefined && !isUp && !leadsToSelf) ? "unknown" : "ready";
+    return members.some(({ storesMembers, isUp, leadsToSelf }) => storesMembers === undefined && !isUp && !leadsToSelf)
+      ? "unknown"
+      : "ready";
   }
 
   /** The version vector in a collection's token; undefined for any other token. */
@@ -77,9 +79,15 @@ export class KvCollections {
    * A quorum read fetches one entry, so members are fetched by repairs: from enough peers for `copies`, and until this node has the writes
    * in `seen`. Rejects with `behind` or `too-few-copies`.
    */
-  async catchUp(key: EntryKey, copies: number, seen: readonly Dot[] | undefined, repair: (peer: string) => Promise<unknown>): Promise<void> {
+  async catchUp(
+    key: EntryKey,
+    copies: number,
+    seen: readonly Dot[] | undefined,
+    repair: (peer: string) => Promise<unknown>,
+  ): Promise<void> {
     const { collections, context } = this.#stores.storeOf(key);
-    const isBehind = (): boolean => seen?.some(({ incarnation, counter }) => {
+    const isBehind = (): boolean =>
+      seen?.some(({ incarnation, counter }) => {
         const [first, last = 0] = context.rangesOf(incarnation);
         return first !== 1 || last < counter;
       }) === true;
@@ -113,7 +121,8 @@ export class KvCollections {
       const nowMs = this.#clock.now().wallMs;
       const hasExpired = changes.some((change) => isExpiry(key, change, nowMs));
       // The members of an expired collection are removed in steps, and its deadline last.
-      if (!hasExpired && (this.stateOf(key, own, nowMs)?.hasExpired === true || (own.length === 0 && changes.every(isArrival)))) return undefined;
+      if (!hasExpired && (this.stateOf(key, own, nowMs)?.hasExpired === true || (own.length === 0 && changes.every(isArrival))))
+        return undefined;
       return { kind: hasExpired ? "expire" : "delete", value, token: tokenOf(this.#stores.options.digestKey, key, own) };
     }
     if (value.collection === undefined && changes.every((change) => change.key !== key)) return undefined;
@@ -162,7 +171,12 @@ function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
 export function checkCollectionWrite({ type, changes }: CollectionWrite, policy: PolicyName, bytesMax: number, operation: number): void {
   const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
   if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
-  if (policy !== "latest" && policy !== "siblings" && policy !== "agreed" && policy !== (type === "hash" ? "fields" : type === "set" ? "union" : ""))
+  if (
+    policy !== "latest" &&
+    policy !== "siblings" &&
+    policy !== "agreed" &&
+    policy !== (type === "hash" ? "fields" : type === "set" ? "union" : "")
+  )
     throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
   for (const change of changes) {
     const json = "json" in change ? change.json : undefined;
@@ -174,7 +188,8 @@ export function checkCollectionWrite({ type, changes }: CollectionWrite, policy:
       const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
       throw new ConcordError("too-large", message, { operation });
     }
-    if (name + value > MEMBER_BYTES_MAX) throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
+    if (name + value > MEMBER_BYTES_MAX)
+      throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
   }
 }
 

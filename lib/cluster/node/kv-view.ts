@@ -146,12 +146,17 @@ export class WriteReceipt implements KvReceipt {
   }
 
   get tokens(): readonly string[] {
-    return this.#dots.map((dots, i) => 
- isOfCollection(dots) ? collectionToken(this.#digestKey, this.#keys[i]!, dots) : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)));
+    return this.#dots.map((dots, i) =>
+      isOfCollection(dots)
+        ? collectionToken(this.#digestKey, this.#keys[i]!, dots)
+        : encodeToken(this.#digestKey, this.#keys[i]!, listOf(dots)),
+    );
   }
 
   get tags(): readonly string[] {
-    return this.#dots.map((dots, i) => isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))));
+    return this.#dots.map((dots, i) =>
+      isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))),
+    );
   }
 }
 
@@ -162,7 +167,7 @@ export function writeErrorOf(result: Extract<WriteResult, { ok: false }>, digest
   const { tokens } = new WriteReceipt(
     digestKey,
     keys,
-    dots.map((some) => isOfCollection(some) ? some : asRepeatable(listOf(some))),
+    dots.map((some) => (isOfCollection(some) ? some : asRepeatable(listOf(some)))),
     result.copies,
   );
   return new ConcordError(error.code, error.message, { cause: error.cause, tokens });

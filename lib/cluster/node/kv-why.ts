@@ -40,7 +40,8 @@ export interface WhyAbout {
 
 export function explain({ showing, key, siblings, gone }: WhyAbout): KvWhy {
   const shown = show(showing, key, siblings);
-  const own = shown?.collection !== undefined && siblings.length === 0 ? [{ value: shown, isExpired: false, replaced: [], seen: undefined }] : [];
+  const own =
+    shown?.collection !== undefined && siblings.length === 0 ? [{ value: shown, isExpired: false, replaced: [], seen: undefined }] : [];
   const writes = [...siblings]
     .sort((a, b) => byTime(b, a))
     .map((sibling): KvWhyWrite => {

@@ -94,11 +94,17 @@ export function createKv(deps: KvDeps): NodeKv {
 
   const collections = new KvCollections(node, stores, clock);
   const withMembers: ShowOptions["withMembers"] = (key, own, shown) =>
-    shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 ? shown : rejectIfDamaged(node, () => collections.show(key, own, shown));
+    shown !== undefined && shown.rule === "latest" && policies.rules.length === 0
+      ? shown
+      : rejectIfDamaged(node, () => collections.show(key, own, shown));
   const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs, withMembers });
   const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0, withMembers };
   const rowsOf = (partitions: readonly Partition[] | undefined, { prefix }: { readonly prefix?: string }) =>
-    clientKeys(stores.merged(partitions), prefix, stores.serving(partitions).some((store) => store.collections.isUsed));
+    clientKeys(
+      stores.merged(partitions),
+      prefix,
+      stores.serving(partitions).some((store) => store.collections.isUsed),
+    );
 
   const within = (partitions?: readonly Partition[]): ReturnType<NodeKv["within"]> => ({
     list: (options) =>
@@ -193,7 +199,11 @@ export function createKv(deps: KvDeps): NodeKv {
 
     onArrivals(keys) {
       if (watchers.size === 0) return;
-      notifyChanges(keys.flatMap((key) => (stores.isHere(key) ? { key, before: NO_SIBLINGS, after: isMemberKey(key) ? NO_SIBLINGS : intact(key) } : [])));
+      notifyChanges(
+        keys.flatMap((key) =>
+          stores.isHere(key) ? { key, before: NO_SIBLINGS, after: isMemberKey(key) ? NO_SIBLINGS : intact(key) } : [],
+        ),
+      );
     },
 
     onEvent(event) {
@@ -268,12 +278,12 @@ export function createKv(deps: KvDeps): NodeKv {
   }
 
   function withCollection(operation: KvOperation, at: number, nowMs: number): Operation {
-    const { collection: write, token, ttlMs, touch, parts, increments, condition } = operation;
-    if (write !== undefined) {
+    const { collection: members, token, ttlMs, touch, parts, increments, condition } = operation;
+    if (members !== undefined) {
       const key = checkKey(operation.key);
-      checkCollectionWrite(write, policies.of(key), valueBytesMax, at);
+      checkCollectionWrite(members, policies.of(key), valueBytesMax, at);
       const expiresAtMs = ttlMs === undefined && touch !== true ? undefined : expiryOf(ttlMs, nowMs);
-      return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs } };
+      return { key, write: undefined, condition, collection: { peers: collections.peers, write: members, expiresAtMs } };
     }
     const seen = token === undefined ? undefined : collections.seenIn(checkKey(operation.key), token);
     const translated = translate(seen === undefined ? operation : { ...operation, token: undefined }, at, nowMs);

@@ -87,7 +87,11 @@ export class Sweeper {
     this.#isBehind = 2 * siblings >= limit;
     this.#counter = this.#store.counter;
     if (siblings === 0) return [];
-    return [...outputs, { type: "changed", changes: [...changes, ...collections.changes] }, { type: "event", event: { kind: "swept", siblings } }];
+    return [
+      ...outputs,
+      { type: "changed", changes: [...changes, ...collections.changes] },
+      { type: "event", event: { kind: "swept", siblings } },
+    ];
   }
 }
 

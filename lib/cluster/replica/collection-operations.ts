@@ -109,7 +109,8 @@ export class CollectionOperation {
   }
 
   #planTouch(expiresAtMs: number): Apply {
-    if (this.#state.isPlain || (this.#state.summary === undefined && this.#state.source === undefined)) return () => this.#applyOwn({ key: this.#state.key, write: undefined, touch: { expiresAtMs } });
+    if (this.#state.isPlain || (this.#state.summary === undefined && this.#state.source === undefined))
+      return () => this.#applyOwn({ key: this.#state.key, write: undefined, touch: { expiresAtMs } });
     if (this.#state.source === undefined) return () => undefined;
     return () => {
       this.#setTtl(this.#state.ttl, expiresAtMs);
@@ -173,7 +174,10 @@ export class CollectionOperation {
     if (seen !== undefined) checkChangeCount(current.count);
     const wanted = { members, seen, expiries: write.expiries, wasOvertaken: this.#overtaken(type, seen) };
     const isTtlKept = !replaces && write.keptExpiryMs === ttl.expiresAtMs;
-    return this.#planChanges({ type, replaces, changes: differenceTo(current, wanted, this.#nowMs) }, isTtlKept ? undefined : write.expiresAtMs);
+    return this.#planChanges(
+      { type, replaces, changes: differenceTo(current, wanted, this.#nowMs) },
+      isTtlKept ? undefined : write.expiresAtMs,
+    );
   }
 
   /** Looks in the base and among the values that this node has recently seen removed. A member that is in neither counts as new. */
@@ -209,7 +213,10 @@ export class CollectionOperation {
     const changesTtl = expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs;
     if (isIdle && (current === undefined || !changesTtl)) return () => this.#applied(result, true);
     const whyWhole = this.#whyWhole(type);
-    const apply = whyWhole === undefined ? () => this.#applySteps(plan, current, ttl, expiresAtMs) : this.#planWhole(plan, whyWhole, current, expiresAtMs);
+    const apply =
+      whyWhole === undefined
+        ? () => this.#applySteps(plan, current, ttl, expiresAtMs)
+        : this.#planWhole(plan, whyWhole, current, expiresAtMs);
     return () => {
       apply();
       return this.#applied(result);
@@ -248,7 +255,8 @@ export class CollectionOperation {
     const value = Buffer.from(collectionJson(result.type, members), "utf8");
     const write = { contentType: "", value, parts, expiries, expiresAtMs: keptExpiryMs ?? expiresAtMs ?? 0, keptExpiryMs };
     checkWrite(this.#store.planWrite(key, write, this.#nowMs));
-    const isIncrementOnly = written.size === 0 && counted.length > 0 && expiresAtMs === undefined && (current !== undefined || !this.#state.exists);
+    const isIncrementOnly =
+      written.size === 0 && counted.length > 0 && expiresAtMs === undefined && (current !== undefined || !this.#state.exists);
     return () => {
       if (current === undefined && this.#state.exists && this.#state.base?.type !== result.type) this.#writer.removeOwnValue();
       if (!isIncrementOnly) this.#own({ key, write });
@@ -266,7 +274,8 @@ export class CollectionOperation {
   #applied(result?: CollectionResult, isSilent = false): Applied {
     const { key, own: before } = this.#state;
     const state = pendingState(this.#store, key, this.#nowMs);
-    if (result !== undefined && state.base !== undefined && state.summary !== undefined && !isSilent) rememberCount(state.tag, result.count);
+    if (result !== undefined && state.base !== undefined && state.summary !== undefined && !isSilent)
+      rememberCount(state.tag, result.count);
     const dots: CollectionDots = Object.assign(state.seenDots(this.#store.context), { state, result, isChanged: !isSilent });
     return { key, before, after: state.own, gone: [], dots, entries: this.#writer.entries, isSilent };
   }

@@ -68,9 +68,15 @@ export class Copy {
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, options, nextExchange);
-    const collections = new CollectionSweep(store, () => peers.members().flatMap(({ address, agreedMs }) => {
- const member = membership.find(address);
- return member === undefined ? [] : { status: member.status, sinceMs: member.sinceMs, agreedMs };}), () => this.puller.activePeer !== undefined);
+    const collections = new CollectionSweep(
+      store,
+      () =>
+        peers.members().flatMap(({ address, agreedMs }) => {
+          const member = membership.find(address);
+          return member === undefined ? [] : { status: member.status, sinceMs: member.sinceMs, agreedMs };
+        }),
+      () => this.puller.activePeer !== undefined,
+    );
     this.#sweeper = new Sweeper(store, this.pusher, options, collections);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);

@@ -115,9 +115,16 @@ function planCollection(store: Store, operation: Operation, at: number, nowMs: n
 }
 
 /** Applies an operation that `checkOperations` has accepted. A collection is planned again, because earlier operations may have changed it. */
-export function applyOperation(store: Store, operation: Operation, nowMs: number, heldBefore: HeldBefore): Applied | ConcordError | undefined {
+export function applyOperation(
+  store: Store,
+  operation: Operation,
+  nowMs: number,
+  heldBefore: HeldBefore,
+): Applied | ConcordError | undefined {
   try {
-    const apply = concernsCollection(store, operation) ? planCollection(store, { ...operation, condition: undefined }, 0, nowMs) : undefined;
+    const apply = concernsCollection(store, operation)
+      ? planCollection(store, { ...operation, condition: undefined }, 0, nowMs)
+      : undefined;
     if (apply !== undefined) return apply();
   } catch (error) {
     if (error instanceof ConcordError) return error;
@@ -181,9 +188,10 @@ function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: num
 /** An increment is validated against the state before the request, so no other operation may change its key. */
 function checkSoleOperationOnKey(operations: readonly Operation[], at: number): void {
   if (operations.every(({ key }, i) => i === at || key !== operations[at]!.key)) return;
-  const message = operations[at]!.collection?.write === undefined
-    ? "a key that is incremented can have only this one operation in a batch; combine the increments into one"
-    : "a collection that is changed can have only this one operation in a batch; combine the changes into one";
+  const message =
+    operations[at]!.collection?.write === undefined
+      ? "a key that is incremented can have only this one operation in a batch; combine the increments into one"
+      : "a collection that is changed can have only this one operation in a batch; combine the changes into one";
   throw new ConcordError("invalid", message, { operation: at });
 }
 

@@ -108,7 +108,8 @@ function sumOf(before: Member | undefined, by: number | string): string {
     throw new CollectionError(isWhole ? "not-an-integer" : "not-a-number", `${field} is not a ${isWhole ? "whole number" : "number"}`);
   const added = isWhole && !Number.isSafeInteger(by) ? undefined : decimalOf(String(by));
   const sum = added && addDecimals(number, added);
-  if (sum === undefined || !isCountable(number) || !isCountable(sum)) throw new CollectionError("overflow", "the sum would be over 2^53 - 1");
+  if (sum === undefined || !isCountable(number) || !isCountable(sum))
+    throw new CollectionError("overflow", "the sum would be over 2^53 - 1");
   return textOfDecimal(sum);
 }
 

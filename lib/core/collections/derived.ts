@@ -54,7 +54,12 @@ export class DerivedRows {
   readonly #hasher: DotHasher;
 
   /** `dotRoot`: the store's digest of its dots; undefined for a new store. */
-  constructor(overlay: Overlay, { name, digestKey }: { name: string; digestKey: DigestKey }, dotRoot: Hash128 | undefined, touch: () => void) {
+  constructor(
+    overlay: Overlay,
+    { name, digestKey }: { name: string; digestKey: DigestKey },
+    dotRoot: Hash128 | undefined,
+    touch: () => void,
+  ) {
     this.touch = touch;
     this.overlay = overlay;
     this.#ownName = name;

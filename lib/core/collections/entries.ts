@@ -98,7 +98,8 @@ function numberAfter(type: CollectionType, { change, before, after }: Step, held
   const number = text.length > 100 ? undefined : decimalOf(text);
   if (number === undefined || !isCountable(number) || (type === "hash" && textOfDecimal(number) !== text)) return undefined;
   const numbers = held.filter((sibling) => sibling.contentType === COUNTER_TYPE || plainNumberIn(sibling) !== undefined);
-  if (!isIncrement) return stored("counter", { contentType: "", value: Buffer.from(textOfDecimal(number)), held: numbers, read: undefined, dot, stamp });
+  if (!isIncrement)
+    return stored("counter", { contentType: "", value: Buffer.from(textOfDecimal(number)), held: numbers, read: undefined, dot, stamp });
   const counted = numbers.length > 0 ? numbers : startingNumber(type, before);
   const shown = show("latest", counted, 0);
   const total = shown === undefined ? ZERO : decimalOf(textOf(shown));

@@ -84,7 +84,10 @@ export function idBetween(left: string, right: string, suffix: string): string {
     id += digitsOf(digit, 1);
     isBounded &&= digit === above;
   }
-  throw new ConcordError("too-large", "too many elements were inserted at this place of the list; copy the list to another key to renumber it");
+  throw new ConcordError(
+    "too-large",
+    "too many elements were inserted at this place of the list; copy the list to another key to renumber it",
+  );
 }
 
 /** Whether a client's bytes can be a position. */
@@ -99,6 +102,7 @@ function digitAt(id: string, at: number): number {
 
 function digitsOf(number: number, length: number): string {
   let digits = "";
-  for (let rest = number; digits.length < length; rest = Math.floor(rest / BASE)) digits = String.fromCharCode(ZERO_DIGIT + (rest % BASE)) + digits;
+  for (let rest = number; digits.length < length; rest = Math.floor(rest / BASE))
+    digits = String.fromCharCode(ZERO_DIGIT + (rest % BASE)) + digits;
   return digits;
 }

@@ -108,7 +108,8 @@ export class StoredMembers implements Source {
 
 /** The first page is one row, because most walks want a member at one end. */
 export function* rowsIn(reader: RowReader, start: StorageKey, end: StorageKey, reverse: boolean): Iterable<StoragePage["rows"][number]> {
-  if (reverse && reader.rangeBack === undefined) throw new ConcordError("invalid", "this node's storage does not support reading in reverse");
+  if (reverse && reader.rangeBack === undefined)
+    throw new ConcordError("invalid", "this node's storage does not support reading in reverse");
   for (let from = start, to = end, limit = 1; from < to;) {
     const { rows, more } = reverse ? reader.rangeBack!(from, to, limit) : reader.range(from, to, limit);
     // A page's memory may be reused, and members outlive it.

@@ -63,7 +63,8 @@ export class CollectionView implements Collection {
     const distinct = new Map(drawn.map((member) => [member.id, member]));
     // Members that were drawn twice are replaced by the ones that follow a random member.
     for (const from of distinct.size < count ? [this.#descend(random).id, ""] : []) {
-      for (const member of this.source.walk({ ...ALL_BY_NAME, from })) if (distinct.size >= count || !distinct.set(member.id, member)) break;
+      for (const member of this.source.walk({ ...ALL_BY_NAME, from }))
+        if (distinct.size >= count || !distinct.set(member.id, member)) break;
     }
     return [...distinct.values()];
   }

@@ -40,7 +40,10 @@ export function collectionTypeOf(value: KvValue, policy: PolicyName): Collection
   return value.collection?.type ?? wholeTypeOf(value, policy);
 }
 
-export function wholeTypeOf({ contentType, value, rule }: Stored & { readonly rule: PolicyName }, policy: PolicyName): WholeType | undefined {
+export function wholeTypeOf(
+  { contentType, value, rule }: Stored & { readonly rule: PolicyName },
+  policy: PolicyName,
+): WholeType | undefined {
   if (contentType !== "") return undefined;
   const decided = rule === "latest" ? policy : rule;
   if (decided === "fields") return value[0] === OPEN_OBJECT ? "hash" : undefined;

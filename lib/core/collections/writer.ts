@@ -94,7 +94,8 @@ export class CollectionWriter {
     const prefix = membersPrefix(this.#key);
     // Members that the disk has lost would otherwise be restored from a peer.
     if (quarantine.isUsed)
-      for (const { key } of [...rowsIn(this.#store.reader, MARK + prefix, `${MARK}${prefix}\xff`, false)]) this.#remove(key.slice(MARK.length));
+      for (const { key } of [...rowsIn(this.#store.reader, MARK + prefix, `${MARK}${prefix}\xff`, false)])
+        this.#remove(key.slice(MARK.length));
     const summary = collections.summaryOf(this.#key);
     if (summary === undefined || valueCount(summary) === 0) return;
     if (summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {

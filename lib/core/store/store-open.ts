@@ -66,7 +66,8 @@ export interface Opened {
 /** Throws ConcordError: `malformed` for an entry that cannot be decoded, or an error from the storage. */
 export async function openStore(storage: Storage, options: StoreOptions): Promise<Opened> {
   const loaded = await load(storage, options);
-  if (loaded.problem === undefined) return { store: await withDerivedRows(storage, loaded.store), rebuilt: undefined, healed: loaded.healed };
+  if (loaded.problem === undefined)
+    return { store: await withDerivedRows(storage, loaded.store), rebuilt: undefined, healed: loaded.healed };
   await rebuild(storage, options);
   const again = await load(storage, options);
   if (again.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${again.problem}`);

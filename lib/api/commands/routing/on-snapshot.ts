@@ -44,7 +44,7 @@ export class SnapshotRunner {
     const values = store.values.on(kv);
     const transact = <T>(_: readonly string[], attempt: (snapshot: readonly string[]) => Promise<Attempt<T>>): Promise<T> =>
       this.#inTurn(job, () => this.#repeat(job, kv, snapshot, () => attempt([])));
-    return runAtomically({ ...store, values, changes: { ...createChanges(values), transact } }, job.body);
+    return runAtomically({ ...store, values, wholeValues: true, changes: { ...createChanges(values), transact } }, job.body);
   }
 
   /** Jobs that were waiting when the source failed fail with it, instead of each waiting for its own timeout. */

@@ -15,7 +15,10 @@ const IN_TRANSACTION: Store["groups"] = { isOpen: false, run: (draft, _, body) =
  */
 export async function runAtomically(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
   const committed = await store.changes.transact(keys.map(String), async (snapshot) => {
-    const draft = createDraft(store.values.kv, store.nowMs);
+    const draft = createDraft(store.values.kv, store.nowMs, {
+      policyOf: (key) => store.values.policyOf(key),
+      wholeValues: store.wholeValues,
+    });
     for (const key of snapshot) draft.kv.get(key);
     const values = store.values.on(draft.kv);
     const published: Publication[] = [];

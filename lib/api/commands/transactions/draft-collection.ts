@@ -29,14 +29,21 @@ export function planOn(current: KvValue | undefined, policy: PolicyName, write: 
 }
 
 /** The write of a whole value that has the effect of the changes. */
-export function asWholeWrite(op: KvOperation, { steps, result, held }: PlannedChanges, current: KvValue | undefined, nowMs: number): KvOperation {
+export function asWholeWrite(
+  op: KvOperation,
+  { steps, result, held }: PlannedChanges,
+  current: KvValue | undefined,
+  nowMs: number,
+): KvOperation {
   const { key } = op;
   const parts = partsPolicyOf(result.type, "it is under an agreed prefix");
   if (result.count === 0) return { key, value: undefined };
   const value = Buffer.from(collectionJson(result.type, new CollectionView(result).members()), "utf8");
   const partTtlsMs = new Map([...changedExpiries(steps)].map(([name, atMs]) => [name, atMs === 0 ? undefined : Math.max(1, atMs - nowMs)]));
   const isKept = held !== undefined && op.ttlMs === undefined && op.touch !== true;
-  const ttl = isKept ? { ttlMs: current!.expiresInMs && Math.max(1, current!.expiresInMs), keptExpiryMs: current!.expiresAtMs } : { ttlMs: op.ttlMs };
+  const ttl = isKept
+    ? { ttlMs: current!.expiresInMs && Math.max(1, current!.expiresInMs), keptExpiryMs: current!.expiresAtMs }
+    : { ttlMs: op.ttlMs };
   return { key, value, contentType: "", validated: true, parts, ...ttl, ...(partTtlsMs.size > 0 && { partTtlsMs }) };
 }
 

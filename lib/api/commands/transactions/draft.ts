@@ -112,7 +112,9 @@ export function createDraft(real: Kv, nowMs: () => number, { policyOf = () => "l
         throw new ConcordError("condition-failed", "the key does not meet the condition");
     }
     const collections: (CollectionResult | undefined)[] = operations.map(() => undefined);
-    const changed = operations.map((op, at) => (op.collection === undefined ? apply(op) : !!(collections[at] = changeMembers(op, op.collection))));
+    const changed = operations.map((op, at) =>
+      op.collection === undefined ? apply(op) : !!(collections[at] = changeMembers(op, op.collection)),
+    );
     return { changed, collections, tokens: [], tags: [], copies: 1 };
   };
 
