@@ -7,6 +7,8 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { openData } from "../../../lib/server/ring/open-data.ts";
+import type { DiskStorage } from "../../../lib/storage/disk.ts";
+import { scratch } from "../../storage/disk.ts";
 import { logInto } from "../../support/nodes.ts";
 import { keysUpTo, storeOptions } from "../../support/partitions.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -97,4 +99,14 @@ test("options that contradict the data are refused", async (t) => {
   await open(storage, RING);
   await t.throwsAsync(open(storage, { partitions: 8 }), { message: /divided into 4 partitions.*remove --partitions/ });
   await t.throwsAsync(open(storage, { mqtt: "embedded" }), { message: /remove --mqtt/ });
+});
+
+test("a conversion that would not fit on the disk does not begin", async (t) => {
+  const { store, storage, persist } = await openTestStore("a");
+  STEPS.put(store, "key");
+  await persist();
+  const disk = { usage: () => ({ bytes: 2 ** 60, freeBytes: 0 }) } as DiskStorage;
+  const opening = openData({ storage, disk, log: logInto([]), storeOptions: storeOptions() }, { ...RING, folder: await scratch(t) });
+  await t.throwsAsync(opening, { message: /needs \d+ MiB, and its disk has \d+ MiB free: .*the data is unchanged/ });
+  t.false(hasPartitionRows(storage));
 });

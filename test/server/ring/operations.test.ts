@@ -9,7 +9,7 @@ import { renderStatus } from "../../../cmd/commands/status.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
 import { send } from "../../support/http.ts";
-import { startTestNode, until } from "../../support/nodes.ts";
+import { freePorts, startTestNode, until } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
 import { hashAt, RING, ringReport, settled, startRing, writeAtHolders } from "../../support/rings.ts";
 
@@ -144,4 +144,13 @@ test("a new node adopts the cluster's number of partitions, and one with data of
   const isNamed = async () => /exchanges no data.*16/.test(String((await statusOf(first!)).attention));
   await until(t, "the other number to be named", isNamed, [first!, other]);
   t.is((await ringReport(first!)).keys, 0);
+});
+
+test("a node that cannot be reached counts as down, and the status says why", async (t) => {
+  const [first] = await startRing(t, 1);
+  const address = `http://localhost:${(await freePorts(1))[0]}`;
+  const hidden = await startTestNode(t, { ...RING, address, join: [first!.address] });
+  const isNamed = async () => String((await statusOf(first!)).attention).includes(`${address} reaches this node, but cannot be reached`);
+  await until(t, "the node to be named", isNamed, [first!, hidden]);
+  t.like(await statusOf(first!), { peers: [{ status: "dead" }], partitions: { here: [0, 1, 2, 3, 4, 5, 6, 7] } });
 });
