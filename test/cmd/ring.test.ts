@@ -8,7 +8,7 @@ import { startRing } from "../support/rings.ts";
 
 async function run(...argv: string[]): Promise<string> {
   let text = "";
-  const output = { write: (more: string) => void (text += more) };
+  const output = { write: (more: string) => (text += more) !== "" };
   await ring.run(argv, { stdin: process.stdin, stdout: output, stderr: output, env: { CONCORD_COPIES: "9" }, exit: () => undefined });
   return text;
 }

@@ -69,7 +69,10 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
     : { copies: options.copies!, partitions: options.partitions ?? PARTITIONS_DEFAULT };
   if (!isPartitioned && hasSingleStore(storage)) await convert(deps, options, mode);
   else await markFolder(deps, options, true);
-  await clearSingleStore(storage, () => undefined);
+  if (hasSingleStore(storage)) {
+    log.write("info", "finishing an interrupted conversion: removing the old rows");
+    await clearSingleStore(storage, () => undefined);
+  }
   const { stores, rebuilt, healed } = await openPartitions(storage, storeOptions, mode.partitions, mode.copies);
   const open = stores.held().filter((partition) => stores.get(partition) !== undefined);
   for (const partition of open)
@@ -116,21 +119,25 @@ function modeOfData(storage: Storage, { copies, partitions }: DataOptions): Ring
 
 async function convert(deps: OpenDataDeps, options: DataOptions, mode: RingMode): Promise<void> {
   const { storage, disk, log, storeOptions } = deps;
+  if (hasPartitionRows(storage)) log.write("info", "an earlier conversion was interrupted; removing what it wrote");
   await discardConversion(storage);
   if (disk !== undefined) checkSpace(disk, options.folder!);
   await markFolder(deps, options, true);
   log.write("info", `converting the data into ${mode.partitions} partitions; it is safe to stop the node meanwhile`);
   const begunMs = performance.now();
-  let loggedMs = begunMs;
-  const onProgress: OnProgress = ({ step, done }) => {
+  await convertToPartitions(storage, storeOptions, mode, progressInto(log));
+  log.write("info", `converted the data into ${mode.partitions} partitions in ${((performance.now() - begunMs) / 1_000).toFixed(1)} s`);
+}
+
+function progressInto(log: Log): OnProgress {
+  let loggedMs = performance.now();
+  return ({ step, done }) => {
     if (performance.now() - loggedMs >= PROGRESS_EVERY_MS) {
       loggedMs = performance.now();
       log.write("info", `converting: ${STEPS[step]}, ${Math.floor(100 * done)} %`);
     }
     return nextRound();
   };
-  await convertToPartitions(storage, storeOptions, mode, onProgress);
-  log.write("info", `converted the data into ${mode.partitions} partitions in ${((performance.now() - begunMs) / 1_000).toFixed(1)} s`);
 }
 
 const STEPS = {
