@@ -96,15 +96,44 @@ test("on agreed keys a read is one read, a plain write needs none, and a script 
 });
 
 test("concurrent clients on two nodes each get their own count, and one of them the lock", async (t) => {
-  const { node, router, agreed } = await startRoutedNode(t);
+  const { node, router } = await startRoutedNode(t);
   const other = await startTestNode(t, { router });
   const clients = await Promise.all(Array.from({ length: 20 }, (_, i) => connectResp(t, (i < 10 ? node : other).port)));
-  await Promise.all(clients.slice(0, 10).map((send) => send("INCR", "lock:alone")));
-  t.is(agreed.calls.length, 20, "the clients of one node take turns, and never retry");
   const counts = await Promise.all(clients.map((send) => send("INCR", "lock:n")));
   t.deepEqual(counts.map(shown).sort(), clients.map((_, i) => `:${i + 1}`).sort());
   const locks = await Promise.all(clients.map((send, i) => send("SET", "lock:l", `${i}`, "NX", "GET")));
   t.is(locks.filter((reply) => reply === "nil $").length, 1);
+});
+
+test("commands that wait for one agreed key share a commit, and one that is rejected fails alone", async (t) => {
+  const { node, agreed } = await startRoutedNode(t, { valueBytesMax: 100 });
+  const all = (lines: readonly string[]): Promise<string[]> => Promise.all(lines.map((line) => node.command(line)));
+  const counts = await all(Array.from({ length: 10 }, () => "INCR lock:n"));
+  t.deepEqual(
+    counts,
+    counts.map((_, i) => `(integer) ${i + 1}`),
+  );
+  t.is(agreed.calls.join(), "read,write,read,write");
+  const replies = await all(["a", "b", "c".repeat(200), "d"].map((text) => `APPEND lock:s ${text}`));
+  t.deepEqual(
+    replies.map((reply) => reply.replace(/^Error.*/, "error")),
+    ["(integer) 1", "(integer) 2", "error", "(integer) 3"],
+  );
+});
+
+test("a command does not join others that have already read its key", async (t) => {
+  const { node, agreed } = await startRoutedNode(t);
+  const read = agreed.source.read.bind(agreed.source);
+  let late: Promise<string> | undefined;
+  agreed.source.read = async (keys) => {
+    const snapshot = await read(keys);
+    if (agreed.calls.length !== 2) return snapshot;
+    await agreed.kv.write([{ key: "lock:a", value: Buffer.from("1") }]);
+    late = node.command("GETDEL lock:a");
+    return snapshot;
+  };
+  await Promise.all([node.command("GETDEL lock:a"), node.command("GETDEL lock:a")]);
+  t.is(await late, '"1"');
 });
 
 test("a transaction runs again if a key that it only read changes before the commit", async (t) => {

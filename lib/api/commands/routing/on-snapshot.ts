@@ -8,10 +8,11 @@ import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
 import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
 import { KeyQueue } from "../../../core/key-queue.ts";
 import { ElsewhereError, sourceOfAll } from "../../../core/routing/spread.ts";
-import type { Store } from "../command.ts";
+import type { Queued, Store } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
 import { commit, createChanges, type Attempt } from "../transactions/changes.ts";
+import { runQueue } from "../transactions/together.ts";
 import { textOf } from "../values.ts";
 
 export interface Job {
@@ -20,10 +21,26 @@ export interface Job {
   readonly keys: readonly string[];
   readonly isWrite: boolean;
   readonly body: (draft: Store) => Promise<Reply>;
+  /** Called before the first read. */
+  readonly onTurn?: () => void;
 }
+
+/** Commands on one key that wait for their turn, and then share a snapshot and a commit. */
+interface Group {
+  readonly queue: Queued[];
+  readonly replies: Promise<Reply>;
+}
+
+const GROUP_MAX = 100;
 
 /** How long a job keeps losing to writers on other nodes before it gives up. */
 const CONFLICTS_MS_MAX = 10_000;
+
+/** A slow script, or one that fetches many undeclared keys, may use up that time without any conflict. */
+const CONFLICTS_MIN = 3;
+
+/** For a source without a limit of its own. */
+const KEYS_MAX = 1_000;
 
 /** The longest pause after a conflict. Pauses are random, so that two nodes do not collide again. */
 const PAUSE_MS_MAX = 20;
@@ -33,6 +50,8 @@ export class SnapshotRunner {
   /** Writers of one key on this node take turns. Otherwise all but one of them would lose each round. */
   readonly #queue = new KeyQueue();
   readonly #outages = new WeakMap<RemoteKv, ConcordError>();
+
+  readonly #waitingGroups = new Map<string, Group>();
 
   constructor(router: KeyRouter) {
     this.#router = router;
@@ -47,11 +66,38 @@ export class SnapshotRunner {
     return runAtomically({ ...store, values, wholeValues: true, changes: { ...createChanges(values), transact } }, job.body);
   }
 
+  /** Runs one command. Resolves with its reply, which may be an error: as in a transaction, a script that fails keeps its earlier writes. */
+  async runCommand(store: Store, job: Omit<Job, "body">, queued: Queued): Promise<Reply> {
+    const start = (queue: readonly Queued[], onTurn?: () => void): Promise<Reply> =>
+      this.run(store, { ...job, ...(onTurn && { onTurn }), body: (draft) => runQueue(draft, { queue, watched: new Map() }) });
+    const replyAt = async (replies: Promise<Reply>, at: number): Promise<Reply> => ((await replies) as readonly Reply[])[at] as Reply;
+    const [key, ...others] = job.keys;
+    if (!job.isWrite || others.length > 0 || queued.command.name.startsWith("EVAL") || !this.#queue.has(key!))
+      return replyAt(start([queued]), 0);
+
+    let group = this.#waitingGroups.get(key!);
+    if (group === undefined || group.queue.length === GROUP_MAX) {
+      const queue: Queued[] = [];
+      // A command that joined after the read could miss a write that was acknowledged before the command arrived.
+      const close = (): void => void (this.#waitingGroups.get(key!)?.queue === queue && this.#waitingGroups.delete(key!));
+      this.#waitingGroups.set(key!, (group = { queue, replies: start(queue, close) }));
+    }
+    try {
+      return await replyAt(group.replies, group.queue.push(queued) - 1);
+    } catch (error) {
+      // One command may have caused this, and nothing was written.
+      const isRejected = error instanceof ConcordError && (error.code === "invalid" || error.code === "too-large");
+      if (!isRejected || group.queue.length === 1) throw error;
+      return replyAt(start([queued]), 0);
+    }
+  }
+
   /** Jobs that were waiting when the source failed fail with it, instead of each waiting for its own timeout. */
-  #inTurn<T>({ source, keys, isWrite }: Job, task: () => Promise<T>): Promise<T> {
+  #inTurn<T>({ source, keys, isWrite, onTurn }: Job, task: () => Promise<T>): Promise<T> {
     if (!isWrite) return task();
     const known = this.#outages.get(source);
     return this.#queue.run(keys, async () => {
+      onTurn?.();
       const outage = this.#outages.get(source);
       if (outage !== undefined && outage !== known) throw outage;
       try {
@@ -67,8 +113,8 @@ export class SnapshotRunner {
     const { source } = job;
     const keys = [...new Set(job.keys)];
     const untilMs = performance.now() + CONFLICTS_MS_MAX;
-    for (let conflicts = 0; performance.now() < untilMs;) {
-      const keysMax = source.limits?.keys ?? Infinity;
+    for (let conflicts = 0; conflicts < CONFLICTS_MIN || performance.now() < untilMs;) {
+      const keysMax = source.limits?.keys ?? KEYS_MAX;
       if (keys.length > keysMax) throw new ConcordError("too-large", `a command or transaction can use at most ${keysMax} agreed keys`);
       const { values } = await source.read(keys);
       keys.forEach((key, at) => snapshot.set(key, values[at]));

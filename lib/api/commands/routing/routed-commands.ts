@@ -75,11 +75,8 @@ export class RoutedCommands implements CommandRouting {
 
   async #runOnSnapshot(source: RemoteKv, store: Store, command: Command, args: Args, keys: readonly string[]): Promise<Reply> {
     if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
-    // As in a transaction, a script that ends with an error keeps its earlier writes.
-    const together = { queue: [{ command, args, keys: [] }], watched: new Map() };
-    const body = (draft: Store): Promise<Reply> => runQueue(draft, together);
-    const [reply] = (await this.#snapshots.run(store, { source, keys, isWrite: command.effect !== "read", body })) as readonly Reply[];
-    return unlessError(reply as Reply);
+    const job = { source, keys, isWrite: command.effect !== "read" };
+    return unlessError(await this.#snapshots.runCommand(store, job, { command, args, keys: [] }));
   }
 
   #runSplit(store: Store, command: Command, args: Args, keys: readonly string[], moves: number): Reply | Promise<Reply> {
